@@ -153,13 +153,17 @@ const sourceOf = ({ archive, directory = "", ...range }: Options) => {
 }
 
 /** Leaves out the advice for a server. */
-const explained = (error: ArchiveError | CommandUnreadable | HistoryError | StorageError, isAlone: boolean): HistoryError => {
+const explained = (
+  error: ArchiveError | CommandUnreadable | HistoryError | StorageError,
+  isAlone: boolean
+): HistoryError => {
   if (error instanceof HistoryError) return error
   if ("problem" in error && error.problem !== undefined) {
     const advice = isAlone ? ", and pass alone: true only if it ran without the store" : ""
     return unreadable(`${error.problem}. Replay with the program that ran then${advice}`)
   }
-  return "reason" in error && error.reason === "NotRestorable" ? notKept(error.message) : unreadable(error.message)
+  const message = error.message.replace(/To accept the loss.* --at-revision/, "To replay the earlier entries, pass to:")
+  return "reason" in error && error.reason === "NotRestorable" ? notKept(message) : unreadable(message)
 }
 
 /** A machine that can't go on dies, because that stops a server. */

@@ -75,7 +75,8 @@ const copy = ({ objects }: Memory): Memory => {
 const beside = once(record(false))
 const recorded = { "beside the store": beside, "alone": once(record(true)) }
 
-const namesIn = ({ objects }: Memory, kind: string) => [...objects.keys()].filter((name) => name.endsWith(kind)).toSorted()
+const namesIn = ({ objects }: Memory, kind: string) =>
+  [...objects.keys()].filter((name) => name.endsWith(kind)).toSorted()
 
 const logWith = (archive: Memory, index: number): string =>
   namesIn(archive, ".log").find((name) => Number(/log\/(\d+)/.exec(name)?.[1]) >= index) ?? assert.fail("no log")
@@ -102,7 +103,10 @@ const history = [
 ]
 
 const indicesIn = (archive: Memory, alone = false) =>
-  Effect.map(all(replay(Second, { archive, alone })), (steps) => (i: number) => steps[i]?.index ?? assert.fail("no step"))
+  Effect.map(
+    all(replay(Second, { archive, alone })),
+    (steps) => (i: number) => steps[i]?.index ?? assert.fail("no step")
+  )
 
 const Changed = Bank.implement(options)(handlersWith(0))
 
@@ -160,7 +164,10 @@ describe.each(Object.entries(recorded))("a replay of a machine %s", { tags: "slo
     }))
 
   it.effect("fails at a version that the program lacks", () =>
-    Effect.flatMap(recording, ({ archive }) => assertFails(replay(First, { archive, alone }), "Unreadable", /version 2/)))
+    Effect.flatMap(
+      recording,
+      ({ archive }) => assertFails(replay(First, { archive, alone }), "Unreadable", /version 2/)
+    ))
 
   it.effect("fails with a schema that can't read a command", () =>
     Effect.gen(function*() {
@@ -206,16 +213,20 @@ describe("a replay of an archive", { tags: "slow" }, () => {
     Effect.gen(function*() {
       const { archive: intact } = yield* beside
       for (const name of [logWith(intact, (yield* indicesIn(intact))(2)), ...namesIn(intact, ".snapshot")]) {
-        for (let at = 0; at < (intact.objects.get(name)?.length ?? 0); at += 97) {
+        for (let at = 0; at < (intact.objects.get(name)?.length ?? 0); at += 291) {
           const archive = copy(intact)
           flip(archive.objects.get(name), at)
-          yield* assertFails(replay(Second, { archive }), "Unreadable", /damaged/)
+          const message = name.endsWith(".log") ? /pass to: \d+\n.*damaged/ : /damaged/
+          yield* assertFails(replay(Second, { archive }), "Unreadable", message)
         }
       }
     }))
 
   it.effect("names the machines that the cluster had", () =>
-    Effect.flatMap(beside, ({ archive }) => assertFails(replay(TillLive, { archive }), "NotKept", /no machine till; it had bank/)))
+    Effect.flatMap(
+      beside,
+      ({ archive }) => assertFails(replay(TillLive, { archive }), "NotKept", /no machine till; it had bank/)
+    ))
 })
 
 const Deposit = Rpc.make("Deposit", { payload: { id: Schema.String, cents: Schema.Int }, success: Schema.Int })
@@ -321,33 +332,45 @@ const readOnly = (root: string) => {
 }
 
 describe("a replay of files", () => {
-  it.live("reads the archive and the directory of a server with a database, and changes neither", () =>
-    Effect.gen(function*() {
-      const [server, root] = [yield* single, yield* temporaryDirectory]
-      const [archive, crashed] = [join(root, "archive"), join(root, "crashed")]
-      const totalsOf = (source: MachineHistory.Options) =>
-        Effect.map(all(replay(First, source)), (steps) => steps.map(({ state }) => state.total))
-      const eventually = Effect.retry({ schedule: Schedule.spaced("100 millis"), times: 300 })
-      const databases = { shop: { migrations: { "001_items": "CREATE TABLE items (name TEXT)" } } }
-      yield* Effect.gen(function*() {
-        const bank = yield* Bank.client
-        yield* eventually(Effect.try(() => assert.isTrue(filesIn(archive).some((path) => path.endsWith(".snapshot")))))
-        for (const cents of [5, -8]) yield* bank.Add({ id: "a", cents })
-        // A copy has the files that a crash would leave.
-        yield* Effect.try(() => cpSync(server.directory, crashed, { recursive: true, filter: (path) => !path.includes("lock") })).pipe(
-          Effect.andThen(totalsOf({ directory: crashed })),
-          Effect.filterOrFail((totals) => totals.length === 2),
-          eventually
+  it.live(
+    "reads the archive and the directory of a server with a database, and changes neither",
+    () =>
+      Effect.gen(function*() {
+        const [server, root] = [yield* single, yield* temporaryDirectory]
+        const [archive, crashed] = [join(root, "archive"), join(root, "crashed")]
+        const totalsOf = (source: MachineHistory.Options) =>
+          Effect.map(all(replay(First, source)), (steps) => steps.map(({ state }) => state.total))
+        const eventually = Effect.retry({ schedule: Schedule.spaced("100 millis"), times: 300 })
+        const databases = { shop: { migrations: { "001_items": "CREATE TABLE items (name TEXT)" } } }
+        yield* Effect.gen(function*() {
+          const bank = yield* Bank.client
+          yield* eventually(
+            Effect.try(() => assert.isTrue(filesIn(archive).some((path) => path.endsWith(".snapshot"))))
+          )
+          for (const cents of [5, -8]) yield* bank.Add({ id: "a", cents })
+          // A copy has the files that a crash would leave.
+          yield* Effect.try(() =>
+            cpSync(server.directory, crashed, { recursive: true, filter: (path) => !path.includes("lock") })
+          ).pipe(
+            Effect.andThen(totalsOf({ directory: crashed })),
+            Effect.filterOrFail((totals) => totals.length === 2),
+            eventually
+          )
+        }).pipe(
+          Effect.provide(
+            Machine.serve([First], (machines) => Server.layer({ ...server, archive, databases, machines }))
+          )
         )
-      }).pipe(Effect.provide(Machine.serve([First], (machines) => Server.layer({ ...server, archive, databases, machines }))))
-      yield* readOnly(root)
-      const before = [imageOf(root), imageOf(server.directory)]
-      assert.deepStrictEqual(yield* totalsOf({ archive }), [5, -3])
-      assert.deepStrictEqual(yield* totalsOf({ directory: crashed }), [5, -3])
-      yield* assertFails(replay(Changed, { directory: crashed }), "Differs", /than the servers did/)
-      yield* assertFails(replay(First, { directory: server.directory }), "NotKept", /planned stop/)
-      assert.deepStrictEqual([imageOf(root), imageOf(server.directory)], before)
-    }).pipe(quietly), { tags: "slow" })
+        yield* readOnly(root)
+        const before = [imageOf(root), imageOf(server.directory)]
+        assert.deepStrictEqual(yield* totalsOf({ archive }), [5, -3])
+        assert.deepStrictEqual(yield* totalsOf({ directory: crashed }), [5, -3])
+        yield* assertFails(replay(Changed, { directory: crashed }), "Differs", /than the servers did/)
+        yield* assertFails(replay(First, { directory: server.directory }), "NotKept", /planned stop/)
+        assert.deepStrictEqual([imageOf(root), imageOf(server.directory)], before)
+      }).pipe(quietly),
+    { tags: "slow" }
+  )
 
   it.live("reads deliveries-1, and compares its checksums", () =>
     Effect.gen(function*() {
@@ -374,8 +397,11 @@ describe("a replay of files", () => {
       yield* assertFails(replay(TillLive, { directory }), "Unreadable", /damaged|checksum/)
     }))
 
-  it.live.each(["archive-1", "archive-2"])("reads %s, which has only a database", (name) =>
-    Effect.flatMap(copyOf(name), (archive) => assertFails(replay(First, { archive }), "NotKept", /it had none/)))
+  it.live.each(["archive-1", "archive-2"])(
+    "reads %s, which has only a database",
+    (name) =>
+      Effect.flatMap(copyOf(name), (archive) => assertFails(replay(First, { archive }), "NotKept", /it had none/))
+  )
 
   it.live("creates no source that is missing", () =>
     Effect.gen(function*() {

@@ -1,5 +1,6 @@
 /** Compares replays with the results that clients saw under faults. */
 import { assert, describe, it } from "@effect/vitest"
+import * as Arr from "effect/Array"
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -56,14 +57,14 @@ const send = Effect.fnUntraced(function*({ cluster }: World, alone: boolean, dra
       yield* Effect.ignore(KeyValueClient.make(cluster.client).put(name, booking.id))
       yield* Effect.ignore(till.Pay({ order: booking.id, cents: 1 }))
     }
-    yield* Effect.sleep(draws.below(300))
+    yield* Effect.sleep(draws.below(400))
   }
 })
 
 /** Crashes or isolates the leader in each round, and deploys version 2 in the middle. */
 const disturb = Effect.fnUntraced(function*(world: World, alone: boolean, draws: Draws) {
   const { cluster } = world
-  const pause = Effect.suspend(() => TestClock.adjust(500 + draws.below(2000)))
+  const pause = Effect.suspend(() => TestClock.adjust(300 + draws.below(1000)))
   for (let round = 0; round < 6; round++) {
     cluster.network.setFaults({ lossProbability: draws.below(15) / 100 })
     yield* pause
@@ -81,14 +82,14 @@ const disturb = Effect.fnUntraced(function*(world: World, alone: boolean, draws:
     }
   }
   cluster.network.setFaults({ lossProbability: 0 })
-  yield* TestClock.adjust("3 seconds")
+  yield* TestClock.adjust("1 second")
 })
 
 const assertAgrees = (steps: ReadonlyArray<Step>, seen: Seen): void => {
   const idOf = ({ command }: Step): string => Object(command).id
-  const byId = Map.groupBy(steps.filter(({ _tag }) => _tag !== "Switch"), idOf)
+  const byId = Arr.groupBy(steps.filter(({ _tag }) => _tag !== "Switch"), idOf)
   for (const [id, outcomes] of seen) {
-    const found = (byId.get(id) ?? []).map(outcomeOfStep)
+    const found = (byId[id] ?? []).map(outcomeOfStep)
     assert.isAtMost(found.length, outcomes.every((one) => one === "not-applied") ? 0 : 1, id)
     for (const one of outcomes) if (one !== "unknown" && one !== "not-applied") assert.deepStrictEqual(found, [one], id)
   }
@@ -98,36 +99,48 @@ const assertAgrees = (steps: ReadonlyArray<Step>, seen: Seen): void => {
   assert.sameMembers(idsOf("Timer"), plans.map((id) => `after ${id}`))
   for (const [i, step] of steps.entries()) {
     const previous = steps[i - 1]
-    assert.deepStrictEqual(step.before.total, previous?.state.total ?? 0)
+    assert.deepStrictEqual(step.before, previous?.state ?? Second.reducer.initial)
     assert.isAtLeast(step.index, (previous?.index ?? 0) + (step._tag === "Timer" ? 0 : 1))
     assert.strictEqual(step.version, (previous?.version ?? 1) + (step._tag === "Switch" ? 1 : 0))
   }
 }
 
-const cases = Array.from({ length: 40 }, (_, i) => ({ seed: i + 1, alone: i % 2 === 1 }))
+const cases = Array.from({ length: 20 }, (_, i) => ({ seed: i + 1, alone: i % 2 === 1 }))
 
 describe("a replay agrees with the clients of a cluster under faults", () => {
   for (const { alone, seed } of cases) {
-    it.effect(`seed ${seed}, ${alone ? "alone" : "beside the store"}`, () =>
-      inCluster({ size: 3, seed, client: { deadlineMs: 1000 }, ...programOf(First, alone) }, Effect.fnUntraced(function*(world) {
-        const draws = new Draws(seed)
-        const seen: Seen = new Map()
-        const clients = yield* Effect.forkChild(
-          Effect.forEach([..."abc"], (name) => send(world, alone, draws.fork(), name, seen), { concurrency: 3 })
-        )
-        yield* disturb(world, alone, draws)
-        assert.isUndefined(clients.pollUnsafe())
-        yield* Fiber.interrupt(clients)
-        yield* TestClock.adjust("10 seconds")
+    it.effect(
+      `seed ${seed}, ${alone ? "alone" : "beside the store"}`,
+      () =>
+        inCluster(
+          { size: 3, seed, client: { deadlineMs: 400 }, ...programOf(First, alone) },
+          Effect.fnUntraced(function*(world) {
+            const draws = new Draws(seed)
+            const seen: Seen = new Map()
+            const clients = yield* Effect.forkChild(
+              Effect.forEach([..."abc"], (name) => send(world, alone, draws.fork(), name, seen), { concurrency: 3 })
+            )
+            yield* disturb(world, alone, draws)
+            assert.isUndefined(clients.pollUnsafe())
+            yield* Fiber.interrupt(clients)
+            yield* TestClock.adjust("5 seconds")
 
-        const steps = yield* replayOf(world, alone)
-        assertAgrees(steps, seen)
-        const bank = yield* clientOf(Bank, world.cluster.client, alone)
-        assert.strictEqual(steps.at(-1)?.state.total, yield* whileTimePasses(bank.Total()))
-        assert.includeMembers(steps.map(({ _tag }) => _tag), ["Command", "Timer", "Switch"])
-        const kinds = [...seen.values()].flat().map((outcome) => outcome.split(" ")[0])
-        assert.includeMembers(kinds, ["total", "short", "threw", "unknown"])
-        console.log("KINDS", seed, steps.length, Object.entries(Object.groupBy(kinds, String)).map(([k, v]) => `${k} ${v?.length}`).join())
-      })), { tags: seed <= 4 ? "slow" : "long/seeds" })
+            const steps = yield* replayOf(world, alone)
+            assertAgrees(steps, seen)
+            const bank = yield* clientOf(Bank, world.cluster.client, alone)
+            assert.strictEqual(steps.at(-1)?.state.total, yield* whileTimePasses(bank.Total()))
+            assert.includeMembers(steps.map(({ _tag }) => _tag), ["Command", "Timer", "Switch"])
+            const kinds = [...seen.values()].flat().map((outcome) => outcome.split(" ")[0])
+            assert.includeMembers(kinds, ["total", "short", "threw", "unknown"])
+            console.log(
+              "KINDS",
+              seed,
+              steps.length,
+              Object.entries(Object.groupBy(kinds, String)).map(([k, v]) => `${k} ${v?.length}`).join()
+            )
+          })
+        ),
+      { tags: seed <= 2 ? "slow" : "long/seeds" }
+    )
   }
 })

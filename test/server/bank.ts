@@ -85,7 +85,10 @@ export const clientOf = <Id, C extends Machine.Procedure, Q extends Machine.Proc
 export type World = Effect.Success<ReturnType<typeof Archived.start>>
 
 /** Runs a test in simulated time, once the archive of its cluster has the first snapshot. */
-export const inCluster = <A, E>(given: Partial<Archived.Options>, test: (world: World) => Effect.Effect<A, E, Scope.Scope>) =>
+export const inCluster = <A, E>(
+  given: Partial<Archived.Options>,
+  test: (world: World) => Effect.Effect<A, E, Scope.Scope>
+) =>
   Effect.gen(function*() {
     const all = { size: 1, seed: 1, ...given }
     const start = Effect.map(Archived.start(all), (world) => ({ ...world.cluster, world }))

@@ -145,7 +145,7 @@ export class Recorder {
   #compareTimers(index: number, runs: ReadonlyArray<Run>, recorded: ReadonlyArray<Run>, state: unknown): void {
     const { steps } = this.#options
     const keyOf = (run: Run): string => Result.getOrElse(steps.converted(run, run.bytes), () => []).join()
-    const unpaired = Map.groupBy(recorded, keyOf)
+    const unpaired = new Map<string, Array<Run>>(Object.entries(Arr.groupBy(recorded, keyOf)))
     for (const run of runs) this.steps.push(steps.ofComparison(index, run, unpaired.get(keyOf(run))?.shift()))
     for (const was of [...unpaired.values()].flat()) {
       this.steps.push(steps.ofComparison(index, skipped(was, state, "the new version fires no such timer here"), was))

@@ -37,7 +37,11 @@ const restored = Effect.fnUntraced(function*(options: Options, content: Content)
   const recorder = new Recorder(options)
   const { service } = recorder
   const names = new Set<string>(isAlone ? [name] : [])
-  const machine: Service = isAlone ? Replay.guarded(service, Number.MAX_SAFE_INTEGER) : besideStore(name, service, names)
+  const machine: Service = isAlone
+    ? Replay.guarded(service, Number.MAX_SAFE_INTEGER)
+    : besideStore(name, service, names)
+  // The checksum comes last, and a restore may stop early or fail at damaged bytes.
+  yield* Stream.runDrain(content)
   const { level, needsReplay, sessions } = yield* restoreContent(machine, content)
   if (needsReplay) {
     return yield* notKept("this directory was restored, and has not run since; replay the archive instead")
