@@ -131,13 +131,7 @@ describe("a replay agrees with the clients of a cluster under faults", () => {
             assert.strictEqual(steps.at(-1)?.state.total, yield* whileTimePasses(bank.Total()))
             assert.includeMembers(steps.map(({ _tag }) => _tag), ["Command", "Timer", "Switch"])
             const kinds = [...seen.values()].flat().map((outcome) => outcome.split(" ")[0])
-            assert.includeMembers(kinds, ["total", "short", "threw", "unknown"])
-            console.log(
-              "KINDS",
-              seed,
-              steps.length,
-              Object.entries(Object.groupBy(kinds, String)).map(([k, v]) => `${k} ${v?.length}`).join()
-            )
+            assert.includeMembers(kinds, ["total", "short", "threw", "unknown", "not-applied"])
           })
         ),
       { tags: seed <= 2 ? "slow" : "long/seeds" }
