@@ -39,7 +39,7 @@ export interface Options {
   /** The first and the last index. By default, the replay covers all that the source has. */
   readonly from?: LogIndex | undefined
   readonly to?: LogIndex | undefined
-  /** Must be true if the servers have this machine as their `StateMachine`, instead of the store. */
+  /** Must be true if this machine is the servers' `StateMachine`, instead of the store. */
   readonly alone?: boolean | undefined
   /** Switches to the newest version before the first command, and compares the results. */
   readonly upgrade?: boolean | undefined
@@ -86,7 +86,7 @@ export interface Command<S, C extends Procedure> extends Change<S> {
   readonly _tag: "Command" | "Timer"
   /** Is converted to the newest version, unless `convert` throws. */
   readonly command: Request<C>
-  /** Has the form of `version`. Is `undefined` if the handler threw, and `exception` then says why. */
+  /** Has the form of `version`. Is `undefined` if the handler threw; see `exception`. */
   readonly result: Outcome<C> | undefined
   readonly exception?: string
 }
@@ -162,8 +162,7 @@ const explained = (
     const advice = isAlone ? ", and pass alone: true only if it ran without the store" : ""
     return unreadable(`${error.problem}. Replay with the program that ran then${advice}`)
   }
-  const message = error.message.replace(/To accept the loss.* --at-revision/, "To replay the earlier entries, pass to:")
-  return "reason" in error && error.reason === "NotRestorable" ? notKept(message) : unreadable(message)
+  return "reason" in error && error.reason === "NotRestorable" ? notKept(error.message) : unreadable(error.message)
 }
 
 /** A machine that can't go on dies, because that stops a server. */

@@ -1,38 +1,36 @@
-/** Replays of archives and data directories. `MachineHistoryProperty.test.ts` adds faults. */
+/** Replays of archives in memory. `MachineHistoryProperty.test.ts` adds faults. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Redacted from "effect/Redacted"
 import * as Result from "effect/Result"
 import * as Rpc from "effect/rpc/Rpc"
-import * as Schedule from "effect/Schedule"
 import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
-import { chmodSync, cpSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs"
-import { join } from "node:path"
 import { inspect } from "node:util"
 import * as ArchiveMemory from "../../src/features/archive/places/ArchiveMemory.ts"
 import * as MachineHistory from "../../src/server/MachineHistory.ts"
-import * as Server from "../../src/server/Server.ts"
 import * as Machine from "../../src/services/Machine.ts"
 import { copyOf } from "../fixtures/replay.ts"
-import { quietly, temporaryDirectory } from "../layers/storageDirectory.ts"
 import { counting, handlers, procedures as ofTill, Till, TillLive } from "../services/procedures/till.ts"
 import type { Memory } from "../simulation/archivedCluster.ts"
 import * as Banks from "./bank.ts"
-import { Bank, clientOf, First, handlersWith, inCluster, options, procedures, Second } from "./bank.ts"
-import { single } from "./singleServer.ts"
+import {
+  all,
+  assertFails,
+  Bank,
+  Changed,
+  clientOf,
+  First,
+  flip,
+  handlersWith,
+  inCluster,
+  options,
+  procedures,
+  Second
+} from "./bank.ts"
 
 const { replay } = MachineHistory
-
-const all = <A, E>(steps: Stream.Stream<A, E>) => quietly(Stream.runCollect(steps))
-
-const assertFails = <A>(steps: Stream.Stream<A, MachineHistory.HistoryError>, reason: string, message: RegExp) =>
-  Effect.map(Effect.flip(Effect.map(all(steps), ({ length }) => `it has ${length} steps`)), (error) => {
-    assert.instanceOf(error, MachineHistory.HistoryError)
-    assert.match(error.message, message)
-    assert.strictEqual(error.reason, reason)
-  })
 
 /** Records once for all tests. */
 const once = <A, E>(effect: Effect.Effect<A, E>) => Effect.runSync(Effect.cached(effect))
@@ -81,11 +79,6 @@ const namesIn = ({ objects }: Memory, kind: string) =>
 const logWith = (archive: Memory, index: number): string =>
   namesIn(archive, ".log").find((name) => Number(/log\/(\d+)/.exec(name)?.[1]) >= index) ?? assert.fail("no log")
 
-const flip = (bytes: Uint8Array | undefined, at: number): void => {
-  if (bytes === undefined) assert.fail("no object")
-  bytes[at < 0 ? bytes.length + at : at] = (bytes.at(at) ?? 0) ^ 0x55
-}
-
 const lineOf = (step: MachineHistory.Command<Banks.State, Machine.Procedure> | MachineHistory.Switch<Banks.State>) =>
   `${step._tag} v${step.version} ${step.result?._tag ?? "-"}: ${step.before.total} to ${step.state.total}`
 
@@ -107,8 +100,6 @@ const indicesIn = (archive: Memory, alone = false) =>
     all(replay(Second, { archive, alone })),
     (steps) => (i: number) => steps[i]?.index ?? assert.fail("no step")
   )
-
-const Changed = Bank.implement(options)(handlersWith(0))
 
 describe.each(Object.entries(recorded))("a replay of a machine %s", { tags: "slow" }, (place, recording) => {
   const alone = place === "alone"
@@ -216,8 +207,7 @@ describe("a replay of an archive", { tags: "slow" }, () => {
         for (let at = 0; at < (intact.objects.get(name)?.length ?? 0); at += 291) {
           const archive = copy(intact)
           flip(archive.objects.get(name), at)
-          const message = name.endsWith(".log") ? /pass to: \d+\n.*damaged/ : /damaged/
-          yield* assertFails(replay(Second, { archive }), "Unreadable", message)
+          yield* assertFails(replay(Second, { archive }), "Unreadable", /damaged/)
         }
       }
     }))
@@ -258,7 +248,10 @@ describe("the steps of an earlier version", { tags: "slow" }, () => {
   it.effect("have converted commands, and convert a state only when it is read", () =>
     Effect.gen(function*() {
       let conversions = 0
-      const doubled = renaming((state) => (conversions++, { ...state, total: 2 * state.total }))
+      const doubled = renaming((state) => {
+        conversions++
+        return { ...state, total: 2 * state.total }
+      })
       const steps = yield* all(replay(doubled, { archive: (yield* beside).early }))
       assert.deepStrictEqual(steps.slice(0, 3).map(({ command }) => String(command?._tag)), ["Pay", "Deposit", "Add"])
       assert.strictEqual(conversions, 0)
@@ -316,100 +309,6 @@ describe("a replay with upgrade", { tags: "slow" }, () => {
       const timed = Machine.upgrade(TillLive, next.implement({ ...counting, usesTime: true })(handlers))
       const steps = replay(timed, { directory: yield* copyOf("deliveries-1"), upgrade: true })
       yield* assertFails(steps, "Unreadable", /version 2 uses the time/)
-    }))
-})
-
-const filesIn = (root: string): ReadonlyArray<string> =>
-  readdirSync(root, { recursive: true }).map((name) => join(root, String(name))).toSorted()
-
-const imageOf = (root: string) =>
-  filesIn(root).map((path) => [path, statSync(path).mtimeMs, statSync(path).isFile() && readFileSync(path, "hex")])
-
-/** Forbids writes until the scope closes. */
-const readOnly = (root: string) => {
-  const set = (mode: number) => Effect.sync(() => [root, ...filesIn(root)].forEach((path) => chmodSync(path, mode)))
-  return Effect.acquireRelease(set(0o500), () => set(0o700))
-}
-
-describe("a replay of files", () => {
-  it.live(
-    "reads the archive and the directory of a server with a database, and changes neither",
-    () =>
-      Effect.gen(function*() {
-        const [server, root] = [yield* single, yield* temporaryDirectory]
-        const [archive, crashed] = [join(root, "archive"), join(root, "crashed")]
-        const totalsOf = (source: MachineHistory.Options) =>
-          Effect.map(all(replay(First, source)), (steps) => steps.map(({ state }) => state.total))
-        const eventually = Effect.retry({ schedule: Schedule.spaced("100 millis"), times: 300 })
-        const databases = { shop: { migrations: { "001_items": "CREATE TABLE items (name TEXT)" } } }
-        yield* Effect.gen(function*() {
-          const bank = yield* Bank.client
-          yield* eventually(
-            Effect.try(() => assert.isTrue(filesIn(archive).some((path) => path.endsWith(".snapshot"))))
-          )
-          for (const cents of [5, -8]) yield* bank.Add({ id: "a", cents })
-          // A copy has the files that a crash would leave.
-          yield* Effect.try(() =>
-            cpSync(server.directory, crashed, { recursive: true, filter: (path) => !path.includes("lock") })
-          ).pipe(
-            Effect.andThen(totalsOf({ directory: crashed })),
-            Effect.filterOrFail((totals) => totals.length === 2),
-            eventually
-          )
-        }).pipe(
-          Effect.provide(
-            Machine.serve([First], (machines) => Server.layer({ ...server, archive, databases, machines }))
-          )
-        )
-        yield* readOnly(root)
-        const before = [imageOf(root), imageOf(server.directory)]
-        assert.deepStrictEqual(yield* totalsOf({ archive }), [5, -3])
-        assert.deepStrictEqual(yield* totalsOf({ directory: crashed }), [5, -3])
-        yield* assertFails(replay(Changed, { directory: crashed }), "Differs", /than the servers did/)
-        yield* assertFails(replay(First, { directory: server.directory }), "NotKept", /planned stop/)
-        assert.deepStrictEqual([imageOf(root), imageOf(server.directory)], before)
-      }).pipe(quietly),
-    { tags: "slow" }
-  )
-
-  it.live("reads deliveries-1, and compares its checksums", () =>
-    Effect.gen(function*() {
-      const directory = yield* copyOf("deliveries-1")
-      const steps = yield* all(replay(TillLive, { directory }))
-      assert.deepStrictEqual(steps.map(({ before, state }) => [before, state]), [[2, 3], [3, 4]])
-      const [first, second] = steps.map(({ index }) => index)
-      assert.deepStrictEqual(yield* all(replay(TillLive, { directory, to: first })), steps.slice(0, 1))
-      assert.deepStrictEqual(yield* all(replay(TillLive, { directory, from: second })), steps.slice(1))
-      yield* assertFails(replay(TillLive, { directory, from: 1 }), "NotKept", /can't replay the entries 1 to/)
-      for (const [state, result, message] of [[2, 1, /another state/], [1, 2, /other results/]] as const) {
-        const Pay = (total: number) => Result.succeed({ state: total + state, result: total + result })
-        yield* assertFails(replay(Till.implement(counting)({ ...handlers, Pay }), { directory }), "Differs", message)
-      }
-    }))
-
-  it.live.each([".wal", ".snapshot"])("fails at a damaged %s file", (kind) =>
-    Effect.gen(function*() {
-      const directory = yield* copyOf("deliveries-1")
-      const path = filesIn(directory).find((one) => one.endsWith(kind)) ?? assert.fail(kind)
-      const bytes = readFileSync(path)
-      flip(bytes, kind === ".wal" ? bytes.lastIndexOf("Pay") : -30)
-      writeFileSync(path, bytes)
-      yield* assertFails(replay(TillLive, { directory }), "Unreadable", /damaged|checksum/)
-    }))
-
-  it.live.each(["archive-1", "archive-2"])(
-    "reads %s, which has only a database",
-    (name) =>
-      Effect.flatMap(copyOf(name), (archive) => assertFails(replay(First, { archive }), "NotKept", /it had none/))
-  )
-
-  it.live("creates no source that is missing", () =>
-    Effect.gen(function*() {
-      const root = yield* temporaryDirectory
-      yield* assertFails(replay(First, { archive: join(root, "a") }), "NotKept", /\/a\b/)
-      yield* assertFails(replay(First, { directory: join(root, "d") }), "Unreadable", /\/d\b/)
-      yield* assertFails(replay(First, { directory: root }), "NotKept", /give the data directory/)
-      assert.deepStrictEqual(filesIn(root), [])
     }))
 })
 

@@ -1,4 +1,5 @@
 /** A machine in two versions for replays, and a simulated cluster that archives it. */
+import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
@@ -7,10 +8,13 @@ import * as Result from "effect/Result"
 import * as Rpc from "effect/rpc/Rpc"
 import * as Schema from "effect/Schema"
 import type * as Scope from "effect/Scope"
+import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
+import * as MachineHistory from "../../src/server/MachineHistory.ts"
 import * as Machine from "../../src/services/Machine.ts"
 import { RaftClient } from "../../src/services/RaftClient.ts"
 import { inSimulatedTime } from "../../src/testing/cluster/ClusterLayer.ts"
+import { quietly } from "../layers/storageDirectory.ts"
 import * as Archived from "../simulation/archivedCluster.ts"
 
 export const Secret = Schema.RedactedFromValue(Schema.String)
@@ -96,3 +100,19 @@ export const inCluster = <A, E>(
     const tested = Effect.andThen(TestClock.adjust("3 seconds"), () => test({ ...world, cluster }))
     return yield* Effect.provideContext(tested, services)
   }).pipe(Effect.scoped, Effect.provide(Logger.layer([])))
+
+export const all = <A, E>(steps: Stream.Stream<A, E>) => quietly(Stream.runCollect(steps))
+
+export const assertFails = <A>(steps: Stream.Stream<A, MachineHistory.HistoryError>, reason: string, message: RegExp) =>
+  Effect.map(Effect.flip(Effect.map(all(steps), ({ length }) => `it has ${length} steps`)), (error) => {
+    assert.instanceOf(error, MachineHistory.HistoryError)
+    assert.match(error.message, message)
+    assert.strictEqual(error.reason, reason)
+  })
+
+export const flip = (bytes: Uint8Array | undefined, at: number): void => {
+  if (bytes === undefined) assert.fail("no object")
+  bytes[at < 0 ? bytes.length + at : at] = (bytes.at(at) ?? 0) ^ 0x55
+}
+
+export const Changed = Bank.implement(options)(handlersWith(0))

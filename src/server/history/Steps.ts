@@ -113,7 +113,7 @@ export class Steps {
     return this.#withStates(step, { version, state: before }, { version, state })
   }
 
-  /** `run` has the states of the newest version, and `was` is the cluster's run of the same command. */
+  /** `run` has states of the newest version. `was` is the cluster's run of the same command. */
   ofComparison(index: LogIndex, run: Run, was: Run | undefined): AnyStep {
     return {
       ...this.ofRun(index, { ...run, command: this.#commandOf(run), version: this.#newest.version }),
