@@ -33,8 +33,10 @@ describe("a replay of files", () => {
     "reads the archive and the directory of a server with a database, and changes neither",
     () =>
       Effect.gen(function*() {
-        const [server, root] = [yield* single, yield* temporaryDirectory]
-        const [archive, crashed] = [join(root, "archive"), join(root, "crashed")]
+        const server = yield* single
+        const root = yield* temporaryDirectory
+        const archive = join(root, "archive")
+        const crashed = join(root, "crashed")
         const totalsOf = (source: MachineHistory.Options) =>
           Effect.map(all(replay(First, source)), (steps) => steps.map(({ state }) => state.total))
         const eventually = Effect.retry({ schedule: Schedule.spaced("100 millis"), times: 300 })
