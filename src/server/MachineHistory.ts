@@ -113,6 +113,7 @@ export interface Switch<S> extends Change<S> {
 export interface Compared<S, C extends Procedure> extends Command<S, C> {
   /** Is `undefined` if the handler threw, or the cluster fired no such timer. */
   readonly recorded: Outcome<C> | undefined
+  /** Compares only the results, and neither the states nor the events. */
   readonly isChanged: boolean
 }
 
@@ -152,15 +153,20 @@ const sourceOf = ({ archive, directory = "", ...range }: Options) => {
   )
 }
 
+const startsMax = 10
+
 /** Leaves out the advice for a server. */
 const explained = (
   error: ArchiveError | CommandUnreadable | HistoryError | StorageError,
-  isAlone: boolean
+  isAlone: boolean,
+  snapshots: ReadonlyArray<LogIndex>
 ): HistoryError => {
   if (error instanceof HistoryError) return error
   if ("problem" in error && error.problem !== undefined) {
     const advice = isAlone ? ", and pass alone: true only if it ran without the store" : ""
-    return unreadable(`${error.problem}. Replay with the program that ran then${advice}`)
+    const starts = snapshots.slice(-startsMax).map((index) => index + 1).join(", ")
+    const later = starts && `. Or begin after a later snapshot, with one of these as from: ${starts}`
+    return unreadable(`${error.problem}. Replay with the program that ran then${advice}${later}`)
   }
   return "reason" in error && error.reason === "NotRestorable" ? notKept(error.message) : unreadable(error.message)
 }
@@ -176,7 +182,13 @@ const isRefusal = (defect: unknown): defect is CommandUnreadable | HistoryError 
  * **Details**
  *
  * Pass the implementation that the servers ran, with every version of the range. The replay fails
- * when it reaches a stored checksum or a later snapshot that it doesn't match.
+ * when it reaches a stored checksum or a later snapshot that it doesn't match. So only a stream
+ * that runs to its end is verified, and it logs the range that nothing verifies.
+ *
+ * **Gotchas**
+ *
+ * A cluster drops sessions once their unconfirmed answers exceed 64 MiB. The replay lacks the
+ * answers of other machines, so it may then run a command that the cluster refused.
  *
  * **Example** (The first command that overdrew an account)
  *
@@ -216,12 +228,14 @@ export const replay: {
   check(options)
   const { definition } = machine
   const { alone: isAlone = false, from = 0, upgrade = false } = options
+  let snapshots: ReadonlyArray<LogIndex> = []
   return Stream.unwrap(Effect.gen(function*() {
     const source = yield* sourceOf(options)
+    snapshots = source.checks.flatMap((one) => "snapshot" in one && one.index < source.last ? [one.index] : [])
     const steps = new Steps(chain, definition)
     return yield* Replayer.run(source, { name: definition.name, isAlone, chain, steps, from, upgrade })
   })).pipe(
     Stream.catchDefect((defect) => isRefusal(defect) ? Stream.fail(defect) : Stream.die(defect)),
-    Stream.mapError((error) => explained(error, isAlone))
+    Stream.mapError((error) => explained(error, isAlone, snapshots))
   ) as never
 }

@@ -257,6 +257,11 @@ describe("the steps of an earlier version", { tags: "slow" }, () => {
       assert.strictEqual(conversions, 0)
       assert.deepStrictEqual([steps[0]?.state.total, steps[1]?.before.total, steps[1]?.state.total], [10, 10, -6])
       assert.strictEqual(conversions, 2)
+      const [first] = yield* all(replay(renaming(() => assert.fail("no state")), { archive: (yield* beside).early }))
+      assert.throws(
+        () => first?.state,
+        /version 1 at entry \d+ can't be converted .*no state.* replay that version alone/
+      )
     }))
 
   it.effect("hide Redacted values in commands, results, errors and states", () =>

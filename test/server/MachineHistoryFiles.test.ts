@@ -106,7 +106,7 @@ describe("a replay of files", () => {
     Effect.gen(function*() {
       const root = yield* temporaryDirectory
       yield* assertFails(replay(First, { archive: join(root, "a") }), "NotKept", /\/a\b/)
-      yield* assertFails(replay(First, { directory: join(root, "d") }), "Unreadable", /\/d\b/)
+      yield* assertFails(replay(First, { directory: join(root, "d") }), "NotKept", /\/d\b/)
       yield* assertFails(replay(First, { directory: root }), "NotKept", /give the data directory/)
       assert.deepStrictEqual(filesIn(root), [])
     }))

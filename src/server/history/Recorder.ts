@@ -50,7 +50,7 @@ const skipped = (run: Run, state: unknown, error: string): Run => ({
   outcome: { error }
 })
 
-interface Options {
+export interface Options {
   readonly chain: Chain
   readonly steps: Steps
   /** Earlier entries only bring the state up to date. */

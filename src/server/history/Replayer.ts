@@ -5,7 +5,6 @@ import * as Stream from "effect/Stream"
 import type { Entry } from "../../domain/Entry.ts"
 import type { Service } from "../../services/machine/interface/MachineService.ts"
 import type { StateHashing } from "../../services/machine/interface/StateHashing.ts"
-import type { Chain } from "../../services/machine/typed/Definition.ts"
 import { restoreContent } from "../../services/node/apply/Applier.ts"
 import * as Checksums from "../../services/node/checksums/Checksums.ts"
 import { StateHashes } from "../../services/node/comparisons/StateHashes.ts"
@@ -15,21 +14,17 @@ import type { StorageError } from "../../services/Storage.ts"
 import { listed } from "../../services/text/Wording.ts"
 import { HistoryError, notKept } from "./HistoryError.ts"
 import { besideStore } from "./OneMachine.ts"
-import { Recorder } from "./Recorder.ts"
+import { type Options as RecorderOptions, Recorder } from "./Recorder.ts"
 import type { Check, Content, Source } from "./Sources.ts"
-import type { AnyStep, Steps } from "./Steps.ts"
+import type { AnyStep } from "./Steps.ts"
 
-export interface Options {
+export interface Options extends RecorderOptions {
   readonly name: string
   readonly isAlone: boolean
-  readonly chain: Chain
-  readonly steps: Steps
-  readonly from: number
-  readonly upgrade: boolean
 }
 
 /** The entries whose steps are in memory at once. */
-const blockEntries = 256
+const blockEntries = 32
 
 /** A machine with the state of a snapshot. */
 const restored = Effect.fnUntraced(function*(options: Options, content: Content) {
@@ -71,6 +66,7 @@ const verify = Effect.fnUntraced(
     if (Checksums.findDifferent(noted, found).length === 0) return
     const message = `up to entry ${check.index}, these handlers compute ${what} than the servers did. Replay with the `
       + "handlers that ran then. To try a change, declare it as the next version, and pass upgrade: true"
+      + ("snapshot" in check ? `. To go on from the servers' state, pass from: ${check.index + 1}` : "")
     return yield* new HistoryError({ reason: "Differs", message })
   }
 )
@@ -113,7 +109,11 @@ export const run = Effect.fnUntraced(function*(
     const advice = "Check the name and the range. If it ran without the store, pass alone: true"
     return Effect.fail(notKept(`the cluster had no machine ${options.name}; it had ${others}. ${advice}`))
   })
-  yield* Effect.logInfo(`replaying ${range}`)
+  const checked = source.checks.at(-1)?.index ?? 0
+  const unchecked = checked < options.from || checked === 0 ? "them" : `those after ${checked}`
+  yield* Effect.logInfo(
+    `replaying ${range}${checked < source.last ? `; no stored checksum verifies ${unchecked}` : ""}`
+  )
   return source.entries.pipe(
     Stream.flatMap((entries) => Stream.fromIterable(tasksOf(entries, checks), { chunkSize: 1 })),
     Stream.flatMap((task) => Stream.fromIterableEffect(Effect.map(perform(task), take))),

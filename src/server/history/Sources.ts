@@ -2,6 +2,7 @@
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
+import { existsSync } from "node:fs"
 import { join } from "node:path"
 import type { Entry, LogIndex } from "../../domain/Entry.ts"
 import type { Archive, ArchiveError } from "../../features/archive/Archive.ts"
@@ -81,7 +82,8 @@ export const ofDirectory = Effect.fnUntraced(function*(
   directory: string,
   range: Range
 ): Effect.fn.Return<Source, HistoryError | StorageError, Scope.Scope> {
-  const name = (yield* File.list(directory)).filter((one) => one.endsWith(".snapshot")).toSorted().at(-1)
+  const names = existsSync(directory) ? yield* File.list(directory) : []
+  const name = names.filter((one) => one.endsWith(".snapshot")).toSorted().at(-1)
   if (name === undefined) return yield* notKept(`${directory} has no snapshot; give the data directory of a server`)
   const { content, snapshot } = yield* BackupFile.open(join(directory, name))
   const base = snapshot.last.index

@@ -16,6 +16,7 @@ import { calling } from "../../services/machine/versions/VersionConversion.ts"
 import { failedTag } from "../../services/procedures/Procedures.ts"
 import { withFrames } from "../../services/procedures/ShortTraces.ts"
 import * as SlicedWork from "../../services/scheduling/SlicedWork.ts"
+import { unreadable } from "./HistoryError.ts"
 
 /** `MachineHistory.ts` declares the fields. */
 export type AnyStep = object
@@ -81,7 +82,15 @@ export class Steps {
     if (before.version === this.#newest.version) {
       return Object.assign(step, { before: before.state, state: state.state })
     }
-    const lazy = (one: Versioned): PropertyDescriptor => ({ enumerable: true, get: () => this.#stateOf(one) })
+    const lazy = (one: Versioned): PropertyDescriptor => ({
+      enumerable: true,
+      get: () =>
+        Result.getOrThrowWith(Result.try(() => this.#stateOf(one)), (cause) =>
+          unreadable(
+            `the state of version ${one.version} at entry ${Object(step).index} can't be converted `
+              + `(${Reply.describe(cause)}). To read it, replay that version alone`
+          ))
+    })
     return Object.defineProperties(step, { before: lazy(before), state: lazy(state) })
   }
 

@@ -92,6 +92,7 @@ describe.each([true, false])("a follower that catches up by a snapshot, with a m
           ))
         yield* cluster.client.transferLeadership("n1")
         yield* client.Emit({ events: [] })
+        yield* consume("oldest")
         yield* cluster.isolate("n3")
         yield* pay("a")
         yield* consume("oldest")

@@ -35,7 +35,10 @@ const unreadable = Effect.logWarning("cannot read the noted checksums, so this s
 
 /** Returns the checksums that a replay of this log must have, if they are known. */
 export const findExpected = Effect.fnUntraced(function*(
-  storage: Partial<Record<"checksumNotes" | "verdictNotes", Pick<Notes, "path" | "read"> | undefined>>,
+  storage: {
+    readonly checksumNotes?: Pick<Notes, "path" | "read"> | undefined
+    readonly verdictNotes?: Pick<Notes, "read"> | undefined
+  },
   { entries, movesTo = 0, prev, snapshot }: Pick<Recovered, "entries" | "movesTo" | "prev" | "snapshot">
 ): Effect.fn.Return<Expected | undefined, unknown> {
   const { checksumNotes, verdictNotes } = storage
