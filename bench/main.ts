@@ -13,6 +13,8 @@
  *   while they write and restore 100 MB. `--titan DIRECTORY` measures another built checkout
  * - `delivery`: the cost of a command with an idempotency key or a consumer, and the bytes and
  *   pauses of `--keys` keys (default 1,000,000)
+ * - `replay`: the rate and the heap of a replay, beside the rate of the cluster that wrote its
+ *   `--commands` commands (default 1,000,000)
  * - `memory`: the memory and disk space used after 1,000,000 puts on 1,000 keys
  * - `footprint`: the peak memory of servers beside etcd's, the jobs that fit into 2 GiB, and the
  *   snapshot of a busy database. `--row` selects `keys`, `jobs` or `database`
@@ -65,7 +67,7 @@
  * - `--single-postgres`: leaves out the two standbys of `--vs dbos` and `--vs postgres-sql`
  * - `--peer-protocol`: the protocol between servers, `frames` (default) or `rpc`
  * - `--semi-space`: Node's `--max-semi-space-size` in MiB (default 16); 0 keeps Node's default,
- *   and is the default of a run with `machine` rows
+ *   and is the default of `replay` and of a run with `machine` rows
  *
  * Each benchmark writes its results to `.titan/bench-NAME.json`; with `--json` it also prints that
  * document last.
@@ -83,6 +85,7 @@ import * as Bytes from "./engine/bytes.ts"
 import * as Delivery from "./engine/delivery.ts"
 import * as Groups from "./engine/groups.ts"
 import * as Machines from "./engine/machines.ts"
+import * as Replay from "./engine/replay.ts"
 import * as TestCluster from "./engine/testCluster.ts"
 import * as VersusHashicorp from "./engine/versusHashicorp.ts"
 import * as VersusRelease from "./engine/versusRelease.ts"
@@ -127,6 +130,7 @@ const parse = () =>
       nodes: { type: "string", default: "3" },
       megabytes: { type: "string", default: "1000" },
       archive: { type: "string" },
+      commands: { type: "string", default: "1000000" },
       keys: { type: "string" },
       "value-bytes": { type: "string", default: "256" },
       "in-flight": { type: "string", multiple: true, default: ["1", "16", "64", "256", "1000"] },
@@ -157,7 +161,9 @@ for (const name of ["seconds", "nodes", "megabytes", "keys", "value-bytes", "rat
 
 if (!/^[1-9]\d*$/.test(flags.rounds)) refuse(`--rounds ${flags.rounds}: expected a whole number of at least 1`)
 
-const runsAsApp = flags.vs === "hashicorp" && Bank.chosenRows(flags.row).length > 0
+if (!/^[1-9]\d+$/.test(flags.commands)) refuse(`--commands ${flags.commands}: expected a whole number of at least 10`)
+
+const runsAsApp = positionals[0] === "replay" || flags.vs === "hashicorp" && Bank.chosenRows(flags.row).length > 0
 const semiSpaceSize = flags["semi-space"] ?? (runsAsApp ? "0" : "16")
 const semiSpace = semiSpaceSize === "0" ? [] : [`--max-semi-space-size=${semiSpaceSize}`]
 const peerProtocol = flags["peer-protocol"]
@@ -221,6 +227,7 @@ const benches = {
   memory: Memory.bench,
   minimal: Minimal.bench,
   pages: Pages.bench({ ...options, megabytes: Number(flags.megabytes), nodes: Number(flags.nodes) }),
+  replay: Replay.bench({ ...options, commands: Number(flags.commands) }),
   restart: Restart.bench(options),
   scaling: Scaling.bench(options),
   start: Start.bench(options),

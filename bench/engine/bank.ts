@@ -113,7 +113,9 @@ const titanOf = Effect.fnUntraced(function*(name: string, checkout: string, { no
   mkdirSync(join(app, "node_modules"))
   symlinkSync(resolve(checkout), join(app, "node_modules/titan-raft"))
   symlinkSync(resolve(checkout, "node_modules/effect"), join(app, "node_modules/effect"))
-  for (const file of ["engine/bankServer.ts", "harness/load.ts"]) cpSync(resolve("bench", file), join(app, file))
+  for (const file of ["engine/bankServer.ts", "engine/bankMachine.ts", "harness/load.ts"]) {
+    cpSync(resolve("bench", file), join(app, file))
+  }
   return {
     name,
     start: startTitan("named", accounts, { nodeOptions, program: join(app, "engine/bankServer.ts") }),

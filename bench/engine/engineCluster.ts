@@ -73,6 +73,7 @@ export const alone = ({ run, signal }: Cluster, round: Round): Effect.Effect<num
 interface Options {
   readonly nodeOptions: ReadonlyArray<string>
   readonly program?: string
+  readonly archive?: string
 }
 
 const idOf = (address: string): string => `n${address.split(":")[1]}`
@@ -80,10 +81,10 @@ const idOf = (address: string): string => `n${address.split(":")[1]}`
 export const startTitan = (
   kind: Place["kind"],
   accounts: number,
-  { nodeOptions, program = resolve("bench/engine/engineServer.ts") }: Options
+  { archive, nodeOptions, program = resolve("bench/engine/engineServer.ts") }: Options
 ) =>
   startCluster((directory, own, all) => {
     const peers = Object.fromEntries(all.map((address) => [idOf(address), `http://${address}`]))
-    const place: Place = { kind, accounts, id: idOf(own), peers, directory }
+    const place: Place = { kind, accounts, id: idOf(own), peers, directory, archive }
     return [process.execPath, ...nodeOptions, program, JSON.stringify(place)]
   })

@@ -42,6 +42,8 @@ export interface Place {
   readonly id: string
   readonly peers: Readonly<Record<string, string>>
   readonly directory: string
+  /** Only `bankServer.ts` writes an archive. */
+  readonly archive?: string | undefined
 }
 
 export interface Round {

@@ -100,7 +100,8 @@ export default defineConfig({
         ["Tests", "/testing"],
         ["Guarantees", "/guarantees"],
         ["How it works", "/ARCHITECTURE"],
-        ["Change a machine", "/change-machines"]
+        ["Change a machine", "/change-machines"],
+        ["Replay the history", "/replay"]
       ]),
       group("Built on it", [
         ["Store and locks", "/features/store"],
