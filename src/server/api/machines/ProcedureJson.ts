@@ -19,6 +19,7 @@ import * as Errors from "../Errors.ts"
 import * as JsonBody from "../JsonBody.ts"
 import { failureStatus, type ProcedureDescription } from "../MachinesApi.ts"
 import { bad } from "../RequestOptions.ts"
+import { dateProblem, hasBigNumbers, numberProblem } from "./PayloadChecks.ts"
 
 type AnySchema = Schema.Codec<unknown, unknown>
 
@@ -77,12 +78,20 @@ const decoderOf = (procedure: Procedure, payload: AnySchema | undefined): Proced
   const names = Object.keys(Object(payload).fields ?? {})
   const codec = Schema.toCodecJson(payload ?? Schema.Struct({}))
   const construct = constructorOf(procedure) ?? Effect.succeed
+  const mayStall = hasBigNumbers(codec.ast)
+  const encode = Schema.encodeEffect(codec)
   return Effect.fnUntraced(function*(json) {
     if (!Predicate.isObject(json)) return yield* bad(`body: must be a JSON object with the payload of ${_tag}`)
     const unknown = Object.keys(json).find((name) => !names.includes(name))
     if (unknown !== undefined) return yield* bad(lacks(`the payload of ${_tag}`, "field", unknown, names))
+    const tooLong = mayStall ? numberProblem(json) : undefined
+    if (tooLong !== undefined) return yield* bad(tooLong)
+    const decoded = yield* JsonBody.decode(codec, json)
+    // A secret may forbid its encoding as JSON.
+    const unclear = dateProblem(json, yield* Effect.orElseSucceed(encode(decoded), () => undefined))
+    if (unclear !== undefined) return yield* bad(unclear)
     const made = yield* Effect.mapError(
-      construct(Object(yield* JsonBody.decode(codec, json))),
+      construct(Object(decoded)),
       ({ message }) => new Errors.BadRequest({ message: withoutOutcome(message) })
     )
     return { ...made, _tag }
