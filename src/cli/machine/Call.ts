@@ -40,8 +40,12 @@ const readPayload = Effect.fnUntraced(function*(flags: Flags) {
   const text = yield* readText(flags)
   const parsed = JsonText.parse(text)
   if (Result.isSuccess(parsed)) return text
+  const place = / \(line \d+ column \d+\)$/.exec(parsed.failure)?.[0] ?? ""
+  const advice = Option.contains(flags.payload, text)
+    ? `write it like '{"item":"lamp"}', with quotes against the shell, or use --file`
+    : `it must be one object like {"item":"lamp"}, without comments or trailing commas`
   const problem = parsed.failure.startsWith("not valid JSON")
-    ? `not valid JSON; write it like '{"item":"lamp"}', with quotes against the shell, or use --file`
+    ? `not valid JSON${place}; ${advice}`
     : visible(parsed.failure)
   return yield* usageError(`the payload: ${problem}`)
 })

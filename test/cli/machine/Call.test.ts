@@ -36,6 +36,11 @@ it.live("an operator lists and calls procedures at any server", () =>
     assert.deepStrictEqual(JSON.parse(echo.stdout), { year: 2020, pin, count: "1" })
     assert.notMatch(echo.stdout.replaceAll("\n", ""), /\p{Cc}/u)
 
+    writeFileSync(file, "{\n\"count\": \"hunter2\",\n}")
+    const { stderr: misprint } = yield* titan("call", "shop", "Add", "--file", file)
+    assert.include(misprint, "not valid JSON (line 3 column 1)")
+    assert.notMatch(misprint, /--file|hunter2/)
+
     const soldOut = yield* titan("call", "shop", "Buy", "{\"order\":\"a\",\"count\":99}", "--json")
     assert.deepStrictEqual([soldOut.code, soldOut.stdout], [3, "{\"_tag\":\"SoldOut\",\"left\":\"12\"}"])
     const refusals: ReadonlyArray<readonly [line: string, code: number, text: string]> = [
