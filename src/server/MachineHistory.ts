@@ -41,7 +41,7 @@ export interface Options {
   readonly to?: LogIndex | undefined
   /** Must be true if this machine is the servers' `StateMachine`, instead of the store. */
   readonly alone?: boolean | undefined
-  /** Switches to the newest version before the first command, and compares the results. */
+  /** Switches to the newest version before the first command, and compares results and events. */
   readonly upgrade?: boolean | undefined
 }
 
@@ -82,12 +82,14 @@ export interface Change<S> {
  * @category models
  * @since 0.6.0
  */
-export interface Command<S, C extends Procedure> extends Change<S> {
+export interface Command<S, C extends Procedure, E = unknown> extends Change<S> {
   readonly _tag: "Command" | "Timer"
   /** Is converted to the newest version, unless `convert` throws. */
   readonly command: Request<C>
   /** Has the form of `version`. Is `undefined` if the handler threw; see `exception`. */
   readonly result: Outcome<C> | undefined
+  /** Have the form of `version`. */
+  readonly events: ReadonlyArray<E>
   readonly exception?: string
 }
 
@@ -110,10 +112,12 @@ export interface Switch<S> extends Change<S> {
  * @category models
  * @since 0.6.0
  */
-export interface Compared<S, C extends Procedure> extends Command<S, C> {
+export interface Compared<S, C extends Procedure, E = unknown> extends Command<S, C, E> {
   /** Is `undefined` if the handler threw, or the cluster fired no such timer. */
   readonly recorded: Outcome<C> | undefined
-  /** Compares only the results, and neither the states nor the events. */
+  /** Have the form of the version that the cluster ran. */
+  readonly recordedEvents: ReadonlyArray<unknown>
+  /** Compares the results and the events, but not the states. */
   readonly isChanged: boolean
 }
 
@@ -212,11 +216,11 @@ export const replay: {
   <Id, S, C extends Procedure, Q extends Procedure, E>(
     machine: Implementation<Id, S, C, Q, E>,
     options: Options & { readonly upgrade: true }
-  ): Stream.Stream<Compared<S, C>, HistoryError>
+  ): Stream.Stream<Compared<S, C, E>, HistoryError>
   <Id, S, C extends Procedure, Q extends Procedure, E>(
     machine: Implementation<Id, S, C, Q, E>,
     options: Options
-  ): Stream.Stream<Command<S, C> | Switch<S>, HistoryError>
+  ): Stream.Stream<Command<S, C, E> | Switch<S>, HistoryError>
 } = (
   machine: Pick<Implementation<unknown, unknown, Procedure, Procedure, unknown>, "definition">,
   options: Options

@@ -286,6 +286,41 @@ describe("the steps of an earlier version", { tags: "slow" }, () => {
 })
 
 describe("a replay with upgrade", { tags: "slow" }, () => {
+  it.effect("compares events after their conversion", () =>
+    Effect.gen(function*() {
+      const archive = yield* inCluster({ machines: { till: TillLive } }, ({ archive, cluster }) =>
+        Effect.gen(function*() {
+          const till = yield* clientOf(Till, cluster.client)
+          for (const events of [["a"], ["b"], [], ["c", "d"]]) {
+            yield* till.Emit({ events })
+          }
+          return yield* Effect.as(uploaded, archive)
+        }))
+      const Next = Machine.make("till", {
+        ...ofTill,
+        event: Schema.Struct({ text: Schema.String }),
+        version: 2,
+        previous: Till
+      })
+      const NextLive = Next.implement(counting)({
+        ...handlers,
+        Pay: (state) =>
+          Result.succeed({ state, result: 0 }),
+        Emit: (state, { events }) =>
+          Result.succeed({ state, events: events.slice(0, 1).map((one) => ({ text: one.replace("b", "B") })) })
+      })
+      const upgraded = Machine.upgrade(TillLive, NextLive, { event: (text) => ({ text }) })
+      const steps = yield* all(replay(upgraded, { archive, upgrade: true }))
+      assert.deepStrictEqual(
+        steps.map(({ isChanged }) =>
+          isChanged
+        ),
+        [false, true, false, true]
+      )
+      assert.deepInclude(steps[1], { events: [{ text: "B" }], recordedEvents: ["b"] })
+      assert.deepInclude((yield* all(replay(TillLive, { archive })))[3], { events: ["c", "d"] })
+    }))
+
   it.effect("shows a command that can't be converted, and a timer that no longer fires", () =>
     Effect.gen(function*() {
       const steps = yield* all(replay(renaming((state) => state), { archive: (yield* beside).early, upgrade: true }))

@@ -47,6 +47,7 @@ const skipped = (run: Run, state: unknown, error: string): Run => ({
   before: state,
   state,
   reply: Reply.unreadable,
+  events: undefined,
   outcome: { error }
 })
 

@@ -9,6 +9,7 @@ import * as Reply from "../../services/machine/encoding/Reply.ts"
 import { areSame } from "../../services/machine/encoding/SchemaNotes.ts"
 import type { VersionSchemas } from "../../services/machine/interface/VersionSchemas.ts"
 import { latestEncodings } from "../../services/machine/state/LevelRules.ts"
+import { type Encoding, encodingOf, eventConverter } from "../../services/machine/subscriptions/EventHistory.ts"
 import type { Run } from "../../services/machine/typed/CommandRunner.ts"
 import { versionSchemasOf } from "../../services/machine/typed/Contract.ts"
 import type { Chain } from "../../services/machine/typed/Definition.ts"
@@ -40,11 +41,22 @@ function* decodersOf(machine: Previous<never> | undefined): Generator<[string, D
   yield* decodersOf(options.previous)
 }
 
+type ConvertEvent = (old: Uint8Array) => Uint8Array
+
+/** Returns, by version, the function that gives an event of the version before it its encoding. */
+const eventConvertersOf = (chain: Chain): ReadonlyArray<readonly [number, ConvertEvent | undefined]> =>
+  Arr.zipWith(chain, chain.slice(1), (from, { conversions, schemas, version }) => [
+    version,
+    eventConverter(encodingOf(from.schemas.event), encodingOf(schemas.event), conversions?.event)
+  ])
+
 export class Steps {
   readonly #chain: Chain
   readonly #newest: Chain[number]
   readonly #schemas: VersionSchemas
   readonly #errors: ReadonlyMap<string, Decode>
+  readonly #events: ReadonlyMap<number, Encoding>
+  readonly #eventConverters: ReturnType<typeof eventConvertersOf>
   /** Most states are read twice: after one command, and before the next. */
   #latest: Versioned & { readonly converted: unknown } | undefined
 
@@ -53,6 +65,8 @@ export class Steps {
     this.#newest = Arr.lastNonEmpty(chain)
     this.#schemas = versionSchemasOf(chain)
     this.#errors = new Map(decodersOf(definition))
+    this.#events = new Map(chain.map(({ schemas, version }) => [version, encodingOf(schemas.event)]))
+    this.#eventConverters = eventConvertersOf(chain)
   }
 
   /** Returns the bytes of a command for the newest version, or the problem. */
@@ -103,6 +117,21 @@ export class Steps {
     return { _tag, error: Result.getOrElse(Result.try(() => decode(error)), () => Redacted.make(error)) }
   }
 
+  #eventsOf({ events = [], version }: Run): ReadonlyArray<unknown> {
+    return events.map((bytes) => this.#events.get(version)?.codec.decode(bytes))
+  }
+
+  /** An event that the upgrade can't convert counts as changed. */
+  #haveSameEvents({ events: recorded = [], version }: Run, { events = [] }: Run): boolean {
+    const converters = this.#eventConverters.flatMap(([to, convert]) => to > version ? [convert] : [])
+    const converted = (old: Uint8Array): Uint8Array | undefined =>
+      converters.reduce<Uint8Array | undefined>((bytes, convert) => bytes && convert?.(bytes), old)
+    return recorded.length === events.length && Arr.zip(recorded, events).every(([old, bytes]) => {
+      const expected = Result.getOrUndefined(Result.try(() => converted(old)))
+      return expected !== undefined && areSame(expected, bytes)
+    })
+  }
+
   #commandOf(run: Run): unknown {
     if (run.version === this.#newest.version) return run.command
     const { decode } = this.#newest.codecs.command
@@ -116,7 +145,8 @@ export class Steps {
       index,
       version,
       command: this.#commandOf(run),
-      result: this.resultOf(run)
+      result: this.resultOf(run),
+      events: this.#eventsOf(run)
     }
     if ("error" in outcome) Object.assign(step, { exception: outcome.error })
     return this.#withStates(step, { version, state: before }, { version, state })
@@ -127,7 +157,8 @@ export class Steps {
     return {
       ...this.ofRun(index, { ...run, command: this.#commandOf(run), version: this.#newest.version }),
       recorded: was && this.resultOf(was),
-      isChanged: was === undefined || !areSame(was.reply, run.reply)
+      recordedEvents: was === undefined ? [] : this.#eventsOf(was),
+      isChanged: was === undefined || !areSame(was.reply, run.reply) || !this.#haveSameEvents(was, run)
     }
   }
 

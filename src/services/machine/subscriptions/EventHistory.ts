@@ -60,7 +60,7 @@ export const encodingOf = (event: EventSchema): Encoding => event && { codec: co
 type Convert = ((old: unknown) => unknown) | undefined
 
 /** Returns a function that gives an event the encoding of the next version, or throws. */
-const eventConverter = (
+export const eventConverter = (
   from: Encoding,
   to: Encoding,
   convert: Convert

@@ -86,6 +86,7 @@ export interface Run {
   readonly before: unknown
   readonly state: unknown
   readonly reply: Uint8Array
+  readonly events?: ReadonlyArray<Uint8Array> | undefined
   readonly outcome: { readonly result: unknown } | { readonly error: string }
 }
 
@@ -141,7 +142,7 @@ export class CommandRunner<S, C, R> {
     return audit.applying(again, { at, state, bytes, command, decode, encodeEvents, again })
   }
 
-  #runOf(bytes: Uint8Array, at: Committed, run: Pick<Run, "before" | "command" | "outcome" | "reply">): Run {
+  #runOf(bytes: Uint8Array, at: Committed, run: Omit<Run, "bytes" | "isTimer" | "state" | "version">): Run {
     return { version: this.#parts.version, isTimer: bytes !== at.command, bytes, state: this.state, ...run }
   }
 
@@ -179,7 +180,7 @@ export class CommandRunner<S, C, R> {
       this.results?.add(index, reply)
       this.observe?.(next.state, { before, command: command.value, result: next.result, index })
       this.runs?.push(
-        this.#runOf(bytes, at, { before, command: command.value, reply, outcome: { result: next.result } })
+        this.#runOf(bytes, at, { before, command: command.value, reply, events, outcome: { result: next.result } })
       )
       return reply
     } catch (cause) {
