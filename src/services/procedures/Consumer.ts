@@ -5,6 +5,7 @@
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
+import * as Schedule from "effect/Schedule"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import type { LogIndex } from "../../domain/Entry.ts"
@@ -70,9 +71,18 @@ const hangingMs = 60_000
 /** A new cluster opens its machines and raises its level within these attempts. */
 const quietAttempts = 5
 
+/** A new leader refuses entries for a moment. Longer pauses would miss the first commands after it. */
+const eagerly = { schedule: Schedule.spaced(2), times: 250 }
+
+const causesMax = 4
+
+/** Includes the causes, because only the last one tells why `fetch` or `Effect.tryPromise` has failed. */
+const describe = ({ cause, message, name }: Error, causes = causesMax): string =>
+  `${name}: ${message}${cause instanceof Error && causes > 0 ? `; ${describe(cause, causes - 1)}` : ""}`
+
 const textOf = (cause: Cause.Cause<unknown>): string => {
   const [first] = Cause.prettyErrors(cause)
-  const text = first === undefined ? "the handler was interrupted" : `${first.name}: ${first.message}`
+  const text = first === undefined ? "the handler was interrupted" : describe(first)
   return text.slice(0, ConsumerEntries.errorLengthMax).toWellFormed()
 }
 
@@ -97,12 +107,15 @@ class Delivery<R> {
   #send(entry: () => ConsumerEntries.ConsumerEntry): Effect.Effect<Progress | undefined> {
     const { machine } = this.#host
     const warn = waitWarning(`the consumer ${this.#consumer.name}`)
-    const attempt = Effect.suspend(() => {
-      const bytes = ConsumerEntries.encode(entry())
-      const reply = this.#node.propose(machine === undefined ? bytes : NamedRequests.encode(machine, bytes))
-      return Effect.flatMap(reply, ConsumerEntries.progressIn)
-    })
     let attempts = 0
+    const attempt = Effect.suspend(() => {
+      const next = entry()
+      const bytes = ConsumerEntries.encode(next)
+      const reply = this.#node.propose(machine === undefined ? bytes : NamedRequests.encode(machine, bytes))
+      const isEarly = ({ _tag }: { readonly _tag: string }): boolean =>
+        _tag === "Overloaded" && next._tag === "Open" && attempts === 0
+      return Effect.flatMap(Effect.retry(reply, { ...eagerly, while: isEarly }), ConsumerEntries.progressIn)
+    })
     return Effect.orDie(
       retrying(attempt, () => true, (error) => ++attempts > quietAttempts ? warn(error) : Effect.void)
     )

@@ -259,6 +259,11 @@ describe("a consumer", () => {
 
   it.effect.each([
     { handler: () => Effect.never, error: /not finished one event for over 60 s/ },
+    {
+      handler: () =>
+        Effect.tryPromise(() => Promise.reject(new TypeError("fetch failed", { cause: new Error("refused") }))),
+      error: /fetch failed; Error: refused$/
+    },
     { handler: (async () => {}) as never, error: /must return an Effect/ }
   ])("shows that its handler $error", ({ error, handler }) =>
     Effect.gen(function*() {
@@ -267,6 +272,20 @@ describe("a consumer", () => {
       yield* TestClock.adjust("2 minutes")
       assert.match((yield* consumers)[0]?.error ?? "", error)
     }).pipe(Effect.scoped, served))
+
+  it.effect.each([1, 2, 3, 4])("begins as soon as a new cluster takes commands, with seed %i", (seed) => {
+    const mail = receiver()
+    const cluster = Machine.serve([TillLive], (machines) => TestCluster.layer({ machines, seed }))
+    const consumer = Till.layerConsumer("mail", { start: "oldest" }, mail.send)
+    return Effect.gen(function*() {
+      const { awaitLeader, crash } = yield* TestCluster.TestCluster
+      yield* (yield* Till.client).Emit({ events: ["a"] })
+      yield* TestClock.adjust(10)
+      yield* crash(yield* awaitLeader)
+      yield* TestClock.adjust("5 seconds")
+      assert.include(mail.got, "a")
+    }).pipe(Effect.provide([Layer.provideMerge(consumer, cluster), quiet]))
+  })
 
   it.effect("releases the resources of a handler after each event", () =>
     Effect.gen(function*() {
