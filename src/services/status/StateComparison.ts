@@ -30,7 +30,7 @@ export const describeDifference = ({ index, machine }: Difference): string =>
 export const divergedText = "this server's state differs from the majority"
 
 export const repairAdvice =
-  "to repair it, run titan snapshot take, stop the server, move the *.snapshot files out of its data directory, and start it again (docs/operations/recover.md#diverged)"
+  "to repair it, check that it runs the same handlers as the others, run titan snapshot take, stop the server, move the *.snapshot files out of its data directory, and start it again (docs/operations/recover.md#diverged)"
 
 export const disputeAdvice =
   "start any voters that are down, and check that apply uses no clock or random numbers. Then choose the state to keep, and repair the other servers (docs/operations/recover.md#diverged)"

@@ -41,7 +41,9 @@ const shownMax = 100
 export const lacks = (owner: string, kind: string, given: string, names: ReadonlyArray<string>): string => {
   const shown = given.slice(0, shownMax)
   const meant = nearest(shown, names)
-  const advice = meant === undefined ? `it has ${listed(names) || "none"}` : `did you mean ${meant}?`
+  const advice = meant === undefined
+    ? `it has ${listed(names) || "none"}. A new ${kind} works once every server runs the new program`
+    : `did you mean ${meant}?`
   return `${owner} has no ${kind} ${JSON.stringify(shown)}; ${advice}`
 }
 
