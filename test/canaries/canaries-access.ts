@@ -268,8 +268,8 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "access",
     bug: "the HTTP API gives a limited token the node without its guard",
     file: "src/server/api/AccessControl.ts",
-    find: " && grant.rights === undefined) return node",
-    replace: ") return node",
+    find: " && grant.rights === undefined ? node",
+    replace: " ? node",
     caughtBy: "tests",
     tests: ["test/server/api/AccessControlRights.test.ts"],
     property: /gets 403 with the missing part/

@@ -126,7 +126,7 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "consumers",
     bug: "the leader takes commands beyond the limit of a backlog",
     file: "src/services/node/requests/Backlogs.ts",
-    find: "consumers.findFull(bytesMax)",
+    find: "consumers.findFull(backlogBytesMax)",
     replace: "consumers.findFull(Infinity)",
     ...ofConsumers,
     property: /alone: true.*stops only its machine at the limit/
