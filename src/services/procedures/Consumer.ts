@@ -36,7 +36,7 @@ export interface ConsumerOptions {
 }
 
 /**
- * Handles one event. `index` is that of its command, and may be another after `titan recover`.
+ * Handles one event. `index` is the command's log index, which `titan recover` may change.
  *
  * @category models
  * @since 0.6.0

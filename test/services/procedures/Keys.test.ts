@@ -223,7 +223,7 @@ describe("an idempotency key", () => {
       assert.strictEqual(demand(), "None")
     }).pipe(Effect.provide(Till.implement({ ...counting, roles: { Pay: "admin" }, shrinks: ["Pay"] })(handlers).layer)))
 
-  it("is refused for a query, and with a time that is none", () => {
+  it("is refused for a query, and with an invalid time", () => {
     const Find = Rpc.make("Find", { payload: payment, primaryKey: ({ order }) => order })
     assert.throws(() => Machine.make("till", { ...procedures, queries: [Find] }), /query Find has a primaryKey/)
     for (const keepKeys of [0, Infinity, "soon" as never]) {

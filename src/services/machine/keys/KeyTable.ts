@@ -85,7 +85,7 @@ export class KeyTable implements Part {
   }
 
   /**
-   * Returns the kept reply to a command with a key, or else that of `execute`. It keeps a typed
+   * Returns the kept reply to a command with a key, or else calls `execute`. It keeps a typed
    * failure too, because a late copy of the command could otherwise succeed after the refusal.
    */
   answer(command: Uint8Array, version: number, execute: () => Uint8Array): Uint8Array {
