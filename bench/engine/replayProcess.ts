@@ -38,7 +38,10 @@ const measure = (): void => {
 }
 
 const beganMs = performance.now()
-await MachineHistory.replay(upgrade ? nextVersion() : BankLive, { archive, upgrade }).pipe(
+const steps = upgrade
+  ? MachineHistory.replay(nextVersion(), { archive, upgrade })
+  : MachineHistory.replay(BankLive, { archive })
+await steps.pipe(
   Stream.runForEach((step) =>
     Effect.sync(() => {
       found.commands++

@@ -286,6 +286,41 @@ describe("the steps of an earlier version", { tags: "slow" }, () => {
 })
 
 describe("a replay with upgrade", { tags: "slow" }, () => {
+  it.effect("shows a command that a stricter check of the next version refuses", () =>
+    Effect.gen(function*() {
+      const emitUpTo = (most: number) =>
+        Rpc.make("Emit", {
+          payload: { events: Schema.Array(Schema.String).check(Schema.makeFilter((all) => all.length <= most)) }
+        })
+      const Loose = Machine.make("till", { commands: [emitUpTo(2)], queries: ofTill.queries, event: Schema.String })
+      const Tight = Machine.make("till", {
+        commands: [emitUpTo(1)],
+        queries: ofTill.queries,
+        event: Schema.String,
+        version: 2,
+        previous: Loose
+      })
+      const both = { Emit: handlers.Emit, Total: handlers.Total }
+      const LooseLive = Loose.implement(counting)(both)
+      const archive = yield* inCluster({ machines: { till: LooseLive } }, ({ archive, cluster }) =>
+        Effect.gen(function*() {
+          const till = yield* clientOf(Loose, cluster.client)
+          for (const events of [["a"], ["b", "c"]]) {
+            yield* till.Emit({ events })
+          }
+          return yield* Effect.as(uploaded, archive)
+        }))
+      const upgraded = Machine.upgrade(LooseLive, Tight.implement(counting)(both), {})
+      const steps = yield* all(replay(upgraded, { archive, upgrade: true }))
+      assert.deepStrictEqual(
+        steps.map(({ isChanged }) =>
+          isChanged
+        ),
+        [false, true]
+      )
+      assert.deepInclude((yield* all(replay(upgraded, { archive })))[1], { events: ["b", "c"] })
+    }))
+
   it.effect("compares events after their conversion", () =>
     Effect.gen(function*() {
       const archive = yield* inCluster({ machines: { till: TillLive } }, ({ archive, cluster }) =>

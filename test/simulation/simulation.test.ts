@@ -31,7 +31,10 @@ describe("simulated clusters under faults", () => {
   })
 
   for (const [tags, first, length] of [["slow", 1, 1], ["long/seeds", 2, 8]] as const) {
-    it(`repeated idempotency keys break no property: seeds ${first} to ${first + length - 1}`, { tags, timeout: 120_000 }, () => {
+    it(`repeated idempotency keys break no property: seeds ${first} to ${first + length - 1}`, {
+      tags,
+      timeout: 120_000
+    }, () => {
       assertHeld(Simulation.hunt(payments, { seeds: Array.from({ length }, (_, i) => first + i) }))
     })
   }

@@ -72,7 +72,12 @@ export class Steps {
   /** Returns the bytes of a command for the newest version, or the problem. */
   converted({ version }: Run, bytes: Uint8Array): Result.Result<Uint8Array, string> {
     return Result.try({
-      try: () => this.#schemas.convert(bytes, version, this.#newest.version),
+      try: () => {
+        const converted = this.#schemas.convert(bytes, version, this.#newest.version)
+        // A conversion may copy the bytes, although the newest version has a stricter check.
+        this.#newest.codecs.command.decode(converted)
+        return converted
+      },
       catch: (cause) => `the command can't be converted: ${Reply.describe(cause)}`
     })
   }

@@ -72,17 +72,22 @@ const hangingMs = 60_000
 const quietAttempts = 5
 
 /** A new leader refuses entries for a moment. Longer pauses would miss the first commands after it. */
-const eagerly = { schedule: Schedule.spaced(2), times: 250 }
+const eagerly = { schedule: Schedule.spaced(2), times: 50 }
 
 const causesMax = 4
 
-/** Includes the causes, because only the last one tells why `fetch` or `Effect.tryPromise` has failed. */
-const describe = ({ cause, message, name }: Error, causes = causesMax): string =>
-  `${name}: ${message}${cause instanceof Error && causes > 0 ? `; ${describe(cause, causes - 1)}` : ""}`
+/** Only a cause tells why `fetch` or `Effect.tryPromise` has failed. Other values than errors may hold secrets. */
+const causesOf = (error: unknown, left = causesMax): string => {
+  const { cause } = Object(error)
+  if (!(cause instanceof Error) || left === 0) return ""
+  return `; ${cause.name}: ${cause.message || (Object(cause).code ?? "")}${causesOf(cause, left - 1)}`
+}
 
 const textOf = (cause: Cause.Cause<unknown>): string => {
   const [first] = Cause.prettyErrors(cause)
-  const text = first === undefined ? "the handler was interrupted" : describe(first)
+  const text = first === undefined
+    ? "the handler was interrupted"
+    : `${first.name}: ${first.message}${causesOf(Cause.squash(cause))}`
   return text.slice(0, ConsumerEntries.errorLengthMax).toWellFormed()
 }
 

@@ -264,6 +264,12 @@ describe("a consumer", () => {
         Effect.tryPromise(() => Promise.reject(new TypeError("fetch failed", { cause: new Error("refused") }))),
       error: /fetch failed; Error: refused$/
     },
+    {
+      handler: () =>
+        Effect.tryPromise(() => Promise.reject(Object.assign(new AggregateError([]), { code: "ECONNREFUSED" }))),
+      error: /AggregateError: ECONNREFUSED$/
+    },
+    { handler: () => Effect.tryPromise(() => Promise.reject({ token: "hunter2" })), error: /Effect.tryPromise$/ },
     { handler: (async () => {}) as never, error: /must return an Effect/ }
   ])("shows that its handler $error", ({ error, handler }) =>
     Effect.gen(function*() {

@@ -77,11 +77,12 @@ const statusOf = ({ ast }: AnySchema, error: unknown): number => {
 
 const decoderOf = (procedure: Procedure, payload: AnySchema | undefined): ProcedureJson["decode"] => {
   const { _tag } = procedure
-  const names = Object.keys(Object(payload).fields ?? {})
+  const fields: Record<string, AnySchema> = Object(payload).fields ?? {}
+  const names = Object.keys(fields)
   const codec = Schema.toCodecJson(payload ?? Schema.Struct({}))
   const construct = constructorOf(procedure) ?? Effect.succeed
   const mayStall = hasBigNumbers(codec.ast)
-  const encode = Schema.encodeEffect(codec)
+  const encoders = Object.entries(Record.map(fields, (field) => Schema.encodeEffect(Schema.toCodecJson(field))))
   return Effect.fnUntraced(function*(json) {
     if (!Predicate.isObject(json)) return yield* bad(`body: must be a JSON object with the payload of ${_tag}`)
     const unknown = Object.keys(json).find((name) => !names.includes(name))
@@ -89,9 +90,14 @@ const decoderOf = (procedure: Procedure, payload: AnySchema | undefined): Proced
     const tooLong = mayStall ? numberProblem(json) : undefined
     if (tooLong !== undefined) return yield* bad(tooLong)
     const decoded = yield* JsonBody.decode(codec, json)
-    // A secret may forbid its encoding as JSON.
-    const unclear = dateProblem(json, yield* Effect.orElseSucceed(encode(decoded), () => undefined))
-    if (unclear !== undefined) return yield* bad(unclear)
+    for (const [name, encode] of encoders) {
+      // A secret may forbid its encoding as JSON.
+      const again = name in json
+        ? yield* Effect.orElseSucceed(encode(Object(decoded)[name]), () => undefined)
+        : undefined
+      const unclear = dateProblem(name, json[name], again)
+      if (unclear !== undefined) return yield* bad(unclear)
+    }
     const made = yield* Effect.mapError(
       construct(Object(decoded)),
       ({ message }) => new Errors.BadRequest({ message: withoutOutcome(message) })

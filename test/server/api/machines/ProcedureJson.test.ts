@@ -45,4 +45,22 @@ it.effect("a secret that has no JSON output is still taken as input", () =>
   Effect.gen(function*() {
     const schema = Schema.Struct({ pin: Schema.Redacted(Schema.String, { disallowJsonEncode: true }), at: Schema.Date })
     assert.strictEqual(yield* verdictOn(schema, { pin: "1234", at: "2024-01-02" }), "taken")
+    const { decode } = ProcedureJson.make(Rpc.make("Set", { payload: schema }))
+    assert.include((yield* Effect.flip(decode({ pin: "1234", at: "01/02/2024" }))).message, "at: must be a date")
+  }))
+
+it.effect("a time with a zone needs an offset and a day that exists", () =>
+  Effect.gen(function*() {
+    assert.strictEqual(yield* verdictOn(Schema.DateTimeZoned, "2024-01-02T10:00:00+01:00[Europe/Berlin]"), "taken")
+    for (const text of ["2024-01-02T10:00:00[Europe/Berlin]", "2024-02-30T10:00:00+01:00"]) {
+      assert.include(yield* verdictOn(Schema.DateTimeZoned, text), "must be a date", text)
+    }
+  }))
+
+it.effect("text beside a date in a hash collection is taken in any order", () =>
+  Effect.gen(function*() {
+    const entries = [["name", "Ada"], ["at", "2024-01-31T10:00:00.000Z"]]
+    for (const given of [entries, entries.toReversed()]) {
+      assert.strictEqual(yield* verdictOn(Schema.HashMap(Schema.String, Schema.String), given), "taken")
+    }
   }))
