@@ -71,12 +71,12 @@ const hangingMs = 60_000
 /** A new cluster opens its machines and raises its level within these attempts. */
 const quietAttempts = 5
 
-/** A new leader refuses entries for a moment. Longer pauses would miss the first commands after it. */
+/** A new leader refuses entries briefly. Longer pauses would miss its first commands. */
 const eagerly = { schedule: Schedule.spaced(2), times: 50 }
 
 const causesMax = 4
 
-/** Only a cause tells why `fetch` or `Effect.tryPromise` has failed. Other values than errors may hold secrets. */
+/** Only a cause tells why `fetch` has failed. A cause that is no error may hold secrets. */
 const causesOf = (error: unknown, left = causesMax): string => {
   const { cause } = Object(error)
   if (!(cause instanceof Error) || left === 0) return ""
