@@ -19,7 +19,7 @@ import { join } from "node:path"
 import { freePorts } from "../processes/LocalCluster.ts"
 import { Link } from "./Link.ts"
 import { Network } from "./Network.ts"
-import { type Ended, host, type Line, Server } from "./Server.ts"
+import { type Ended, host, type Line, type Process, Server } from "./Server.ts"
 
 export interface Member {
   readonly id: string
@@ -48,7 +48,7 @@ export interface Options {
   readonly nodeOptions: ReadonlyArray<string>
   /** Returns further arguments of `serve` for the server with this number, counted from 0. */
   readonly argsOf: (i: number, timeoutsTimes: number) => ReadonlyArray<string>
-  readonly onLine: (server: Server, line: Line, text: string) => void
+  readonly onLine: (source: Process, line: Line, text: string) => void
   readonly onEnd: (server: Server, ended: Ended) => void
 }
 

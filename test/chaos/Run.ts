@@ -123,7 +123,7 @@ const clients = (world: World, seed: number): Promise<unknown> => {
  * violation.
  */
 const restarting = (isOver: () => boolean, watch: Watch) => (server: Server, ended: Ended): void => {
-  watch.onEnd(server, ended)
+  watch.onEnd(ended)
   if (ended.isWanted) return
   setTimeout(() => {
     if (!isOver() && !server.isTaken && !server.isRetired) server.start()

@@ -5,7 +5,8 @@
  */
 import { type ChildProcess, spawn } from "node:child_process"
 import { once } from "node:events"
-import { createWriteStream, type WriteStream } from "node:fs"
+import { createWriteStream, existsSync, rmSync, type WriteStream } from "node:fs"
+import { errorMark } from "../processes/powerLoss.ts"
 
 export interface Settings {
   readonly id: string
@@ -26,8 +27,14 @@ export interface Line {
   readonly annotations: Readonly<Record<string, unknown>>
 }
 
-export interface Ended {
+/** One start of a server. Its output and its exit may arrive after the next start. */
+export interface Process {
   readonly id: string
+  /** Returns true if the faulty disk has given this very process an error. */
+  readonly gotDiskError: () => boolean
+}
+
+export interface Ended extends Process {
   readonly incarnation: number
   readonly code: number | null
   readonly signal: NodeJS.Signals | null
@@ -71,13 +78,13 @@ export class Server {
   /** True if the harness has stopped the current process. */
   #asked = { toEnd: false }
   readonly #log: WriteStream
-  readonly #onLine: (server: Server, line: Line, text: string) => void
+  readonly #onLine: (source: Process, line: Line, text: string) => void
   readonly #onEnd: (server: Server, ended: Ended) => void
 
   constructor(
     settings: Settings,
     on: {
-      readonly line: (server: Server, line: Line, text: string) => void
+      readonly line: (source: Process, line: Line, text: string) => void
       readonly end: (server: Server, ended: Ended) => void
     }
   ) {
@@ -98,7 +105,7 @@ export class Server {
     return this.isRunning && this.#connected.has(id)
   }
 
-  /** True if a disk fault may stop the server with a storage error. */
+  /** True while a disk fault may fail a snapshot or a planned stop. */
   get mayFailStorage(): boolean {
     return this.#storageFaults > 0
   }
@@ -120,7 +127,7 @@ export class Server {
 
   start(): void {
     if (this.isRunning) return
-    const { env, main, nodeOptions } = this.settings
+    const { controlDir, env, main, nodeOptions } = this.settings
     const incarnation = ++this.incarnation
     const asked = { toEnd: false }
     this.#asked = asked
@@ -133,25 +140,29 @@ export class Server {
       env: { ...process.env, ...env }
     })
     this.#child = child
+    const mark = errorMark(controlDir, child.pid ?? 0)
+    const source: Process = { id: this.id, gotDiskError: () => existsSync(mark) }
     const last: Array<string> = []
     for (const stream of [child.stdout, child.stderr]) {
       let rest = ""
       stream?.setEncoding("utf8").on("data", (chunk: string) => {
         const lines = (rest + chunk).split("\n")
         rest = lines.pop() ?? ""
-        for (const line of lines) this.#read(line, last)
+        for (const line of lines) this.#read(source, line, last)
       }).on("end", () => {
-        if (rest !== "") this.#read(rest, last)
+        if (rest !== "") this.#read(source, rest, last)
       })
     }
     // "close" comes after all output has been read.
     child.once("close", (code, signal) => {
       this.#log.write(`--- ended: code ${code}, signal ${signal}\n`)
-      this.#onEnd(this, { id: this.id, incarnation, code, signal, isWanted: asked.toEnd, said: last })
+      this.#onEnd(this, { ...source, incarnation, code, signal, isWanted: asked.toEnd, said: last })
+      // A later process may get the same id.
+      rmSync(mark, { force: true })
     })
   }
 
-  #read(text: string, last: Array<string>): void {
+  #read(source: Process, text: string, last: Array<string>): void {
     this.#log.write(`${text}\n`)
     last.push(text)
     if (last.length > keptLines) last.shift()
@@ -161,7 +172,7 @@ export class Server {
     if (line.message === "connected to a peer") this.#connected.add(String(peer))
     if (line.message === "lost the connection to a peer") this.#connected.delete(String(peer))
     if (line.message === "leads the cluster") this.leaderships++
-    this.#onLine(this, line, text)
+    this.#onLine(source, line, text)
   }
 
   /**

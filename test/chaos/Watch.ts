@@ -3,13 +3,14 @@
  * that no fault explains.
  */
 import type { Recording } from "./Recording.ts"
-import type { Ended, Line, Server } from "./Server.ts"
+import type { Ended, Line, Process } from "./Server.ts"
 import type { Timeline } from "./Timeline.ts"
-
-type Watched = Pick<Server, "id" | "mayFailStorage">
 
 /** Output of a server that stops because its disk failed. */
 const storageFailure = /ENOSPC|EIO|disk is full|injected disk fault|cannot be (?:written|synced)|StorageError/
+
+/** Errors that follow a failed disk, but don't name it. */
+const consequences = /the node has stopped|no room for a snapshot/
 
 /** Output that always shows a defect. */
 const defects = /\bdefect\b|unhandled|uncaught|(?:Type|Range|Reference|Assertion)Error|FATAL ERROR|Invariant/i
@@ -25,14 +26,12 @@ export class Watch {
     this.#timeline = timeline
   }
 
-  onLine(server: Watched, { annotations, level, message }: Line, text: string): void {
+  onLine(server: Process, { annotations, level, message }: Line, text: string): void {
     const { term } = annotations
     if (message === "leads the cluster" && typeof term === "number") this.sawLeader(server.id, term)
-    const isExplained = server.mayFailStorage && storageFailure.test(text)
     const isNode = level === "ERROR" || level === "FATAL"
-    if (isExplained || (isNode && server.mayFailStorage && /the node has stopped|no room for a snapshot/.test(text))) {
-      return
-    }
+    const isAboutDisk = storageFailure.test(text) || (isNode && consequences.test(text))
+    if (isAboutDisk && server.gotDiskError()) return
     if (isNode || defects.test(text)) {
       this.#recording.violate(`Logs: ${server.id}: ${text.slice(0, 600)}`)
     }
@@ -50,16 +49,16 @@ export class Watch {
     this.#timeline.note("leads", { id, term })
   }
 
-  onEnd(server: Watched, { code, incarnation, isWanted, said, signal }: Ended): void {
-    this.#timeline.note("ended", { id: server.id, incarnation, code, signal, isWanted })
+  onEnd({ code, gotDiskError, id, incarnation, isWanted, said, signal }: Ended): void {
+    this.#timeline.note("ended", { id, incarnation, code, signal, isWanted })
     if (isWanted) return
     const text = said.join("\n")
-    if (server.mayFailStorage && code === 1 && storageFailure.test(text)) {
-      this.#timeline.note("stopped on its disk", { id: server.id, said: said.at(-1) })
+    if (code === 1 && storageFailure.test(text) && gotDiskError()) {
+      this.#timeline.note("stopped on its disk", { id, said: said.at(-1) })
       return
     }
     this.#recording.violate(
-      `Processes: ${server.id}, start ${incarnation}, ended by itself with code ${code}, signal ${signal}: ${
+      `Processes: ${id}, start ${incarnation}, ended by itself with code ${code}, signal ${signal}: ${
         text.slice(-1500)
       }`
     )

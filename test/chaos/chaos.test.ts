@@ -1,6 +1,6 @@
 /**
  * Runs `npm run chaos` on real processes. The seed is fixed, so only the machine's timing differs
- * between runs.
+ * between runs. The part `chaos` of `npm run verify` runs for ten minutes.
  */
 import { assert, describe, it } from "@effect/vitest"
 import { spawn } from "node:child_process"
@@ -12,11 +12,10 @@ import type { Summary } from "./Report.ts"
 
 const limitMs = 900_000
 const seed = 7
+const seconds = 20
 
-const runs = [{ seconds: 20, tags: "slow" }, { seconds: 60, tags: "long/faults" }]
-
-describe.for(runs)("five processes under $seconds seconds of faults", ({ seconds, tags }) => {
-  it("lose no acknowledged write, agree, and recover", { tags, timeout: limitMs }, async () => {
+describe(`five processes under ${seconds} seconds of faults`, () => {
+  it("lose no acknowledged write, agree, and recover", { tags: "slow", timeout: limitMs }, async () => {
     const keep = mkdtempSync(join(tmpdir(), "titan-chaos-"))
     const args = ["--seconds", `${seconds}`, "--seed", `${seed}`, "--keep", keep, "--json"]
     const child = spawn(process.execPath, [join(import.meta.dirname, "main.ts"), ...args], {
@@ -32,7 +31,7 @@ describe.for(runs)("five processes under $seconds seconds of faults", ({ seconds
     assert.isAbove(summary.operations.acknowledged, 0, output)
     assert.isAbove(Math.min(summary.transactions, summary.leases, summary.changes), 0, output)
     // On a busy machine, each fault waits until the cluster serves again, so there may be few.
-    assert.isAtLeast(summary.faults, seconds / 30, output)
+    assert.isAbove(summary.faults, 0, output)
     rmSync(keep, { recursive: true, force: true })
   })
 })

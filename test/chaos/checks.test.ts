@@ -256,8 +256,9 @@ describe("the watch", () => {
     assert.deepStrictEqual(recording.violations, ["Election Safety: both n1 and n2 have led in term 3"])
   })
 
-  const ended = (code: number, said: string) => ({
-    id: "n1",
+  const source = (gotDiskError: boolean) => ({ id: "n1", gotDiskError: () => gotDiskError })
+  const ended = (gotDiskError: boolean, code: number, said: string) => ({
+    ...source(gotDiskError),
     incarnation: 2,
     code,
     signal: null,
@@ -269,12 +270,12 @@ describe("the watch", () => {
   it("reports an unexpected exit, unless a disk fault caused it and the output says so", () => {
     const recording = new Recording()
     const watch = new Watch(recording, timeline)
-    watch.onEnd({ id: "n1", mayFailStorage: true }, ended(1, "titan: could not write: EIO"))
-    watch.onEnd({ id: "n1", mayFailStorage: false }, { ...ended(0, ""), isWanted: true })
+    watch.onEnd(ended(true, 1, "titan: could not write: EIO"))
+    watch.onEnd({ ...ended(false, 0, ""), isWanted: true })
     assert.deepStrictEqual(recording.violations, [])
-    watch.onEnd({ id: "n1", mayFailStorage: false }, ended(1, "titan: could not write: EIO"))
-    watch.onEnd({ id: "n1", mayFailStorage: true }, ended(1, "TypeError"))
-    watch.onEnd({ id: "n1", mayFailStorage: true }, ended(0, ""))
+    watch.onEnd(ended(false, 1, "titan: could not write: EIO"))
+    watch.onEnd(ended(true, 1, "TypeError"))
+    watch.onEnd(ended(true, 0, ""))
     assert.lengthOf(recording.violations, 3)
   })
 
@@ -285,8 +286,8 @@ describe("the watch", () => {
       "the disk is full: this server takes no writes from clients, and stores nothing more once the present file of the log is full",
       "no room for a snapshot, so the log keeps growing: free some disk space"
     ]
-    const say = (mayFailStorage: boolean) => {
-      for (const text of texts) watch.onLine({ id: "n1", mayFailStorage }, line("ERROR", text), text)
+    const say = (gotDiskError: boolean) => {
+      for (const text of texts) watch.onLine(source(gotDiskError), line("ERROR", text), text)
     }
     say(true)
     assert.deepStrictEqual(recording.violations, [])
@@ -297,12 +298,12 @@ describe("the watch", () => {
   it("reports a log line that shows a defect", () => {
     const recording = new Recording()
     const watch = new Watch(recording, timeline)
-    watch.onLine({ id: "n1", mayFailStorage: false }, line("INFO", "follows a leader"), "follows a leader")
-    watch.onLine({ id: "n1", mayFailStorage: true }, line("ERROR", "the node has stopped"), "the node has stopped")
+    watch.onLine(source(false), line("INFO", "follows a leader"), "follows a leader")
+    watch.onLine(source(true), line("ERROR", "the node has stopped"), "the node has stopped")
     assert.deepStrictEqual(recording.violations, [])
-    watch.onLine({ id: "n1", mayFailStorage: false }, line("ERROR", "the node has stopped"), "the node has stopped")
-    watch.onLine({ id: "n1", mayFailStorage: false }, line("TEXT", ""), "Uncaught TypeError: x is undefined")
-    watch.onLine({ id: "n1", mayFailStorage: false }, line("ERROR", ""), "a connection has ended with a defect")
+    watch.onLine(source(false), line("ERROR", "the node has stopped"), "the node has stopped")
+    watch.onLine(source(false), line("TEXT", ""), "Uncaught TypeError: x is undefined")
+    watch.onLine(source(false), line("ERROR", ""), "a connection has ended with a defect")
     assert.lengthOf(recording.violations, 3)
   })
 })

@@ -15,7 +15,7 @@ import Fs from "node:fs"
 import { syncBuiltinESMExports } from "node:module"
 import * as Path from "node:path"
 import { Journal, keptDirectory, type Piece } from "./diskJournal.ts"
-import { controlName, type Faults, rootName } from "./powerLoss.ts"
+import { controlName, errorMark, type Faults, rootName } from "./powerLoss.ts"
 
 type Failure = NodeJS.ErrnoException | null
 type Done<A extends ReadonlyArray<unknown> = []> = (error: Failure, ...rest: A) => void
@@ -30,9 +30,6 @@ interface Opened {
 
 const { O_CREAT, O_DSYNC, O_EXCL, O_RDWR, O_SYNC, O_TRUNC, O_WRONLY } = Fs.constants
 const pollMs = 10
-
-const failure = (code: string, call: string): NodeJS.ErrnoException =>
-  Object.assign(new Error(`${code}: injected disk fault, ${call}`), { code, syscall: call })
 
 const flagsOf = (flags: unknown): number => {
   if (typeof flags === "number") return flags
@@ -65,6 +62,11 @@ const install = (control: string, root: string): void => {
   /** Operations that the kernel has not finished. A sync that begins now does not cover them. */
   const underWay = new Set<number>()
   const held: Array<() => void> = []
+
+  const failure = (code: string, call: string): NodeJS.ErrnoException => {
+    real.writeFileSync(errorMark(control, process.pid), code)
+    return Object.assign(new Error(`${code}: injected disk fault, ${call}`), { code, syscall: call })
+  }
 
   let faults: Faults = {}
   let seen = ""

@@ -26,6 +26,9 @@ export const controlName = "control.json"
 export const rootName = "root"
 const sectorBytes = 512
 
+/** Returns the file that exists once the disk has given this process an error. */
+export const errorMark = (control: string, pid: number): string => Path.join(control, `error-${pid}`)
+
 /** Replaces all faults of the disk with this control directory. */
 export const setFaults = (control: string, faults: Faults): void => {
   const path = Path.join(control, controlName)
