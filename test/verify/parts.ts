@@ -94,8 +94,15 @@ export const long: ReadonlyArray<Part> = [
     tag: "long/upgrades"
   },
   {
+    name: "chaos",
+    about: "ten minutes of kills, partitions and disk faults on real servers",
+    // The machine's timing makes each run different, so one seed is enough.
+    scripts: () => [["test/chaos/main.ts", "--minutes", "10", "--seed", "177200"]],
+    hasServers: true
+  },
+  {
     name: "faults",
-    about: "chaos, and other runs of real servers with faults and load",
+    about: "other runs of real servers with faults and load",
     needs: ["SeaweedFS", "HAProxy"],
     tag: "long/faults"
   },

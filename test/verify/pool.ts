@@ -17,8 +17,8 @@ type Only<Tag> = Check & { readonly _tag: Tag }
 /** `CI` keeps a part from passing because its tests have skipped themselves. */
 const env = { ...compileCache, CI: "true" }
 
-/** Tests and canaries have the ports below these. */
-const ownPorts = { TEST_PORTS: "30000-30999" }
+/** Each script with servers has its own ports. Tests and canaries have the ports below these. */
+const portsOf = (place: number) => ({ TEST_PORTS: `${30_000 + 200 * place}-${30_199 + 200 * place}` })
 
 /** A search of the model can take gigabytes. */
 const concurrency = Math.min(availableParallelism(), 4)
@@ -40,13 +40,13 @@ const runTests = Effect.fnUntraced(function*(checks: ReadonlyArray<Only<"Tests">
   }
 })
 
-const runScript = Effect.fnUntraced(function*(check: Only<"Script">, onResult: OnResult) {
+const runScript = Effect.fnUntraced(function*(check: Only<"Script">, place: number, onResult: OnResult) {
   const startMs = performance.now()
   // Huge pages make the large tables of a search faster.
-  const place = check.hasServers
-    ? { env: { ...env, ...ownPorts } }
+  const options = check.hasServers
+    ? { env: { ...env, ...portsOf(place) } }
     : { env: { ...env, ...hugePages }, isBackground: true }
-  const { isPassed, output } = yield* runNode(check.args, place)
+  const { isPassed, output } = yield* runNode(check.args, options)
   onResult(check, { isPassed, detail: output, seconds: (performance.now() - startMs) / 1000 })
 })
 
@@ -60,9 +60,8 @@ const canaryJobs = (checks: ReadonlyArray<Only<"Canary">>, onResult: OnResult): 
 
 export const run = (checks: ReadonlyArray<Check>, onResult: OnResult): Effect.Effect<void> => {
   const scripts = (hasServers: boolean) =>
-    checks.flatMap((check) =>
-      check._tag === "Script" && check.hasServers === hasServers ? [runScript(check, onResult)] : []
-    )
+    checks.filter((check) => check._tag === "Script").filter((check) => check.hasServers === hasServers)
+      .map((check, place) => runScript(check, place, onResult))
   const canaries = canaryJobs(checks.filter((check) => check._tag === "Canary"), onResult)
   const foreground = Effect.andThen(
     runTests(checks.filter((check) => check._tag === "Tests"), onResult),
