@@ -4,7 +4,9 @@
  * servers.
  */
 import { cpSync, readFileSync, rmSync } from "node:fs"
+import { fileURLToPath } from "node:url"
 import { type DefaultTheme, defineConfig } from "vitepress"
+import { linkSources } from "./sources.ts"
 
 type Entry = readonly [text: string, link: string]
 
@@ -23,6 +25,7 @@ for (
 ) {
   cpSync(at(`../../${path}`), at(`../pages/${path}`), { recursive: true })
 }
+linkSources(fileURLToPath(at("../..")), fileURLToPath(at("../pages")))
 
 /** The pages that `npm run docs:api` has written, in the groups of their index. */
 const apiGroups = readFileSync(at("../../docs/api/index.md"), "utf8").split("\n## ").slice(1).map((section) => {
@@ -32,9 +35,6 @@ const apiGroups = readFileSync(at("../../docs/api/index.md"), "utf8").split("\n#
 
 /** Creates the same anchors as GitHub, so that links to headings work in both places. */
 const slugify = (title: string): string => title.toLowerCase().replaceAll(/[^\p{L}\p{N} _-]/gu, "").replaceAll(" ", "-")
-
-/** Returns whether a link leads to a page of the site, and not to a file of the project. */
-const isPage = (href: string): boolean => /^(?:\w+:|#)/.test(href) || /\.(?:md|html)(?:#|$)/.test(href)
 
 /** Translates links between `docs/` and files beside it to their places on the site. */
 const onSite = (href: string): string =>
@@ -59,19 +59,9 @@ export default defineConfig({
   markdown: {
     anchor: { slugify },
     config: (md) => {
-      // Files of the project are not on the site, so links to them become plain text.
-      md.core.ruler.push("source-files", ({ tokens }) => {
-        for (const { children } of tokens) {
-          let isHidden = false
-          for (const token of children ?? []) {
-            if (token.type === "link_open") {
-              const href = token.attrGet("href") ?? ""
-              isHidden = !isPage(href)
-              token.attrSet("href", isHidden ? "#" : onSite(href))
-            }
-            if (isHidden && /^link_/.test(token.type)) token.hidden = true
-            if (token.type === "link_close") isHidden = false
-          }
+      md.core.ruler.push("places", ({ tokens }) => {
+        for (const token of tokens.flatMap(({ children }) => children ?? [])) {
+          if (token.type === "link_open") token.attrSet("href", onSite(token.attrGet("href") ?? ""))
         }
       })
       const fence = md.renderer.rules.fence
