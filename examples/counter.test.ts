@@ -1,31 +1,8 @@
 import { assert, it } from "@effect/vitest"
-import { Context, Effect, Layer } from "effect"
+import { Effect } from "effect"
 import { TestClock } from "effect/testing"
-import { Configuration, RaftNode, StorageMemory, TransportMemory } from "titan-raft/engine"
 import { Simulation, TestCluster } from "titan-raft/testing"
 import { Counter } from "./counter.ts"
-
-// #region memory
-const ids = ["n1", "n2", "n3"]
-const network = TransportMemory.makeNetwork({ seed: 1 })
-
-const inMemory = (id: string) =>
-  RaftNode.layer({ configuration: Configuration.ofVoters(ids) }).pipe(
-    Layer.provide(Counter.layer),
-    Layer.provide(TransportMemory.layer({ id, network })),
-    Layer.provide(StorageMemory.layer({ disk: StorageMemory.makeDisk({ clusterId: "counter", nodeId: id }) }))
-  )
-
-it.effect("three nodes elect a leader, which counts", () =>
-  Effect.gen(function*() {
-    const contexts = yield* Effect.forEach(ids, (id) => Layer.build(inMemory(id)))
-    const nodes = contexts.map(Context.get(RaftNode.RaftNode))
-    yield* TestClock.adjust("1 second")
-    const [leader] = yield* Effect.filter(nodes, (node) => Effect.map(node.status, ({ role }) => role === "Leader"))
-    assert.isDefined(leader)
-    assert.strictEqual(yield* TestCluster.whileTimePasses(Counter.on(leader).propose({ add: 2 })), 2)
-  }))
-// #endregion
 
 it.effect("acknowledged commands survive a crash of the leader", () =>
   Effect.gen(function*() {

@@ -1,7 +1,6 @@
 import { Console, Context, Effect, Layer, Schedule, Schema } from "effect"
 import { Configuration, RaftNode, StateMachine, StorageMemory, TransportMemory } from "titan-raft/engine"
 
-// #region machine
 export const Counter = StateMachine.make({
   command: Schema.Struct({ add: Schema.Int }),
   result: Schema.Finite,
@@ -12,7 +11,6 @@ export const Counter = StateMachine.make({
   apply: (total, { add }) => ({ state: total + add, result: total + add }),
   respond: (total) => total
 })
-// #endregion
 
 const ids = ["n1", "n2", "n3"]
 const network = TransportMemory.makeNetwork({ seed: 1 })

@@ -1,6 +1,6 @@
 /**
- * The counter of `counter.ts` on three processes, each composed of a node, files and HTTP. Run it
- * without arguments to see its commands. The servers keep their data in `.titan/counter`.
+ * The machine of `tally.ts` on three processes, each composed of a node, files and HTTP. Run it
+ * without arguments to see its commands. The servers keep their data in `.titan/tally`.
  *
  * `Server.layer` composes the same Layers for you, and adds TLS, tokens, metrics and backups.
  */
@@ -12,7 +12,7 @@ import { createServer } from "node:http"
 import {
   ClientHttp,
   Configuration,
-  RaftClient,
+  Machine,
   RaftClientHttp,
   RaftHttp,
   RaftNode,
@@ -20,11 +20,11 @@ import {
   TransportHttp
 } from "titan-raft/engine"
 import * as KeyValueHttp from "titan-raft/KeyValueHttp"
-import { Counter } from "./counter.ts"
+import { Tally, TallyLive } from "./tally.ts"
 
 const usage = `Commands:
   serve ID    runs the server n1, n2 or n3; a new cluster waits for all three
-  add NUMBER  adds to the counter, and prints the total
+  add NUMBER  adds to the tally, and prints the total
   read        prints the total
 The servers use three ports from FIRST_PORT on (default 7201).`
 
@@ -45,10 +45,9 @@ const urls = new Map(ids.map((id) => [id, `http://${host}:${portOf(id)}`]))
 
 // #region node
 const onDisk = (id: string) =>
-  RaftNode.layer({ configuration: Configuration.ofVoters(ids, urls) }).pipe(
-    Layer.provide(Counter.layer),
+  Machine.serveAlone(TallyLive, RaftNode.layer({ configuration: Configuration.ofVoters(ids, urls) })).pipe(
     Layer.provideMerge(TransportHttp.layer({ id, urls })),
-    Layer.provide(StorageFile.layer({ directory: `.titan/counter/${id}`, clusterId: "counter", nodeId: id }))
+    Layer.provide(StorageFile.layer({ directory: `.titan/tally/${id}`, clusterId: "tally", nodeId: id }))
   )
 // #endregion
 
@@ -75,17 +74,19 @@ const server = (id: string) =>
 const serve = (id: string) => Effect.flatMap(RaftNode.RaftNode, (node) => node.halted).pipe(Effect.provide(server(id)))
 
 /** The client finds the leader. Its retries never add a number twice. */
-const client = RaftClientHttp.layer({ endpoints: [...urls.values()], deadlineMs: 30_000 })
+const client = Tally.layerClient({ alone: true }).pipe(
+  Layer.provide(RaftClientHttp.layer({ endpoints: [...urls.values()], deadlineMs: 30_000 }))
+)
 
-const add = (amount: number) =>
+const add = (by: number) =>
   Effect.gen(function*() {
-    const counter = Counter.on(yield* RaftClient.RaftClient)
-    yield* Console.log(yield* counter.propose({ add: amount }))
+    const tally = yield* Tally.client
+    yield* Console.log(yield* tally.Add({ by }))
   }).pipe(Effect.provide(client))
 
 const read = Effect.gen(function*() {
-  const counter = Counter.on(yield* RaftClient.RaftClient)
-  yield* Console.log(yield* counter.read())
+  const tally = yield* Tally.client
+  yield* Console.log(yield* tally.Total())
 }).pipe(Effect.provide(client))
 
 const [command, ...words] = process.argv.slice(2)

@@ -289,8 +289,12 @@ describe("installed in an empty project", () => {
           assert.match(yield* run(folder, "npx", ["titan", "--version"]), /\d\.\d/)
           assert.match(yield* run(folder, "node", ["counter.ts"]), /^\{ total: 2, read: 2 \}$/m)
 
-          // The test that the README copies from `examples/`; the others run in the project itself.
-          const tests = ["counter.test.ts", ...shown.flatMap(({ path }) => path.endsWith(".test.ts") ? [path] : [])]
+          // The README's test, and one with a simulation; the others run in the project itself.
+          const tests = [
+            "tally.test.ts",
+            "counter.test.ts",
+            ...shown.flatMap(({ path }) => path.endsWith(".test.ts") ? [path] : [])
+          ]
           const tested = yield* run(folder, "npx", ["vitest", "run", "--no-isolate", "--testTimeout=60000", ...tests])
           assert.match(stripVTControlCharacters(tested), new RegExp(`Test Files +${tests.length} passed`))
         })),

@@ -18,7 +18,7 @@ export const quick: Array<string> = [
   "test/layers/client-protocol/RaftClientHttp",
   // The test kit; the counter's test has a short simulation
   "test/testing/{InMemory,TestCluster}",
-  "examples/{cluster,counter,cron,flags,job,queue,reminders}",
+  "examples/{cluster,counter,cron,flags,job,queue,reminders,tally}",
   // The store and the server
   "test/{features/KeyValueStore,layers/kv/KeyValueClient}",
   "test/server/{api/KeyValueHttp,etcd/Port,metrics/Metrics,Server}",

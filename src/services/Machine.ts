@@ -18,6 +18,7 @@ import * as KeyedCommands from "./machine/keys/KeyedCommands.ts"
 import * as Contracts from "./machine/typed/Contract.ts"
 import { chainOf, type ConversionsArgument } from "./machine/typed/Definition.ts"
 import { accessTo } from "./machine/typed/TypedAccess.ts"
+import type { RaftNode } from "./node/NodeService.ts"
 import type * as Durations from "./options/Durations.ts"
 import * as KnownOptions from "./options/KnownOptions.ts"
 import * as Catalog from "./procedures/Catalog.ts"
@@ -29,7 +30,7 @@ import * as Keys from "./procedures/Keys.ts"
 import type { MachineError } from "./procedures/MachineError.ts"
 import * as Procedures from "./procedures/Procedures.ts"
 import type { AnyReply, AnyRequest, Procedure, Reply, Request } from "./procedures/Procedures.ts"
-import { RaftClient } from "./RaftClient.ts"
+import { layerNode, RaftClient } from "./RaftClient.ts"
 import * as StateMachine from "./StateMachine.ts"
 
 export { dropEvents } from "./machine/subscriptions/DroppedEvents.ts"
@@ -40,7 +41,7 @@ export { MachineError } from "./procedures/MachineError.ts"
 export type { Procedure, Reply, Request } from "./procedures/Procedures.ts"
 
 /**
- * The requirement of a machine's `client`. `Machine.serve` and `layerClient` provide it.
+ * The requirement of a machine's `client`. `serve`, `serveAlone` and `layerClient` provide it.
  *
  * @category models
  * @since 0.5.0
@@ -61,7 +62,7 @@ export interface Machine<Id, C extends Procedure, Q extends Procedure, E = never
   readonly client: Context.Service<Id, Clients.Client<C, Q, E>>
   /**
    * Provides `client` without the handlers, as in a remote program. Pass `alone: true` if the
-   * nodes have this machine as their `StateMachine`, instead of the store.
+   * nodes run this machine instead of the store, as with `serveAlone`.
    */
   readonly layerClient: (options?: { readonly alone?: boolean }) => Layer.Layer<Id, never, RaftClient>
   /**
@@ -487,4 +488,33 @@ export const serve = <M extends AnyImplementation, A, E, R>(
   }
   const clients = Layer.mergeAll(Layer.empty, ...implementations.map(({ definition }) => definition.layerClient()))
   return Layer.provideMerge(clients, host(machines)) as never
+}
+
+/**
+ * Runs one machine as the `StateMachine` of a `RaftNode`, without the store, and adds the clients
+ * of that node. They get answers while the node leads. A client that finds the leader is
+ * `layerClient({ alone: true })` with `RaftClientHttp`.
+ *
+ * **Example** (A node that still needs its storage and its transport)
+ *
+ * ```ts
+ * import { Configuration, Machine, RaftNode } from "titan-raft/engine"
+ *
+ * const nodeOf = <Id, S, C extends Machine.Procedure, Q extends Machine.Procedure>(
+ *   machine: Machine.Implementation<Id, S, C, Q>
+ * ) => Machine.serveAlone(machine, RaftNode.layer({ configuration: Configuration.ofVoters(["n1"]) }))
+ * ```
+ *
+ * @category layers
+ * @since 0.6.0
+ */
+export const serveAlone = <Id, S, C extends Procedure, Q extends Procedure, Event, A, E, R>(
+  implementation: Implementation<Id, S, C, Q, Event>,
+  node: Layer.Layer<A | RaftNode, E, R>
+): Layer.Layer<A | Id | RaftClient | RaftNode, E, Exclude<R, StateMachine.StateMachine>> => {
+  if (!("definition" in Object(implementation))) throw withoutHandlers("serveAlone")
+  return implementation.definition.layerClient({ alone: true }).pipe(
+    Layer.provideMerge(layerNode()),
+    Layer.provideMerge(Layer.provide(node, implementation.layer))
+  ) as never
 }

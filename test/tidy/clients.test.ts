@@ -72,7 +72,7 @@ describe("only servers with databases load SQLite", () => {
 const isBuiltOnEngine = (file: string): boolean => /^src\/(?:layers\/kv|features|server)\//.test(file)
 
 describe("the engine loads no feature", () => {
-  it.each(["src/engine.ts", "examples/counter.ts"])("%s", (entry) => {
+  it.each(["src/engine.ts", "examples/counter.ts", "examples/tally.ts"])("%s", (entry) => {
     const loaded = [...loadedBy(entry)]
     assert.include(loaded, "src/services/RaftNode.ts")
     assertNone(loaded.filter(isBuiltOnEngine))
