@@ -49,6 +49,25 @@ describe("election", () => {
     { tags: "slow" }
   )
 
+  it.effect("an idle leader sends each follower a heartbeat in every interval, and stays in office", () =>
+    Effect.gen(function*() {
+      const heard: Array<string> = []
+      const cluster = yield* settled({
+        settings: { heartbeatIntervalMs: 40 },
+        tap: ({ message, to }) => {
+          if (message._tag === "AppendEntries" && message.entries.length === 0) heard.push(to)
+        }
+      })
+      const leader = yield* leaderOf(cluster)
+      const { term } = yield* cluster.node(leader).status
+      for (let interval = 0; interval < 50; interval++) {
+        heard.length = 0
+        yield* TestClock.adjust(40)
+        assert.sameMembers(heard, [...others(cluster, leader)], `interval ${interval}`)
+      }
+      assert.deepInclude(yield* cluster.node(leader).status, { role: "Leader", term })
+    }))
+
   it.effect("when the leader crashes, another one takes over, in a later term", () =>
     Effect.gen(function*() {
       const cluster = yield* settled()

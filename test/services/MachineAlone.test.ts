@@ -1,0 +1,59 @@
+/** Tests a `Machine` on bare Layers. */
+import { assert, describe, it } from "@effect/vitest"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as Result from "effect/Result"
+import * as Rpc from "effect/rpc/Rpc"
+import * as Schema from "effect/Schema"
+import * as TestClock from "effect/testing/TestClock"
+import { Configuration, Machine, RaftNode, StorageMemory, TransportMemory } from "../../src/engine.ts"
+import { whileTimePasses } from "../../src/testing/TestCluster.ts"
+
+const Door = Machine.make("door", {
+  commands: [Rpc.make("Enter", { payload: { name: Schema.String }, success: Schema.Int, primaryKey: (p) => p.name })],
+  queries: [Rpc.make("Count", { success: Schema.Int })],
+  event: Schema.String
+})
+
+const DoorLive = Door.implement({ state: Schema.Int, initial: 0 })({
+  Enter: (count, { name }) => Result.succeed({ state: count + 1, result: count + 1, events: [name] }),
+  Count: (count) => Result.succeed(count)
+})
+
+const ids = ["n1", "n2", "n3"]
+const node = RaftNode.layer({ configuration: Configuration.ofVoters(ids) })
+
+describe("serveAlone", () => {
+  it.effect("gives each node its own machine, with keys and a consumer", () =>
+    Effect.gen(function*() {
+      const network = TransportMemory.makeNetwork({ seed: 1 })
+      const seen: Array<string> = []
+      const guests = () =>
+        Door.layerConsumer("guests", { start: "oldest" }, (name) => Effect.sync(() => void seen.push(name)))
+      const served = Machine.serveAlone(DoorLive, node)
+      const nodes = yield* Effect.forEach(ids, (id) =>
+        Layer.build(
+          guests().pipe(
+            Layer.provideMerge(served),
+            Layer.provide(TransportMemory.layer({ id, network })),
+            Layer.provide(StorageMemory.layer({ disk: StorageMemory.makeDisk({ clusterId: "door", nodeId: id }) }))
+          )
+        ))
+      yield* TestClock.adjust("2 seconds")
+      const statuses = yield* Effect.forEach(nodes, (one) => Context.get(one, RaftNode.RaftNode).status)
+      const leader = nodes[statuses.findIndex(({ role }) => role === "Leader")]
+      assert.isDefined(leader)
+      const door = Context.get(leader, Door.client)
+
+      const replies = yield* whileTimePasses(Effect.forEach(["Ada", "Bo", "Ada"], (name) => door.Enter({ name })))
+      assert.deepStrictEqual(replies, [1, 2, 1])
+      yield* TestClock.adjust("1 second")
+      assert.strictEqual(yield* whileTimePasses(door.Count()), 2)
+      assert.deepStrictEqual(seen, ["Ada", "Bo"])
+    }))
+
+  it("refuses a definition without handlers", () => {
+    assert.throws(() => Machine.serveAlone(Door as never, node), TypeError, "serveAlone needs machines with their")
+  })
+})
