@@ -14,6 +14,7 @@ import type * as Schema from "effect/Schema"
 import type * as Scope from "effect/Scope"
 import { isNodeId, nodeIdRule } from "../domain/NodeId.ts"
 import * as LocalNodes from "./client/LocalNodes.ts"
+import { layerPer } from "./composition/LayerPerService.ts"
 import * as KeyedCommands from "./machine/keys/KeyedCommands.ts"
 import * as Contracts from "./machine/typed/Contract.ts"
 import { chainOf, type ConversionsArgument } from "./machine/typed/Definition.ts"
@@ -32,6 +33,7 @@ import * as Procedures from "./procedures/Procedures.ts"
 import type { AnyReply, AnyRequest, Procedure, Reply, Request } from "./procedures/Procedures.ts"
 import { layerNode, RaftClient } from "./RaftClient.ts"
 import * as StateMachine from "./StateMachine.ts"
+import { Storage } from "./Storage.ts"
 
 export { dropEvents } from "./machine/subscriptions/DroppedEvents.ts"
 export type { Client } from "./procedures/Client.ts"
@@ -492,7 +494,12 @@ export const serve = <M extends AnyImplementation, A, E, R>(
 
 /**
  * Runs one machine as the `StateMachine` of a `RaftNode`, without the store, and adds the clients
- * of that node. They get answers while the node leads. A client that finds the leader is
+ * of that node. Pass the node without its services, and provide its storage and transport to the
+ * result. Each storage gets its own node.
+ *
+ * **Gotchas**
+ *
+ * These clients get answers only while their node leads. A client that finds the leader is
  * `layerClient({ alone: true })` with `RaftClientHttp`.
  *
  * **Example** (A node that still needs its storage and its transport)
@@ -511,10 +518,13 @@ export const serve = <M extends AnyImplementation, A, E, R>(
 export const serveAlone = <Id, S, C extends Procedure, Q extends Procedure, Event, A, E, R>(
   implementation: Implementation<Id, S, C, Q, Event>,
   node: Layer.Layer<A | RaftNode, E, R>
-): Layer.Layer<A | Id | RaftClient | RaftNode, E, Exclude<R, StateMachine.StateMachine>> => {
+): Layer.Layer<A | Id | RaftClient | RaftNode, E, Exclude<R, StateMachine.StateMachine> | Storage> => {
   if (!("definition" in Object(implementation))) throw withoutHandlers("serveAlone")
-  return implementation.definition.layerClient({ alone: true }).pipe(
+  const served = implementation.definition.layerClient({ alone: true }).pipe(
     Layer.provideMerge(layerNode()),
     Layer.provideMerge(Layer.provide(node, implementation.layer))
-  ) as never
+  )
+  // Effect builds a Layer once in a graph, so two uses of `node` would share the first's machine.
+  // `suspend` lets the users of one storage share its node again.
+  return layerPer(Storage, () => Layer.suspend(() => Layer.fresh(served))) as never
 }

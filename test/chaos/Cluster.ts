@@ -100,13 +100,14 @@ const stopMsMax = 10_000
  * Stops a server with SIGTERM, as an operator does. Returns a finding if it did not exit cleanly.
  */
 export const stopGracefully = async (server: Server): Promise<string | undefined> => {
-  const { isReady } = server
+  const { isReady, process: stopped } = server
   const startMs = performance.now()
   const code = await server.stop("SIGTERM")
   const tookMs = performance.now() - startMs
   // A server that is still starting does not handle signals yet.
   if (code === null && !isReady) return undefined
-  if (code === 0 || code === undefined || server.mayFailStorage || (code === 1 && tookMs >= stopMsMax)) return undefined
+  if (code === 0 || code === undefined) return undefined
+  if (code === 1 && (tookMs >= stopMsMax || stopped?.gotDiskError() === true)) return undefined
   return `Processes: ${server.id} ended with ${code}, ${Math.round(tookMs)} ms after SIGTERM`
 }
 

@@ -279,21 +279,13 @@ const refuseConnections: Begin = async (context) => {
   return begun
 }
 
-/** Operations that began before the disk was repaired may still fail for this long. */
-const storageFailsMsMax = 5000
-
-/**
- * Breaks the disk of one server. At the end, the server is started again if it has stopped itself.
- * With `isHarmless`, it must not stop.
- */
+/** Breaks the disk of one server. At the end, the server is started again if it has stopped. */
 const disk = (
-  faultsOf: (draws: Draws) => { readonly what: string; readonly faults: Parameters<typeof setFaults>[1] },
-  isHarmless = false
+  faultsOf: (draws: Draws) => { readonly what: string; readonly faults: Parameters<typeof setFaults>[1] }
 ) =>
   onServer(async ({ draws }, server) => {
     const { faults, what } = faultsOf(draws)
     const control = server.settings.controlDir
-    const settled = isHarmless ? () => {} : server.expectStorageFailure()
     setFaults(control, faults)
     return {
       what: `${server.id}${what}`,
@@ -301,11 +293,7 @@ const disk = (
         setFaults(control, {})
         // A server that met the fault exits soon.
         await sleep(500)
-        if (server.isRunning) setTimeout(settled, storageFailsMsMax).unref()
-        else {
-          server.start()
-          settled()
-        }
+        server.start()
       }
     }
   })
@@ -317,7 +305,7 @@ const slowDisk = disk((draws) => {
 const stalledDisk = disk(() => ({ what: "", faults: { stall: true } }))
 const fullDisk = disk(() => ({ what: "", faults: { full: true } }))
 const failingSync = disk(() => ({ what: "", faults: { failSync: true } }))
-const shortWrites = disk(() => ({ what: "", faults: { shortWrites: true } }), true)
+const shortWrites = disk(() => ({ what: "", faults: { shortWrites: true } }))
 
 export const faults = {
   "kill": kill,

@@ -149,13 +149,15 @@ const transfer: Begin = async (context) => {
 const snapshot: Begin = async ({ cluster, draws, violate }) => {
   const up = cluster.present.filter(({ isUp }) => isUp)
   const asked = draws.happens(0.5) ? up : draws.shuffled(up).slice(0, 1)
+  const processes = asked.map((server) => server.process)
   const replies = await Promise.all(
     asked.map(({ url }) => askOnce(url, { method: "POST", path: "/v1/snapshot", timeoutMs: 5000 }))
   )
   for (const [i, reply] of replies.entries()) {
     const server = asked[i]
     const isStrange = reply._tag === "Answered" && reply.status !== 200
-      && !(reply.status === 507 && server?.mayFailStorage === true && bodyOf(reply.text)._tag === "SnapshotFailed")
+      && !(reply.status === 507 && processes[i]?.gotDiskError() === true &&
+        bodyOf(reply.text)._tag === "SnapshotFailed")
     if (isStrange) violate(`Snapshots: ${server?.id} answered ${reply.status} ${reply.text.slice(0, 200)}`)
   }
   return {

@@ -71,9 +71,9 @@ export class Server {
   /** Number of starts. */
   incarnation = 0
   isPaused = false
+  /** The latest start. */
+  process: Process | undefined
   readonly #connected = new Set<string>()
-  /** Number of disk faults that the server may still notice. */
-  #storageFaults = 0
   #child: ChildProcess | undefined
   /** True if the harness has stopped the current process. */
   #asked = { toEnd: false }
@@ -105,17 +105,6 @@ export class Server {
     return this.isRunning && this.#connected.has(id)
   }
 
-  /** True while a disk fault may fail a snapshot or a planned stop. */
-  get mayFailStorage(): boolean {
-    return this.#storageFaults > 0
-  }
-
-  /** Expects storage errors from now on, until the returned function is called. */
-  expectStorageFailure(): () => void {
-    this.#storageFaults++
-    return () => void this.#storageFaults--
-  }
-
   get isRunning(): boolean {
     return this.#child !== undefined && this.#child.exitCode === null && this.#child.signalCode === null
   }
@@ -141,7 +130,9 @@ export class Server {
     })
     this.#child = child
     const mark = errorMark(controlDir, child.pid ?? 0)
-    const source: Process = { id: this.id, gotDiskError: () => existsSync(mark) }
+    let gotDiskError = (): boolean => existsSync(mark)
+    const source: Process = { id: this.id, gotDiskError: () => gotDiskError() }
+    this.process = source
     const last: Array<string> = []
     for (const stream of [child.stdout, child.stderr]) {
       let rest = ""
@@ -156,9 +147,11 @@ export class Server {
     // "close" comes after all output has been read.
     child.once("close", (code, signal) => {
       this.#log.write(`--- ended: code ${code}, signal ${signal}\n`)
-      this.#onEnd(this, { ...source, incarnation, code, signal, isWanted: asked.toEnd, said: last })
       // A later process may get the same id.
+      const isMarked = existsSync(mark)
+      gotDiskError = () => isMarked
       rmSync(mark, { force: true })
+      this.#onEnd(this, { ...source, incarnation, code, signal, isWanted: asked.toEnd, said: last })
     })
   }
 

@@ -9,6 +9,9 @@ import type { Timeline } from "./Timeline.ts"
 /** Output of a server that stops because its disk failed. */
 const storageFailure = /ENOSPC|EIO|disk is full|injected disk fault|cannot be (?:written|synced)|StorageError/
 
+/** The errors that the faulty disk injects. An exit must name one, because a full disk passes. */
+const injected = /ENOSPC|EIO/
+
 /** Errors that follow a failed disk, but don't name it. */
 const consequences = /the node has stopped|no room for a snapshot/
 
@@ -31,8 +34,7 @@ export class Watch {
     if (message === "leads the cluster" && typeof term === "number") this.sawLeader(server.id, term)
     const isNode = level === "ERROR" || level === "FATAL"
     const isAboutDisk = storageFailure.test(text) || (isNode && consequences.test(text))
-    if (isAboutDisk && server.gotDiskError()) return
-    if (isNode || defects.test(text)) {
+    if (defects.test(text) || (isNode && !(isAboutDisk && server.gotDiskError()))) {
       this.#recording.violate(`Logs: ${server.id}: ${text.slice(0, 600)}`)
     }
   }
@@ -53,7 +55,7 @@ export class Watch {
     this.#timeline.note("ended", { id, incarnation, code, signal, isWanted })
     if (isWanted) return
     const text = said.join("\n")
-    if (code === 1 && storageFailure.test(text) && gotDiskError()) {
+    if (code === 1 && injected.test(text) && !defects.test(text) && gotDiskError()) {
       this.#timeline.note("stopped on its disk", { id, said: said.at(-1) })
       return
     }

@@ -276,7 +276,9 @@ describe("the watch", () => {
     watch.onEnd(ended(false, 1, "titan: could not write: EIO"))
     watch.onEnd(ended(true, 1, "TypeError"))
     watch.onEnd(ended(true, 0, ""))
-    assert.lengthOf(recording.violations, 3)
+    watch.onEnd(ended(true, 1, "ENOSPC, and later a TypeError"))
+    watch.onEnd(ended(true, 1, "StorageError: checksum mismatch"))
+    assert.lengthOf(recording.violations, 5)
   })
 
   it("reports errors about a full disk only if no disk fault was injected", () => {
@@ -304,6 +306,7 @@ describe("the watch", () => {
     watch.onLine(source(false), line("ERROR", "the node has stopped"), "the node has stopped")
     watch.onLine(source(false), line("TEXT", ""), "Uncaught TypeError: x is undefined")
     watch.onLine(source(false), line("ERROR", ""), "a connection has ended with a defect")
-    assert.lengthOf(recording.violations, 3)
+    watch.onLine(source(true), line("ERROR", ""), "the node has stopped: TypeError")
+    assert.lengthOf(recording.violations, 4)
   })
 })

@@ -54,7 +54,6 @@ it("a disk error excuses the exit of its own process, even after the fault, and 
   await run()
   assert.deepStrictEqual(recording.violations, [])
 
-  server.expectStorageFailure()
   await run()
   await server.closeLog()
   assert.lengthOf(recording.violations, 1)

@@ -53,6 +53,25 @@ describe("serveAlone", () => {
       assert.deepStrictEqual(seen, ["Ada", "Bo"])
     }))
 
+  it.effect("builds one node for each storage, even if one graph uses the same Layer for several", () =>
+    Effect.gen(function*() {
+      const single = RaftNode.layer({ configuration: Configuration.ofVoters(["n1"]) })
+      const served = Machine.serveAlone(DoorLive, single)
+      const clients: Array<typeof Door.client.Service> = []
+      const user = () => Layer.effectDiscard(Effect.map(Door.client, (client) => clients.push(client)))
+      const clusterOf = (clusterId: string) =>
+        Layer.merge(Layer.provide(user(), served), Layer.provide(user(), served)).pipe(
+          Layer.provide(TransportMemory.layer({ id: "n1", network: TransportMemory.makeNetwork({ seed: 1 }) })),
+          Layer.provide(StorageMemory.layer({ disk: StorageMemory.makeDisk({ clusterId, nodeId: "n1" }) }))
+        )
+      yield* Layer.build(Layer.merge(clusterOf("front"), clusterOf("back")))
+      const doors = [...new Set(clients)]
+      assert.deepStrictEqual([clients.length, doors.length], [4, 2])
+      yield* TestClock.adjust("2 seconds")
+      const counts = yield* whileTimePasses(Effect.forEach(doors, (door, i) => door.Enter({ name: `guest ${i}` })))
+      assert.deepStrictEqual(counts, [1, 1])
+    }))
+
   it("refuses a definition without handlers", () => {
     assert.throws(() => Machine.serveAlone(Door as never, node), TypeError, "serveAlone needs machines with their")
   })
