@@ -10,7 +10,7 @@ import { declarable } from "../machine/compatibility/Agreement.ts"
 import * as CommandGuard from "../machine/compatibility/CommandGuard.ts"
 import { isTooNew } from "../machine/compatibility/CommandLevels.ts"
 import { stateChangesSince } from "../machine/compatibility/StartupCheck.ts"
-import { restoring } from "../machine/compatibility/StateRestoring.ts"
+import { keepState, refused, restoring } from "../machine/compatibility/StateRestoring.ts"
 import { owning } from "../machine/decorators/OwnedResults.ts"
 import { adopted } from "../machine/decorators/WrappedMachine.ts"
 import * as NamedRequests from "../machine/encoding/NamedRequests.ts"
@@ -173,10 +173,19 @@ export class NamedMachine implements Hosted {
     if (level > 0) this.machine.levels?.onLevel?.(level, index)
   }
 
+  #begin(initial: Uint8Array): void {
+    try {
+      this.#running?.initial?.replace(initial)
+    } catch (cause) {
+      const problem = `this program cannot read the state that the state machine ${this.name} began with`
+      throw refused(`${problem} (${Reply.describe(cause)})`, keepState)
+    }
+  }
+
   /** Applies the command that opens the machine, or changes its level or schema. */
   open(opening: NamedRequests.Opening, index: LogIndex): void {
     const before = this.#opened
-    if (before === undefined && opening.initial !== undefined) this.#running?.initial?.replace(opening.initial)
+    if (before === undefined && opening.initial !== undefined) this.#begin(opening.initial)
     const opened = openedBy(before, opening, index)
     this.#use(opened)
     if (opened.level !== before?.level) this.#tellLevel(opened)
