@@ -495,7 +495,7 @@ export const serve = <M extends AnyImplementation, A, E, R>(
 /**
  * Runs one machine as the `StateMachine` of a `RaftNode`, without the store, and adds the clients
  * of that node. Pass the node without its services, and provide its storage and transport to the
- * result. Each storage gets its own node.
+ * result. Each storage gets its own node, so call this once for a storage, and reuse the result.
  *
  * **Gotchas**
  *
