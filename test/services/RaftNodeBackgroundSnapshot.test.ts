@@ -51,7 +51,7 @@ it.effect("commands commit while every server holds a snapshot open, and no snap
     yield* TestClock.adjust(100)
     const snapshots = yield* Fiber.join(taking)
     assert.deepStrictEqual(snapshots.map(({ last }) => last.index), cluster.ids.map(() => lastApplied))
-    assert.deepStrictEqual(saved.map((text) => text.match(/before|during/g)), cluster.ids.map(() => ["before"]))
+    assert.deepStrictEqual(saved.map((text) => text.match(/before|during/g)?.join()), cluster.ids.map(() => "before"))
 
     // Each server now starts from its snapshot, and applies the later commands once.
     for (const id of cluster.ids) yield* cluster.crash(id)
