@@ -40,6 +40,10 @@ describe("programs on a simulated cluster", () => {
     )
   }
 
+  it("handle each event after four dead programs and a new leader", { tags: "long/seeds" }, () => {
+    assertHeld(Programs.hunt([246_491_067], { features: ["deliveries"], shrink: false }))
+  })
+
   it("may hold a lock whose grant arrives after its cluster was replaced", { tags: "slow" }, () => {
     assertHeld(Programs.hunt([76], { features: ["locks"], shrink: false }))
   })

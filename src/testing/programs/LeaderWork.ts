@@ -14,6 +14,8 @@ export const make = (servers: Servers): (program: Program) => WhileLeading => {
   const hosts = new WeakMap<object, Program>()
   const claim = (program: Program, node: object): Effect.Effect<void> =>
     Effect.suspend(() => {
+      // A new leader wakes dead programs too. They would freeze while they hold the node's permits.
+      if (program.isDead) return Effect.never
       const host = hosts.get(node) ?? program
       if (host !== program && !host.isDead) return Effect.delay(claim(program, node), pauseMs)
       hosts.set(node, program)
