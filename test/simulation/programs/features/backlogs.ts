@@ -200,8 +200,12 @@ class BacklogRun implements Session {
     if (this.#isOfLevel4 && !this.#shape.endsInTransactions) checkReleases(stage, history)
     yield* Operator.compareServers(stage, program)
     const queues = yield* Effect.forEach([...this.#queues, Probe.probeQueue], opener(current, program))
-    // A record can be removed without its key of expiry.
-    yield* Operator.empty(program, queues, (key) => this.#shape.keeping > 0 && key.includes("/expiring/"), () => false)
+    const mayStay = (key: string): boolean =>
+      // A record can be removed without its key of expiry.
+      (this.#shape.keeping > 0 && key.includes("/expiring/"))
+      // Transactions follow the rules of level 2, which don't know the errors that a leader adds.
+      || (this.#shape.endsInTransactions && key.includes("/errors/"))
+    yield* Operator.empty(program, queues, mayStay, () => false)
   })
 }
 
