@@ -13,9 +13,10 @@ const modulesIn = (directory: string): ReadonlyMap<string, string> => {
     readFileSync(join(directory, "package.json"), "utf8")
   )
   return new Map(
-    Object.entries(exports).flatMap(([path, target]) =>
-      typeof target === "string" ? [] : [[path.slice(2) || "index", join(directory, target["titan-source"] ?? "")]]
-    )
+    Object.entries(exports).flatMap(([path, target]) => {
+      const source = typeof target === "string" ? undefined : target["titan-source"]
+      return source === undefined ? [] : [[path.slice(2) || "index", join(directory, source)]]
+    })
   )
 }
 

@@ -24,6 +24,7 @@ const madeByTitan = new Set([
   "Locks.PromiseLocks",
   "Cron.CronPromises",
   "StateMachine.Machine",
+  "Machine.Machine",
   "StateMachines.MachineClient",
   "Queue.Queue",
   "QueueApi.JobQueue",
