@@ -112,6 +112,8 @@ const simulate = Effect.fnUntraced(function*(seed: number, rounds: number, resto
   assert.isAtLeast(periods.at(-1)?.last ?? 0, end)
   // Only a server that is killed forgets entries.
   if (!kills) assert.lengthOf(periods, 1)
+  // Followers learn of a late base within a minute.
+  yield* TestClock.adjust("60 seconds")
   for (const id of cluster.ids) {
     const { lagMs, problem } = started.status(id)
     assert.deepStrictEqual([lagMs, problem], [0, undefined], id)
