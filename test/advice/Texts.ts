@@ -38,6 +38,7 @@ interface Node {
 const placeholders: ReadonlyArray<readonly [RegExp, string]> = [
   [/ \? "/, ""],
   [/^called$/, "…"],
+  [/^words\.map\(shellWord\)/, "… "],
   [/^(?:peers|given)$/, "--peer ID=URL"],
   [/url|here|address/i, "URL"],
   [/directory/, "DIR"],
