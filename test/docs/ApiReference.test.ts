@@ -47,7 +47,7 @@ describe("the API reference", () => {
   it("names the functions that a module exports itself, without those of its namespaces", () => {
     assert.include(
       pages.get("promise.md"),
-      `import { upgrade, connect, serve, serveInMemory } from "titan-raft/promise"`
+      `import { dropEvents, upgrade, connect, serve, serveInMemory } from "titan-raft/promise"`
     )
   })
 
