@@ -28,6 +28,7 @@ import type { Socket as Stream } from "node:net"
 import type { Duplex } from "node:stream"
 import * as NodeWS from "ws"
 import { LinkedSet } from "../../support/LinkedMap.ts"
+import * as DecodingErrors from "./DecodingErrors.ts"
 import * as NodeHttpServerRequest from "./platform/NodeHttpServerRequest.ts"
 
 const unreadBytesMax = 1 << 20
@@ -333,7 +334,7 @@ export const protocol = <C = never>(options: Options<C>) =>
     const { door, forwarding, notified, onClosed, onSent = () => {} } = options
     const { disconnects: closed } = protocol
     const disconnects = onClosed === undefined ? closed : yield* afterClosing(closed, onClosed)
-    const serveRpc = Effect.catchDefect(httpEffect, (defect) =>
+    const serveRpc = Effect.catchDefect(DecodingErrors.unlogged(httpEffect), (defect) =>
       Effect.as(isBroken(defect) ? Effect.void : logDefect(ended, Cause.die(defect)), HttpServerResponse.empty()))
     yield* router.add("GET", options.path, routed(options, serveRpc))
     if (forwarding !== undefined) {

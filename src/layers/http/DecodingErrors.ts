@@ -1,0 +1,16 @@
+/** Keeps a caller's malformed messages out of the server's log. */
+import * as Effect from "effect/Effect"
+import * as Logger from "effect/Logger"
+
+/** Effect 4.2.3 logs this for each such message, and has no tag or option for it. */
+const line = "Error decoding RPC message"
+
+const filtered = (loggers: ReadonlySet<Logger.Logger<unknown, unknown>>): Logger.Logger<unknown, void> =>
+  Logger.make((entry) => {
+    if (Array.isArray(entry.message) && entry.message[0] === line) return
+    for (const logger of loggers) logger.log(entry)
+  })
+
+/** Serves a connection. The caller gets the error, and could otherwise fill the log with it. */
+export const unlogged = <A, E, R>(serve: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
+  Effect.updateService(serve, Logger.CurrentLoggers, (loggers) => new Set([filtered(loggers)]))
