@@ -126,7 +126,7 @@ describe("the README", () => {
       }), { tags: leader === "n2" ? "slow" : "long/tutorials" })
   }
 
-  it.live("has a counter that works with the machine's own Node, and stops its servers", () =>
+  it.live("has a tally that works with the machine's own Node, and stops its servers", () =>
     Effect.gen(function*() {
       const { run } = yield* clone
       assert.strictEqual(yield* run(`${blockWith("replica.ts")}wait`), "2\n5\n")

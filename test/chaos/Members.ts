@@ -155,10 +155,10 @@ const snapshot: Begin = async ({ cluster, draws, violate }) => {
   )
   for (const [i, reply] of replies.entries()) {
     const server = asked[i]
-    const isStrange = reply._tag === "Answered" && reply.status !== 200
-      && !(reply.status === 507 && processes[i]?.gotDiskError() === true &&
-        bodyOf(reply.text)._tag === "SnapshotFailed")
-    if (isStrange) violate(`Snapshots: ${server?.id} answered ${reply.status} ${reply.text.slice(0, 200)}`)
+    if (reply._tag !== "Answered" || reply.status === 200) continue
+    const isOfDisk = reply.status === 507 && processes[i]?.gotDiskError() === true
+    if (isOfDisk && bodyOf(reply.text)._tag === "SnapshotFailed") continue
+    violate(`Snapshots: ${server?.id} answered ${reply.status} ${reply.text.slice(0, 200)}`)
   }
   return {
     what: asked.map(({ id }, i) => `${id} ${said(replies[i] ?? { _tag: "Unknown", why: "" })}`).join(", "),
