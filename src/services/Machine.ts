@@ -492,6 +492,10 @@ export const serve = <M extends AnyImplementation, A, E, R>(
   return Layer.provideMerge(clients, host(machines)) as never
 }
 
+/** A node that has its `StateMachine` would run that one, and ignore the implementation. */
+type WithoutMachine<R> = StateMachine.StateMachine extends R ? unknown
+  : "This node already has a StateMachine. Pass RaftNode.layer(options) without it"
+
 /**
  * Runs one machine as the `StateMachine` of a `RaftNode`, without the store, and adds the clients
  * of that node. Pass the node without its services, and provide its storage and transport to the
@@ -517,7 +521,7 @@ export const serve = <M extends AnyImplementation, A, E, R>(
  */
 export const serveAlone = <Id, S, C extends Procedure, Q extends Procedure, Event, A, E, R>(
   implementation: Implementation<Id, S, C, Q, Event>,
-  node: Layer.Layer<A | RaftNode, E, R>
+  node: Layer.Layer<A | RaftNode, E, R> & WithoutMachine<R>
 ): Layer.Layer<A | Id | RaftClient | RaftNode, E, Exclude<R, StateMachine.StateMachine> | Storage> => {
   if (!("definition" in Object(implementation))) throw withoutHandlers("serveAlone")
   const served = implementation.definition.layerClient({ alone: true }).pipe(

@@ -2,10 +2,12 @@
 // @effect-diagnostics missingEffectError:off
 import { describe, expectTypeOf, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
 import * as Result from "effect/Result"
 import * as Rpc from "effect/rpc/Rpc"
 import * as Schema from "effect/Schema"
 import * as Machine from "../../src/services/Machine.ts"
+import type * as RaftNode from "../../src/services/RaftNode.ts"
 import * as TestCluster from "../../src/testing/TestCluster.ts"
 import { Free, Hold, Holder, Seat, SeatLive, Taken } from "./procedures/seats.ts"
 
@@ -33,7 +35,7 @@ export const Literals = Seat.implement({
   Holder: ({ status }) => Result.succeed(status)
 })
 
-export const mistakes = (seat: Client): ReadonlyArray<unknown> => [
+export const mistakes = (seat: Client, node: ReturnType<typeof RaftNode.layer>): ReadonlyArray<unknown> => [
   Seat.implement(ok)(handlers),
   Seat.implement({ ...ok, usesTime: true })({ ...others, Hold: () => Result.succeed(timed) }),
   // @ts-expect-error: a handler is missing
@@ -60,6 +62,9 @@ export const mistakes = (seat: Client): ReadonlyArray<unknown> => [
   Machine.make("seat", { commands: [Rpc.make("Put", { payload: Schema.Int })], queries: [Holder] }),
   // @ts-expect-error: another state needs a conversion
   Machine.upgrade(SeatLive, Next.implement(ok)(handlers)),
+  Machine.serveAlone(SeatLive, node),
+  // @ts-expect-error: the node already has a machine
+  Machine.serveAlone(SeatLive, Layer.provide(node, Literals.layer)),
   // @ts-expect-error: the payload has another type
   seat.Hold({ name: 1 }),
   // @ts-expect-error: only queries can be watched
