@@ -494,7 +494,7 @@ export const serve = <M extends AnyImplementation, A, E, R>(
 
 /** A node that has its `StateMachine` would run that one, and ignore the implementation. */
 type WithoutMachine<R> = StateMachine.StateMachine extends R ? unknown
-  : "This node already has a StateMachine. Pass RaftNode.layer(options) without it"
+  : "This node already has a StateMachine. Pass RaftNode.layer(options) without providing one"
 
 /**
  * Runs one machine as the `StateMachine` of a `RaftNode`, without the store, and adds the clients

@@ -32,6 +32,7 @@ describe("checkService aims its faults", { tags: "slow" }, () => {
   it.effect("a pause outlasts a long ttl, and the last line of the report repeats it", () =>
     Effect.gen(function*() {
       const service = ledger(false, { ttl: "3 minutes" })
+      // With this seed, the pause alone breaks the service, so the report names no other fault.
       const { message } = yield* Effect.flip(Simulation.checkService(service, { ...brief, firstSeed: 3 }))
       const story = message.split("\n\n")[1] ?? ""
       assert.match(

@@ -11,6 +11,6 @@ const filtered = (loggers: ReadonlySet<Logger.Logger<unknown, unknown>>): Logger
     for (const logger of loggers) logger.log(entry)
   })
 
-/** Serves a connection. The caller gets the error, and could otherwise fill the log with it. */
+/** Runs `serve` without logging decoding errors. The caller still gets them. */
 export const unlogged = <A, E, R>(serve: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
   Effect.updateService(serve, Logger.CurrentLoggers, (loggers) => new Set([filtered(loggers)]))
