@@ -107,6 +107,8 @@ const memoryOf = (running: RunningVersion): NonNullable<NodeHooks["stateInHeap"]
   // A plain object is its own tree.
   copyBytes: () => isJsonText(running.current.definition.schemas.state) ? 0 : running.current.held.size.objectBytes,
   drop: () => {
+    // The snapshot of a machine that has not begun has no state to restore.
+    if (running.number !== running.current.definition.version) return
     running.current.release()
     running.keys.clear()
   },

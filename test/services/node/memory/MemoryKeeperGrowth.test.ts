@@ -1,0 +1,84 @@
+/** Tests machines that have grown since their latest snapshot, so that their size is unknown. */
+import { assert, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Schema from "effect/Schema"
+import * as TestClock from "effect/testing/TestClock"
+import { CopyWork } from "../../../../src/services/node/memory/CopyWork.ts"
+import { MemoryKeeper } from "../../../../src/services/node/memory/MemoryKeeper.ts"
+import { reducer, StateMachine } from "../../../../src/services/StateMachine.ts"
+import { FakeHeap } from "./fakeHeap.ts"
+
+/** Starts a keeper after the replay of one entry, which has left `live` bytes in the heap. */
+const setup = Effect.fnUntraced(function*(sizeBytes: number, live: number) {
+  const done: Array<string> = []
+  const heap = new FakeHeap()
+  const copyWork = new CopyWork(undefined)
+  const snapshot = { sizeBytes, last: { index: 1 } }
+  const keeper = new MemoryKeeper({
+    machine: { nodeHooks: { stateInHeap: { copyBytes: () => 0, drop: () => done.push("drop") } } },
+    state: () => ({ id: "n1", lastApplied: 2, snapshot }),
+    now: () => 0,
+    options: {},
+    partList: [],
+    compactor: { released: Effect.void },
+    copyWork,
+    subscriptions: { pausedFor: (work: unknown) => work },
+    takeSnapshot: Effect.sync(() => done.push("snapshot"))
+  } as never, heap)
+  keeper.rooms.announce = () => Effect.void
+  heap.collect(live)
+  yield* Effect.forEach(keeper.loops, (loop) => Effect.forkChild(loop))
+  yield* TestClock.adjust(1000)
+  return { copyWork, done, heap, keeper, snapshot }
+})
+
+it.effect("a machine is dropped for a received snapshot, even if its own latest one was small", () =>
+  Effect.gen(function*() {
+    const { done, keeper } = yield* setup(10, 700_000)
+    yield* keeper.withRoom(Effect.sync(() => done.push("read")))
+    assert.deepStrictEqual(done.slice(-2), ["drop", "read"])
+  }))
+
+it.effect("a server measures its machines once if its start has filled much of the heap", () =>
+  Effect.gen(function*() {
+    assert.deepStrictEqual((yield* setup(10, 600_000)).done, ["snapshot"])
+    assert.deepStrictEqual((yield* setup(10, 100_000)).done, [])
+  }))
+
+it.effect("hashing that began on a small state does not hide its growth", () =>
+  Effect.gen(function*() {
+    const { copyWork, heap, keeper, snapshot } = yield* setup(100, 10_000)
+    yield* Effect.forkChild(copyWork.run("hashing", Effect.never))
+    yield* TestClock.adjust(1000)
+    snapshot.sizeBytes = 100_000
+    heap.collect(780_000)
+    yield* TestClock.adjust(1000)
+    assert.isTrue(keeper.limit().isReached)
+  }))
+
+it.effect("the copy of a large state does not count as growth, also after the hashing of a small one", () =>
+  Effect.gen(function*() {
+    const { copyWork, heap, keeper, snapshot } = yield* setup(100, 300_000)
+    yield* Effect.forkChild(copyWork.run("hashing", Effect.sleep(500)))
+    yield* TestClock.adjust(1000)
+    snapshot.sizeBytes = 30_000
+    yield* Effect.forkChild(copyWork.run("hashing", Effect.never))
+    yield* TestClock.adjust(1000)
+    heap.collect(780_000)
+    yield* TestClock.adjust(1000)
+    assert.strictEqual(keeper.limit().used, 300_000)
+  }))
+
+it.effect("a machine that has not begun keeps the cluster's initial state, which no snapshot has", () =>
+  Effect.gen(function*() {
+    const machineOf = (initial: number) =>
+      Effect.provide(
+        StateMachine,
+        reducer({ version: 2, command: Schema.Int, state: Schema.Int, initial, apply: (_, next) => next }).layer
+      )
+    const ofCluster = (yield* machineOf(7)).format?.initial?.encoded() ?? assert.fail("no initial state")
+    const machine = yield* machineOf(0)
+    machine.format?.initial?.replace(ofCluster)
+    machine.nodeHooks?.stateInHeap?.drop?.()
+    assert.deepStrictEqual(machine.format?.initial?.encoded(), ofCluster)
+  }))
