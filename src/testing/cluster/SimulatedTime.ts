@@ -246,18 +246,19 @@ export class SimulatedTime implements Scheduler.Scheduler, Scheduler.SchedulerDi
 
   /** Takes steps until Node has something to run between two of them. */
   readonly #turn = (): void => {
-    const hasTicks = this.#hasTicks
+    // Node runs all ticks at the end of a slice. So steps wait for them in every turn, and their
+    // order doesn't depend on real time.
+    const stepsMax = this.#hasTicks ? 0 : turnStepsMax
     let hasMore = true
     this.#turns++
-    this.#hasMicrotasks = hasTicks
+    this.#hasMicrotasks = false
     this.#hasTicks = false
     this.#isInTurn = true
     try {
-      for (let steps = 0; hasMore && steps < turnStepsMax; steps++) {
+      for (let steps = 0; hasMore && steps < stepsMax; steps++) {
         this.#latest = undefined
         if (this.#tasks.length > 0) this.#runTasks()
-        // Streams go on through chains of ticks, between which no work is to be seen.
-        else if (!hasTicks) hasMore = this.#advance()
+        else hasMore = this.#advance()
         if (this.#hasMicrotasks || !this.#seesPromises) break
       }
     } finally {
