@@ -61,6 +61,24 @@ describe("a replay", () => {
     assert.deepStrictEqual(await jobs.logs("a"), ["begins", "round", "round", "news"])
   })
 
+  it("knows the call behind a line of the log, although its worker has died at once", async () => {
+    const { advance, jobs, titan } = await start()
+    await jobs.add(1, { id: "a", keep: "1 day", attempts: 5 })
+    await jobs.send("a", "message", "hello")
+    for (const isKilled of [true, true, false]) {
+      const client = titan.connect()
+      void client.queue("jobs").workflow((_, job) =>
+        Promise.all([
+          // The last run passes its line at once, as a replay may.
+          Promise.resolve(isKilled && job.log("begins")).then(() => job.step("first", () => 1)),
+          job.step("second", () => isKilled ? client.kill() : 2),
+          job.waitFor("message")
+        ]), { ttl: "3 seconds" })
+      await advance("10 seconds")
+    }
+    assert.deepStrictEqual((await jobs.get("a"))?.result, [1, 2, "hello"])
+  })
+
   it("lets a timer of the work win against a step again", async () => {
     const { advance, jobs, seen, titan } = await start()
     void jobs.work(async (_, job) => {

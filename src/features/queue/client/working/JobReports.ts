@@ -59,10 +59,12 @@ export class Reports {
       if (fiber.getRef(Within) !== undefined) return report(true)
       const pending = this.#pending ??= new Set()
       const latch = Latch.makeUnsafe()
+      const end = Effect.sync(() => void (pending.delete(latch) && latch.openUnsafe()))
       return Effect.acquireUseRelease(
         Effect.sync(() => pending.add(latch)),
         () => report(false),
-        () => Effect.sync(() => void (pending.delete(latch) && latch.openUnsafe()))
+        // The work reacts only afterwards, and no outcome must be stored before its next call.
+        () => this.#steps === undefined ? end : Effect.forkDetach(Effect.andThen(this.#steps.settle, end))
       )
     })
     const dropped = (error: RequestError) => this.#worker.warnOfRoom("progress and logs are dropped", error)
