@@ -5,6 +5,7 @@
  */
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import * as Redacted from "effect/Redacted"
@@ -29,8 +30,9 @@ const start = Effect.fnUntraced(function*(alone: boolean) {
   const serving = alone
     ? Server.layer({ ...options, stateMachine: TillLive.layer })
     : Server.layer({ ...options, machines: { till: TillLive } })
-  const services = yield* Till.layerConsumer("mail", { start: "oldest" }, () => Effect.fail("no\u001b[2J\u009b\nmail"))
-    .pipe(Layer.provideMerge(Till.layerClient({ alone })), Layer.provide(serving), Layer.build)
+  const services = yield* Till.layerClient({ alone }).pipe(Layer.provide(serving), Layer.build)
+  const consumer = yield* Till.layerConsumer("mail", { start: "oldest" }, () => Effect.fail("no\u001b[2J\u009b\nmail"))
+    .pipe(Layer.launch, Effect.provide(services), Effect.forkScoped)
   const url = server.peers.n1
   const titan = (line: string, { token } = admin) =>
     Titan.runHere(line.split(" "), { TITAN_ENDPOINTS: url, TITAN_TOKEN: token, TITAN_TIMEOUT_MS: "30000" })
@@ -40,14 +42,14 @@ const start = Effect.fnUntraced(function*(alone: boolean) {
       schedule: Schedule.spaced(50),
       times: 400
     })
-  return { url, titan, statusWith, till: yield* Effect.provide(Till.client, services) }
+  return { url, consumer, titan, statusWith, till: yield* Effect.provide(Till.client, services) }
 })
 
 it.live.each([false, true])(
   "an operator sees a failing consumer and drops it; the machine runs alone: %s",
   (alone) =>
     Effect.gen(function*() {
-      const { statusWith, till, titan, url } = yield* start(alone)
+      const { consumer, statusWith, till, titan, url } = yield* start(alone)
       yield* statusWith("CONSUMER")
       yield* till.Pay({ order: "a", cents: 1 })
       yield* till.Emit({ events: ["b".repeat(1000)] })
@@ -87,6 +89,8 @@ it.live.each([false, true])(
       const forbidden = yield* titan(advised, writer)
       assert.deepStrictEqual([forbidden.code, forbidden.stderr.includes("admin")], [1, true], forbidden.stderr)
 
+      // A consumer that still runs registers again after the drop.
+      yield* Fiber.interrupt(consumer)
       const dropped = yield* titan(advised)
       assert.strictEqual(dropped.code, 0, dropped.stderr)
       assert.match(dropped.stdout, /gave up 2 events\n.*it goes on with new events/)
