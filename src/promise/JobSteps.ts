@@ -135,10 +135,6 @@ const contextOfStep = ({ locks }: Attempt) => {
   return <A>(within: StepWork | undefined, work: () => Promise<A> | A) => here(() => locks.enterStep(within, work))
 }
 
-/** An error after an abort is no outcome of the step, so the history must not keep it. */
-const unlessAborted = <A>({ controller: { signal } }: Attempt, work: () => Promise<A>): Effect.Effect<A, unknown> =>
-  signal.aborted ? Effect.interrupt : Effect.catchIf(fromProgram(work), () => signal.aborted, () => Effect.interrupt)
-
 const functionProblem = (given: unknown, example: string): string | undefined =>
   typeof given === "function" ? undefined : `wrong arguments; write ${example}`
 
@@ -159,14 +155,23 @@ export const stepsOf = (attempt: Attempt): Steps & { readonly patched: (name: st
   let host: StepHost | undefined
   const call = <A>(effect: Effect.Effect<A, unknown>, kind: "step" | "wait" = "wait"): Promise<A> =>
     (host ??= new StepHost(attempt)).call(effect, kind)
+  const isStopped = (): boolean => attempt.controller.signal.aborted || host?.hasRefused === true
+  /** An error after a stop is no outcome of the step, so the history must not keep it. */
+  const unlessStopped = <A>(work: () => Promise<A>): Effect.Effect<A, unknown> =>
+    isStopped() ? Effect.interrupt : Effect.catchIf(fromProgram(work), isStopped, () => Effect.interrupt)
+  /** The work may have caught the refusal of another step, and returned a substitute. */
+  const unlessRefused = <A>(result: A): A => {
+    if (host?.hasRefused === true) throw new Error("the run has ended before its step")
+    return result
+  }
   return {
     step: (name, work, options = {}) => {
       const here = contextOfStep(attempt)
       const whole = (key: string, within: StepWork) =>
-        unlessAborted(attempt, async () => {
+        unlessStopped(async () => {
           const result = await here(within, () => work({ key }))
           if (mayBeCut()) throw readReason()
-          return result
+          return unlessRefused(result)
         })
       const problem = functionProblem(work, `job.step("charge", () => charge(id))`)
       return call(
@@ -181,11 +186,11 @@ export const stepsOf = (attempt: Attempt): Steps & { readonly patched: (name: st
       const begin = () =>
         transaction(steps(), name, plainJson, options, (seal, within) => {
           const sealed = async (own: TransactionOf<typeof database>, tx: Transaction): Promise<void> => {
-            const { condition, operation } = await Effect.runPromiseWith(context)(seal(await body(own)))
+            const { condition, operation } = await Effect.runPromiseWith(context)(seal(unlessRefused(await body(own))))
             await tx.require(condition)
             await tx.store(operation)
           }
-          return unlessAborted(attempt, () => here(within, () => transact(database, sealed)))
+          return unlessStopped(() => here(within, () => transact(database, sealed)))
         })
       const problem = functionProblem(body, `job.transaction("book", titan.database("shop"), (tx) => tx.run(…))`)
       return call(checked(steps, options, retryNames, begin, problem), "step") as never

@@ -70,6 +70,8 @@ export class StepHost implements Host {
   /** Bounds a loop that catches each refusal and calls its step again. */
   #refusalsLeft = stepsMax
   #refusal: DOMException | undefined
+  /** True once the ended run has refused a step, which must not decide how another one ends. */
+  hasRefused = false
   readonly signal: AbortSignal
   readonly settle: Effect.Effect<void> = settle
   readonly mustStay: () => boolean
@@ -103,7 +105,7 @@ export class StepHost implements Host {
 
   /**
    * Rejects a step of a run that has ended or is cut off, so that a limiter gets its slot back.
-   * Running steps end first, because one that awaits it would store the error as its own outcome.
+   * Running steps first get their time to store their outcomes. One of them may await this step.
    */
   #refuse(reject: (error: unknown) => void): Effect.Effect<void> {
     if (this.#refusalsLeft-- <= 0) return Effect.void
@@ -113,7 +115,9 @@ export class StepHost implements Host {
     )
     if (this.#refused.push(reject) > 1) return Effect.void
     const { controller, locks, steps } = this.#attempt
-    return Effect.map(Effect.andThen(Effect.yieldNow, steps().isDrained.await), () => {
+    const { hasEnded, isDrained } = steps()
+    return Effect.map(Effect.andThen(Effect.yieldNow, Effect.raceFirst(isDrained.await, hasEnded.await)), () => {
+      this.hasRefused = hasEnded.isOpen()
       handleRejections(locks)
       // The handler still runs, and sees the same as when its worker stops.
       if (this.#isCutOff) controller.abort(this.#refusal)

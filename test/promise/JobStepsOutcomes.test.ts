@@ -82,6 +82,29 @@ describe.each(["work", "workflow"] as const)("a job in %s", (entry) => {
     await advance("1 minute")
     assert.deepInclude(await jobs.counts(), { completed: 3, running: 0 })
   })
+
+  it.each(["inner", "parallel"])("ends a losing step that awaits a slow %s step, and begins no other", async (kind) => {
+    const { advance, jobs, seen, titan: { clock } } = await start()
+    const limit = inTurns()
+    void jobs[entry](async (_, job) => {
+      const slow = () => job.step("slow", () => clock.sleep("5 seconds"))
+      const parallel = kind === "parallel" ? slow() : undefined
+      const outer = async () => {
+        try {
+          await (parallel ?? slow())
+        } catch (error) {
+          seen.push((error as Error).name)
+          await job.step("refund", () => seen.push("refund")).catch(() => {})
+        }
+      }
+      const loser = limit(() => job.step("outer", outer)).then(() => seen.push("result"))
+      await Promise.race([job.step("quick", () => clock.sleep(100)), loser])
+    })
+    await jobs.run(1)
+    void limit(async () => seen.push("slot"))
+    await advance("1 minute")
+    assert.deepStrictEqual(seen, [entry === "work" ? "JobLost" : "AbortError", "slot"])
+  })
 })
 
 describe("a wait behind an open wait with its name", () => {

@@ -44,6 +44,7 @@ export const endSteps = Effect.fnUntraced(
     if (!run.isDrained.isOpen()) yield* Effect.exit(draining)
     // The worker has stopped or lost the job while it waited.
     if (runsAgain && !run.isDrained.isOpen()) run.host.abort()
+    run.hasEnded.openUnsafe()
     if (run.pausesInWorker) run.worker.slots.end(run.job)
     if (isOwnEnd) yield* warnOfIgnored(run)
     if (runsAgain || run.suspension !== undefined) run.journal.keep()

@@ -89,6 +89,8 @@ export class JobSteps implements RunOfScopes {
   /** The open calls of all scopes, with their fibers. */
   readonly #open = new Map<Call, Fiber.Fiber<unknown, unknown>>()
   readonly isDrained = Latch.makeUnsafe(true)
+  /** Opens when the run no longer waits for its steps. */
+  readonly hasEnded = Latch.makeUnsafe()
   /** The names of the outermost steps that have failed, by their errors. */
   readonly failed = new Map<unknown, string>()
   #timelines: ReadonlyMap<string, History.Timeline> | undefined
