@@ -87,6 +87,7 @@ export class StepHost implements Host {
     const { controller } = this.#attempt
     controller.abort(new DOMException("the attempt has failed, and waits for this step; stop the work", "AbortError"))
     if (this.#attempt.steps().hasFailed) return
+    this.hasRefused ||= this.#refused.length > 0
     for (const reject of this.#abandoned.splice(0)) reject(controller.signal.reason)
   }
 
@@ -117,7 +118,7 @@ export class StepHost implements Host {
     const { controller, locks, steps } = this.#attempt
     const { hasEnded, isDrained } = steps()
     return Effect.map(Effect.andThen(Effect.yieldNow, Effect.raceFirst(isDrained.await, hasEnded.await)), () => {
-      this.hasRefused = hasEnded.isOpen()
+      this.hasRefused ||= hasEnded.isOpen()
       handleRejections(locks)
       // The handler still runs, and sees the same as when its worker stops.
       if (this.#isCutOff) controller.abort(this.#refusal)

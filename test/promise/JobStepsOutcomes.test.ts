@@ -105,6 +105,20 @@ describe.each(["work", "workflow"] as const)("a job in %s", (entry) => {
     await advance("1 minute")
     assert.deepStrictEqual(seen, [entry === "work" ? "JobLost" : "AbortError", "slot"])
   })
+
+  it("stores no substitute of a step that has caught the refusal of another one", async () => {
+    const { advance, jobs, titan: { clock } } = await start()
+    void jobs[entry](async (_, job) => {
+      const price = job.step("find", () => clock.sleep(1000)).then(() => job.step("price", () => "price"))
+      const offer = job.step("offer", () => price.catch(() => "substitute"))
+      await job.step("check", () => clock.sleep(100))
+      if (job.attempt === 1) throw new Error("no connection")
+      return offer
+    })
+    await jobs.add(1, { id: "a", attempts: 2, keep: "1 day" })
+    await advance("2 minutes")
+    assert.deepInclude(await jobs.get("a"), { state: "completed", result: "price" })
+  })
 })
 
 describe("a wait behind an open wait with its name", () => {
