@@ -94,11 +94,13 @@ const fillAndFree = Effect.fnUntraced(function*(cluster: LocalCluster.LocalClust
   const raft = yield* RaftClient
   const kinds = chosen.map((way) => way({ titan, raft }))
   const counts = Effect.forEach(kinds, ({ count }) => Effect.promise(count))
+  // A command of unknown outcome may still commit after a read, but not after a later write.
+  const finalCounts = Effect.andThen(takeLock(titan), counts)
 
   assert.notInclude(yield* Effect.forEach(kinds, grow), 0)
   const first = yield* counts
   const acknowledged = yield* Effect.forEach(kinds, fill, { concurrency: "unbounded" })
-  const full = yield* counts
+  const full = yield* finalCounts
   for (const [i, count] of acknowledged.entries()) {
     // A refused round may have added some of its items.
     assert.isAtLeast((full[i] ?? 0) - (first[i] ?? 0), count)
@@ -111,7 +113,7 @@ const fillAndFree = Effect.fnUntraced(function*(cluster: LocalCluster.LocalClust
 
   // A restart must not make the servers forget how full they are.
   yield* Effect.forEach(kinds, fill, { concurrency: "unbounded" })
-  const refilled = yield* counts
+  const refilled = yield* finalCounts
   const follower = yield* catchUpBySnapshot(cluster, titan)
   yield* Effect.retry(raft.transferLeadership(follower.id), patiently)
   assert.deepStrictEqual(yield* counts, refilled)
