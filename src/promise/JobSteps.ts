@@ -159,8 +159,9 @@ export const stepsOf = (attempt: Attempt): Steps & { readonly patched: (name: st
   /** An error after a stop is no outcome of the step, so the history must not keep it. */
   const unlessStopped = <A>(work: () => Promise<A>): Effect.Effect<A, unknown> =>
     isStopped() ? Effect.interrupt : Effect.catchIf(fromProgram(work), isStopped, () => Effect.interrupt)
-  /** The work may have caught the refusal of another step, and returned a substitute. */
-  const unlessRefused = <A>(result: A): A => {
+  /** The work may have seen the signal or caught a refusal, and returned a substitute. */
+  const unlessCut = <A>(result: A): A => {
+    if (mayBeCut()) throw readReason()
     if (host?.hasRefused === true) throw new Error("the run has ended before its step")
     return result
   }
@@ -168,11 +169,7 @@ export const stepsOf = (attempt: Attempt): Steps & { readonly patched: (name: st
     step: (name, work, options = {}) => {
       const here = contextOfStep(attempt)
       const whole = (key: string, within: StepWork) =>
-        unlessStopped(async () => {
-          const result = await here(within, () => work({ key }))
-          if (mayBeCut()) throw readReason()
-          return unlessRefused(result)
-        })
+        unlessStopped(async () => unlessCut(await here(within, () => work({ key }))))
       const problem = functionProblem(work, `job.step("charge", () => charge(id))`)
       return call(
         checked(steps, options, retryNames, () => step(steps(), name, plainJson, options, whole), problem),
@@ -186,7 +183,7 @@ export const stepsOf = (attempt: Attempt): Steps & { readonly patched: (name: st
       const begin = () =>
         transaction(steps(), name, plainJson, options, (seal, within) => {
           const sealed = async (own: TransactionOf<typeof database>, tx: Transaction): Promise<void> => {
-            const { condition, operation } = await Effect.runPromiseWith(context)(seal(unlessRefused(await body(own))))
+            const { condition, operation } = await Effect.runPromiseWith(context)(seal(unlessCut(await body(own))))
             await tx.require(condition)
             await tx.store(operation)
           }

@@ -70,7 +70,7 @@ export class StepHost implements Host {
   /** Bounds a loop that catches each refusal and calls its step again. */
   #refusalsLeft = stepsMax
   #refusal: DOMException | undefined
-  /** True once the ended run has refused a step, which must not decide how another one ends. */
+  /** True once the ended run has refused a call, which must not decide how a step ends. */
   hasRefused = false
   readonly signal: AbortSignal
   readonly settle: Effect.Effect<void> = settle
@@ -87,7 +87,7 @@ export class StepHost implements Host {
     const { controller } = this.#attempt
     controller.abort(new DOMException("the attempt has failed, and waits for this step; stop the work", "AbortError"))
     if (this.#attempt.steps().hasFailed) return
-    this.hasRefused ||= this.#refused.length > 0
+    this.hasRefused ||= this.#abandoned.length > 0
     for (const reject of this.#abandoned.splice(0)) reject(controller.signal.reason)
   }
 

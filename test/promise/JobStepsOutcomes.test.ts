@@ -119,6 +119,20 @@ describe.each(["work", "workflow"] as const)("a job in %s", (entry) => {
     await advance("2 minutes")
     assert.deepInclude(await jobs.get("a"), { state: "completed", result: "price" })
   })
+
+  it("stores no substitute of a step that has caught the abort of a wait", async () => {
+    const { advance, jobs, titan: { clock } } = await start()
+    void jobs[entry](async (_, job) => {
+      const wait = job.waitFor("price", { timeout: "10 seconds" })
+      const offer = job.step("offer", () => wait.then(() => "price", () => "substitute"))
+      await job.step("check", () => clock.sleep(100))
+      if (job.attempt === 1) throw new Error("no connection")
+      return offer
+    })
+    await jobs.add(1, { id: "a", attempts: 2, keep: "1 day" })
+    await advance("2 minutes")
+    assert.deepInclude(await jobs.get("a"), { state: "completed", result: "price" })
+  })
 })
 
 describe("a wait behind an open wait with its name", () => {

@@ -2,6 +2,7 @@ import { assert, describe, expectTypeOf, it } from "@effect/vitest"
 import { sqliteTable, text } from "drizzle-orm/sqlite-core"
 import { drizzle as otherDrizzle } from "drizzle-orm/sqlite-proxy"
 import { CamelCasePlugin, Kysely, SqliteDialect, type Transaction } from "kysely"
+import { once } from "node:events"
 import type { Steps } from "../../../src/promise/JobSteps.ts"
 import { drizzle, type TitanTransaction } from "../../../src/promise/sql/Drizzle.ts"
 import { TitanDialect } from "../../../src/promise/sql/Kysely.ts"
@@ -79,6 +80,21 @@ describe.each(["workflow", "work"] as const)("job.transaction in %s", { concurre
     const insert = (trx: Transaction<Tables>) => trx.insertInto("orders").values({ itemName: "tea" }).execute()
     const error = await failure(runJob((job) => job.transaction("book", kysely(), insert).catch(() => "caught")))
     assert.match(error.message, /bigint/i)
+    assert.deepEqual(await items(), [])
+  })
+
+  it("commits nothing if its body may have returned early because of the job's signal", async () => {
+    const jobs = server.titan.queue(`jobs-${++queues}`)
+    const controller = new AbortController()
+    const stopped = jobs[method]((_, job) =>
+      job.transaction("book", server.shop, async (tx) => {
+        await tx.execute("insert into orders values ('half')")
+        const aborted = once(job.signal, "abort")
+        controller.abort()
+        await aborted
+      }), { signal: controller.signal })
+    await jobs.add(1)
+    await Promise.allSettled([stopped])
     assert.deepEqual(await items(), [])
   })
 
