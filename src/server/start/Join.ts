@@ -34,7 +34,11 @@ const pauseMs = 500
 
 const decodeMembers = Schema.decodeUnknownResult(Schema.fromJsonString(Api.Members))
 const decodeRefusal = Schema.decodeUnknownResult(
-  Schema.fromJsonString(Schema.Struct({ _tag: Schema.String, message: Schema.optionalKey(Schema.String) }))
+  Schema.fromJsonString(Schema.Struct({
+    _tag: Schema.String,
+    message: Schema.optionalKey(Schema.String),
+    reason: Schema.optionalKey(Schema.Unknown)
+  }))
 )
 
 const refused = (message: string, refusal?: string): ServerError =>
@@ -82,8 +86,10 @@ const attempt = Effect.fnUntraced(function*(server: string, request: Request) {
   }
   const refusal = Result.getOrUndefined(decodeRefusal(body))
   const reason = `${server} answered ${status}: ${refusal?.message ?? refusal?._tag ?? body.slice(0, 200)}`
+  // A learner changes no majority, so this leader lacks one already, and another may replace it.
+  const lacksQuorum = refusal?.reason === "QuorumLost"
   // After a timeout (504) the outcome is unknown, and the next request tells it.
-  if (retry || status === 503 || status === 504) return yield* new TemporaryFailure({ reason })
+  if (retry || lacksQuorum || status === 503 || status === 504) return yield* new TemporaryFailure({ reason })
   return yield* refused(`the cluster refused ${request.id}: ${reason}`, refusal?._tag)
 })
 
@@ -92,19 +98,23 @@ const attempt = Effect.fnUntraced(function*(server: string, request: Request) {
  */
 export const ask = Effect.fnUntraced(function*(request: Request) {
   let reported: string | undefined
-  for (let at = 0;; at++) {
-    const server = request.servers[at % request.servers.length] ?? ""
-    const attempted = yield* Effect.result(attempt(server, request))
-    if (Result.isSuccess(attempted)) return attempted.success
-    if (attempted.failure._tag === "ServerError") return yield* attempted.failure
-    const { reason } = attempted.failure
-    if (reason !== reported && (at + 1) % request.servers.length === 0) {
+  for (;;) {
+    // A server that is down must not hide the leader's reason.
+    const reasons: Array<string> = []
+    for (const server of request.servers) {
+      const attempted = yield* Effect.result(attempt(server, request))
+      if (Result.isSuccess(attempted)) return attempted.success
+      if (attempted.failure._tag === "ServerError") return yield* attempted.failure
+      reasons.push(attempted.failure.reason)
+    }
+    const reason = reasons.join("; ")
+    if (reason !== reported) {
       reported = reason
       yield* Effect.annotateLogs(Effect.logWarning("cannot join the cluster yet; retrying"), {
         node: request.id,
         reason
       })
     }
-    if ((at + 1) % request.servers.length === 0) yield* Effect.sleep(pauseMs)
+    yield* Effect.sleep(pauseMs)
   }
 })

@@ -1,6 +1,8 @@
 import { assert, describe, it } from "@effect/vitest"
+import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
+import * as Logger from "effect/Logger"
 import * as References from "effect/References"
 import { existsSync, writeFileSync } from "node:fs"
 import { createServer as createTlsServer } from "node:https"
@@ -41,7 +43,8 @@ describe("a joining server", () => {
     new Overloaded(),
     new OutcomeUnknown(),
     new ChangeRefused({ reason: "Pending", message: "why" }),
-    new ChangeRefused({ reason: "NotReady", message: "why" })
+    new ChangeRefused({ reason: "NotReady", message: "why" }),
+    new ChangeRefused({ reason: "QuorumLost", message: "why" })
   ]
   for (const error of passing) {
     it.live(`retries after ${JSON.stringify(error)}, and when no server listens`, () =>
@@ -56,6 +59,17 @@ describe("a joining server", () => {
         assert.strictEqual((yield* Fiber.join(asking)).clusterId, "c")
       }))
   }
+
+  it.live("warns with the reason of each server while it retries", () =>
+    Effect.gen(function*() {
+      const { node, url } = yield* start()
+      node.onChange = Effect.fail(new ChangeRefused({ reason: "QuorumLost", message: "n3 is silent" }))
+      const nowhere = `http://127.0.0.1:${yield* Titan.freePorts(1)}`
+      const warning = yield* Deferred.make<string>()
+      const logger = Logger.map(Logger.formatJson, (line) => Deferred.doneUnsafe(warning, Effect.succeed(line)))
+      yield* Effect.forkChild(Effect.provide(Join.ask(request(url, nowhere)), Logger.layer([logger])))
+      assert.match(yield* Deferred.await(warning), /cannot join the cluster yet.*n3 is silent; .*ECONNREFUSED/)
+    }))
 
   it.live("fails with the cluster's message if the refusal is permanent", () =>
     Effect.gen(function*() {
