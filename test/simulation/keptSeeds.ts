@@ -14,5 +14,6 @@ export const keptSeeds: ReadonlyArray<{ readonly seed: number; readonly why: str
   },
   { seed: 20_808_121, why: "a new cluster refused sessions that were opened while it waited for a member (R5)" },
   { seed: 20_813_032, why: "without pre-vote, a server that was added again deposed the leader during a write" },
-  { seed: 211_728_011, why: "without stickiness, a server whose removal needed a snapshot deposed every leader" }
+  { seed: 211_728_011, why: "without stickiness, a server whose removal needed a snapshot deposed every leader" },
+  { seed: 33_361_712, why: "a removed server ran on, because the operator stopped it in the instant of its start" }
 ]
