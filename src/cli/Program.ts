@@ -167,14 +167,15 @@ const writeFailure = (args: ReadonlyArray<string>, message: string): void => {
   process.stderr.write(`${line}\n`)
 }
 
+const ignoreSignal = (): void => {}
+
 /**
  * A command whose output was lost has failed. Streams tell of an error in the next turn of the
  * event loop.
  */
 const ended = (args: ReadonlyArray<string>, exitCode: number, onExit: (exitCode: number) => void): void => {
-  // `runMain` has removed its listeners, so a signal would replace the code. With code 0 the
-  // process may still wait for the reader of its output, and a signal must end that.
-  if (exitCode !== 0) process.on("SIGINT", () => {}).on("SIGTERM", () => {})
+  // With code 0 the process may wait for the reader of its output, and a signal must end that.
+  if (exitCode === 0) process.off("SIGINT", ignoreSignal).off("SIGTERM", ignoreSignal)
   setImmediate(() => {
     const problem = exitCode === 0 ? OutputErrors.lost() : undefined
     if (problem !== undefined) writeFailure(args, problem)
@@ -202,6 +203,8 @@ export const main = (
     Effect.provideService(Stopping, stopping),
     Effect.provideService(OnServing, onServing)
   )
+  // `runMain` removes its listeners before the teardown, so a signal would replace the exit code.
+  process.on("SIGINT", ignoreSignal).on("SIGTERM", ignoreSignal)
   NodeRuntime.runMain(inFewTurns(running), {
     disableErrorReporting: true,
     teardown: (exit, onExit) => {

@@ -65,4 +65,12 @@ describe("a command that has failed", () => {
     const { signal, status } = spawnSync(process.execPath, ["--import", late, main, "lock", "--no-such-flag"])
     assert.deepStrictEqual({ signal, status }, { signal: null, status: 2 })
   })
+
+  it("keeps its exit code if a signal arrives while its listeners change", { tags: "slow" }, () => {
+    const hook = `process.on("removeListener", (name) => name === "SIGTERM" && process.kill(process.pid, name))`
+    const main = join(import.meta.dirname, "../../dist/main.js")
+    const args = ["--import", `data:text/javascript,${hook}`, main, "lock", "--no-such-flag"]
+    const { signal, status } = spawnSync(process.execPath, args)
+    assert.deepStrictEqual({ signal, status }, { signal: null, status: 2 })
+  })
 })
