@@ -90,7 +90,10 @@ describe("a stack trace names the line in `src`", () => {
 })
 
 it("a crash of `titan` names no line of `src` for the code of Effect", () => {
-  const signals = preload(`process.on("newListener", (name) => { if (name === "SIGINT") throw new Error("planted") })`)
+  // The first listener is Titan's, and the second is Effect's.
+  const signals = preload(`process.on("newListener", (name) => {
+    if (name === "SIGINT" && process.listenerCount(name) === 1) throw new Error("planted")
+  })`)
   assert.match(crash([...signals, "dist/main.js", "--help"]), /process\.addListener .*\n.*titan\.cjs:\d+:\d+/)
 })
 
