@@ -333,7 +333,9 @@ export const changesMax = 64
  *
  * **Gotchas**
  *
- * Never give the id of a server that was removed, or that lost its disk, to another server.
+ * An id is free again once its removal is committed and its server has stopped. Start the new
+ * server with `Configuration.unknown`, because a list with its id says that it is one of the first
+ * members.
  *
  * @category models
  * @since 0.1.0

@@ -45,7 +45,16 @@ export type ReadBy = "Round" | "Lease" | "Leader"
 export type Event =
   /** Time has passed. The driver sends this event when `nextDeadlineMs` has come. */
   | { readonly _tag: "Ticked" }
-  | { readonly _tag: "Received"; readonly from: NodeId; readonly message: Message }
+  | {
+    readonly _tag: "Received"
+    readonly from: NodeId
+    readonly message: Message
+    /**
+     * The first entry of an AppendEntries with a command that this server's program can't read
+     * (`UnreadableEntries.ts`).
+     */
+    readonly unreadableIndex?: LogIndex
+  }
   /** The state machine has applied all entries up to `index`, where the log time is `logTimeMs`. */
   | { readonly _tag: "Applied"; readonly index: LogIndex; readonly logTimeMs: number }
   /**

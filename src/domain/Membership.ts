@@ -23,6 +23,7 @@ import { entriesAfter } from "./Numbering.ts"
 import * as Pipeline from "./Pipeline.ts"
 import type { Progress } from "./Progress.ts"
 import { majority } from "./Quorum.ts"
+import * as Replacements from "./Replacements.ts"
 import type { CatchUp } from "./Role.ts"
 import { becomeFollower } from "./RoleChange.ts"
 import * as Transfer from "./Transfer.ts"
@@ -54,7 +55,7 @@ const lagsTooFar = (state: LeaderState, progress: Progress): boolean =>
  * Returns true if a learner would not delay commits as a voter (thesis §4.2.1): its last round took
  * less than an election timeout, and so has the present one so far.
  */
-const hasCaughtUp = (state: LeaderState, id: NodeId, nowMs: number): boolean => {
+export const hasCaughtUp = (state: LeaderState, id: NodeId, nowMs: number): boolean => {
   const progress = state.role.progress.get(id)
   const known = state.role.catchUps.get(id)
   if (progress === undefined || lagsTooFar(state, progress)) return false
@@ -355,7 +356,8 @@ export const reportLearners = (state: LeaderState, turn: Turn.Turn): LeaderState
     const isDue = turn.nowMs - known.reportedMs >= reportTimeouts * state.settings.electionTimeoutMsMax
     catchUps.set(id, isDue ? { ...known, reportedMs: turn.nowMs } : known)
     const progress = state.role.progress.get(id)
-    if (isDue && progress !== undefined) {
+    // A spare that has caught up waits on purpose.
+    if (isDue && progress !== undefined && !(Replacements.hasAllVoters(state) && hasCaughtUp(state, id, turn.nowMs))) {
       turn.commands.push({ _tag: "ReportLearner", id, missing: missing(state, progress) })
     }
   }
@@ -374,12 +376,23 @@ const catchUp = ({ log, role }: LeaderState, nowMs: number): CatchUp => ({
 /** Promotes a learner that has caught up, one server at a time (rule M3). */
 const promote = (state: LeaderState, turn: Turn.Turn): LeaderState => {
   const { latest } = state.configuration
-  if (latest.joining.length === 0 || notNow(state) !== undefined) return state
+  if (latest.joining.length === 0 || notNow(state) !== undefined || !Replacements.mayAddVoter(state)) return state
   const ready = latest.joining.find((id) => hasCaughtUp(state, id, turn.nowMs))
   if (ready === undefined) return state
   const next = Configuration.after(latest, [{ _tag: "Promote", id: ready }])
   if (typeof next === "string" || quorumLost(state, next, turn.nowMs) !== undefined) return state
   return append(state, next, turn)
+}
+
+/** Replaces or removes a member that has been silent for too long (`Replacements.ts`). */
+export const replaceSilent = (before: LeaderState, turn: Turn.Turn): LeaderState => {
+  const state = Replacements.measureSilences(before, turn.nowMs)
+  if (state.settings.keepVoters === 0 || notNow(state) !== undefined) return state
+  for (const changes of Replacements.dueChanges(state)) {
+    const previewed = preview(state, changes, turn.nowMs)
+    if ("next" in previewed) return append(state, nextToAppend(state.configuration.latest, previewed.next), turn)
+  }
+  return state
 }
 
 /**

@@ -12,7 +12,7 @@ export const isEmpty = ({ configuration, log }: NodeState): boolean =>
   log.lastIndex === 0 && configuration.latestIndex === 0
 
 export const onAwaitBeginning = (state: NodeState): NodeState =>
-  isEmpty(state) ? { ...state, deadlineMs: Infinity } : state
+  isEmpty(state) ? { ...state, awaitsBeginning: true, deadlineMs: Infinity } : state
 
 /**
  * Sets the first configuration. If the log has entries, this changes nothing, because the entries
@@ -24,5 +24,5 @@ export const onBegins = (state: NodeState, first: Configuration.Configuration, t
   const configuration = Configuration.isSame(latest, first)
     ? state.configuration
     : Configuration.beginning({ index: 0, configuration: first })
-  return withElectionDeadline({ ...state, configuration }, turn.nowMs)
+  return withElectionDeadline({ ...state, awaitsBeginning: false, configuration }, turn.nowMs)
 }

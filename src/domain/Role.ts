@@ -147,6 +147,12 @@ export interface Leader {
   readonly reconfiguring: ReadonlyArray<RequestId>
   /** The catch-up rounds of the learners. */
   readonly catchUps: ReadonlyMap<NodeId, CatchUp>
+  /** The latest request of each joiner, and the first round after its arrival (`Joining.ts`). */
+  readonly joinAsks?: ReadonlyMap<NodeId, { readonly ask: number; readonly round: number }> | undefined
+  /**
+   * The milliseconds for which members have been silent, if voters are kept (`Replacements.ts`).
+   */
+  readonly silences?: ReadonlyMap<NodeId, number> | undefined
   readonly diskWaits?: ReadonlyMap<NodeId, DiskWait> | undefined
   readonly slowSpell?: SlowSpell | undefined
   readonly transfer: Transfer | undefined

@@ -92,6 +92,8 @@ export const becomeLeader = (state: NodeState, turn: Turn.Turn): LeaderState => 
       readTargets: undefined,
       reconfiguring: [],
       catchUps: new Map(),
+      joinAsks: undefined,
+      silences: undefined,
       diskWaits: undefined,
       slowSpell: undefined,
       transfer: undefined,

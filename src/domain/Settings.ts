@@ -106,6 +106,17 @@ export interface Settings {
    */
   readonly promotionLagEntriesMax: number
   /**
+   * The number of voters that the leader keeps, at least 3. A server that is added as a voter
+   * beyond that number waits as a learner, until it can take the place of a silent voter. With 0,
+   * the default, the leader promotes every such server and removes no member by itself.
+   */
+  readonly keepVoters?: number
+  /**
+   * With `keepVoters`, the leader replaces a voter, and removes a learner, that it has not heard
+   * for this time, in milliseconds. Default: five minutes.
+   */
+  readonly replaceAfterMs?: number
+  /**
    * Maximum number of members in a cluster, including learners. Each one costs its leader messages,
    * and every configuration lists all of them.
    */
@@ -190,6 +201,8 @@ export const defaults: Required<Settings> = {
   leaseReads: false,
   clockDriftPercentMax: 10,
   promotionLagEntriesMax: Number.MAX_SAFE_INTEGER,
+  keepVoters: 0,
+  replaceAfterMs: 300_000,
   membersMax: 64,
   sessionsMax: 10_000,
   sessionTimeoutMs: 3_600_000,
@@ -211,6 +224,7 @@ const positive: ReadonlyArray<keyof Settings> = [
   "logBytesMax",
   "snapshotChunkBytes",
   "snapshotBytesPerSecondMax",
+  "replaceAfterMs",
   "membersMax",
   "sessionsMax",
   "sessionTimeoutMs"
@@ -223,8 +237,35 @@ const notNegative: ReadonlyArray<keyof Settings> = [
   "snapshotGrowthPercent",
   "logTailEntriesMax",
   "clockDriftPercentMax",
-  "promotionLagEntriesMax"
+  "promotionLagEntriesMax",
+  "keepVoters"
 ]
+
+/** A member must be silent for so many of the longest election timeouts before it is replaced. */
+const silentTimeoutsMin = 5
+
+const replacementProblems = (s: Required<Settings>, valued: (name: keyof Settings) => string): Array<string> => {
+  if (s.keepVoters === 0) {
+    return s.replaceAfterMs === defaults.replaceAfterMs
+      ? []
+      : [`${valued("replaceAfterMs")} has no effect with ${valued("keepVoters")}: set the number of voters too`]
+  }
+  const found: Array<string> = []
+  if (s.keepVoters === 1 || s.keepVoters === 2) {
+    found.push(`${valued("keepVoters")} must be at least 3: fewer voters have no majority to replace a dead one`)
+  }
+  if (s.keepVoters >= s.membersMax) {
+    found.push(`${valued("keepVoters")} must be below ${valued("membersMax")}: a replacement needs room to join`)
+  }
+  if (s.replaceAfterMs < silentTimeoutsMin * s.electionTimeoutMsMax) {
+    found.push(
+      `${valued("replaceAfterMs")} must be at least ${silentTimeoutsMin} times ${
+        valued("electionTimeoutMsMax")
+      }: a short pause must not remove a member`
+    )
+  }
+  return found
+}
 
 /**
  * Returns every reason why these settings cannot work, with the values that conflict. The list is
@@ -315,7 +356,7 @@ export const problems = (
   if (s.clockDriftPercentMax >= 100) {
     found.push(`${valued("clockDriftPercentMax")} must be below 100: nothing would be left of a lease`)
   }
-  return found
+  return [...found, ...replacementProblems(s, valued)]
 }
 
 const names: Readonly<Record<string, true>> = Object.fromEntries(Object.keys(defaults).map((name) => [name, true]))

@@ -161,7 +161,7 @@ const dispatch = (state: NodeState, event: Event, turn: Turn.Turn): NodeState =>
     case "ApplyStalled":
       return isLeader(state) ? Transfer.onApplyStalled(state, turn) : Election.onApplyStalled(state, turn)
     case "Received":
-      return onReceived(state, event.from, event.message, turn)
+      return onReceived(state, event, turn)
     case "Applied":
       return Compaction.onApplied(state, event.index, event.logTimeMs, turn)
     case "SnapshotTaken":
@@ -314,7 +314,8 @@ const isForeignAnswer = (state: NodeState, from: NodeId, message: Message): bool
  * follower" (Figure 2). Pre-vote and leader stickiness are exceptions to this rule. `onStale`
  * handles messages of an older term.
  */
-const onReceived = (state: NodeState, from: NodeId, message: Message, turn: Turn.Turn): NodeState => {
+const onReceived = (state: NodeState, event: EventOf<"Received">, turn: Turn.Turn): NodeState => {
+  const { from, message } = event
   if (!isBelievable(state, message.term) || isForeignAnswer(state, from, message)) return state
   if (message.term > state.term) {
     if (message._tag === "RequestPreVote") return Election.onRequestPreVote(state, from, message, turn)
@@ -327,12 +328,13 @@ const onReceived = (state: NodeState, from: NodeId, message: Message, turn: Turn
     // learn at once where to go.
     const isLeaders = message._tag === "AppendEntries" || message._tag === "TimeoutNow"
     const leaderId = isLeaders ? from : undefined
-    return onCurrent(adoptTerm(state, message.term, leaderId, turn), from, message, turn)
+    return onCurrent(adoptTerm(state, message.term, leaderId, turn), event, turn)
   }
-  return message.term < state.term ? onStale(state, from, message, turn) : onCurrent(state, from, message, turn)
+  return message.term < state.term ? onStale(state, from, message, turn) : onCurrent(state, event, turn)
 }
 
-const onCurrent = (state: NodeState, from: NodeId, message: Message, turn: Turn.Turn): NodeState => {
+const onCurrent = (state: NodeState, event: EventOf<"Received">, turn: Turn.Turn): NodeState => {
+  const { from, message } = event
   switch (message._tag) {
     case "RequestVote":
       return Election.onRequestVote(state, from, message, turn)
@@ -343,7 +345,7 @@ const onCurrent = (state: NodeState, from: NodeId, message: Message, turn: Turn.
     case "RequestPreVoteResponse":
       return Election.onRequestPreVoteResponse(state, from, message, turn)
     case "AppendEntries":
-      return Replication.onAppendEntries(state, from, message, turn)
+      return Replication.onAppendEntries(state, from, message, event.unreadableIndex, turn)
     case "AppendEntriesResponse":
       return isLeader(state) ? Replication.onAppendEntriesResponse(state, from, message, turn) : state
     case "RequestReadIndex":

@@ -12,6 +12,7 @@ import type { RequestId } from "./Event.ts"
 import type { NodeId } from "./NodeId.ts"
 import {
   hasDiverged,
+  isJoining,
   isLeader,
   isSelfVoter,
   knownLeader,
@@ -149,6 +150,6 @@ export const onApplyStalled = (state: LeaderState, turn: Turn.Turn): NodeState =
  * still believe in the leader that sent this message.
  */
 export const onTimeoutNow = (state: NodeState, turn: Turn.Turn): NodeState => {
-  const canStand = !isLeader(state) && isSelfVoter(state) && !needsSnapshot(state)
+  const canStand = !isLeader(state) && isSelfVoter(state) && !needsSnapshot(state) && !isJoining(state)
   return canStand ? becomeCandidate(state, true, turn) : state
 }

@@ -55,3 +55,9 @@ export const ask = (cluster: PureCluster, ...changes: ReadonlyArray<Configuratio
   const request = cluster.reconfigure("n1", ...changes)
   return refusal(cluster.replies.get(request))
 }
+
+/** Lets time pass until the new server `id` has installed its first snapshot. */
+export const untilSnapshot = (cluster: PureCluster, id: NodeId): void => {
+  for (let i = 0; i < 1000 && cluster.state(id).log.lastIndex === 0; i++) cluster.run(1)
+  if (cluster.state(id).log.lastIndex === 0) throw new Error(`${id} got no snapshot`)
+}

@@ -162,18 +162,21 @@ describe("rule V4, §6: a voter consults neither its membership nor its role", (
   }
   for (const [what, configuration] of Object.entries(beliefs)) {
     it(`a server that ${what} answers votes, pre-votes and entries`, () => {
-      const before = node({ configuration })
-      assert.strictEqual(grantOf(stepped(before, asks("n2", 1), 1000), "n2"), true)
-      const preVote = stepped(before, received("n2", { _tag: "RequestPreVote", term: 1, last: nothing }), 1000)
-      assert.deepEqual(answersTo(preVote, "n2"), [{ _tag: "RequestPreVoteResponse", term: 1, voteGranted: true }])
-      const stored = stepped(before, append("n2", 1, nothing, [1]), 1000)
-      assert.strictEqual(stored.state.log.lastIndex, 1)
+      const before = node({ configuration, terms: [1] })
+      const last = { term: 1, index: 1 }
+      assert.strictEqual(grantOf(stepped(before, asks("n2", 2, last), 1000), "n2"), true)
+      const preVote = stepped(before, received("n2", { _tag: "RequestPreVote", term: 2, last }), 1000)
+      assert.deepEqual(answersTo(preVote, "n2"), [{ _tag: "RequestPreVoteResponse", term: 2, voteGranted: true }])
+      const stored = stepped(before, append("n2", 2, last, [2]), 1000)
+      assert.strictEqual(stored.state.log.lastIndex, 2)
     })
 
     it(`a leader is elected with the vote of a server that ${what}`, () => {
+      const disk = { hardState: { term: 1, votedFor: undefined }, entries: entriesOf([1]) }
       const cluster = new PureCluster({
         voters: ["n1", "n2", "n3"],
-        beliefs: { n2: { ...configuration, voters: ["n1", "n3"], learners: [] } }
+        disks: { n1: disk, n2: disk },
+        beliefs: { n2: { ...configuration, voters: ["n1", "n3"], learners: configuration.learners.map(() => "n2") } }
       })
       cluster.isolate("n3")
       cluster.elect("n1")

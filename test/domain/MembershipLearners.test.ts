@@ -1,5 +1,16 @@
 import { assert, describe, it } from "@effect/vitest"
-import { add, ask, configurationOf, demote, leading, promote, refusal, remove, votersOf } from "./Changes.ts"
+import {
+  add,
+  ask,
+  configurationOf,
+  demote,
+  leading,
+  promote,
+  refusal,
+  remove,
+  untilSnapshot,
+  votersOf
+} from "./Changes.ts"
 import type { Packet } from "./PureCluster.ts"
 
 describe("thesis §4.2.1, rule M5: a new server", () => {
@@ -214,7 +225,7 @@ describe("thesis §4.2.1, rule M5: a new server", () => {
     const cluster = leading()
     for (const id of ["n4", "n5"]) cluster.add(id)
     cluster.reconfigure("n1", add("n4"))
-    cluster.run(10)
+    untilSnapshot(cluster, "n4")
     // Another change is in progress for as long as n4 keeps up.
     for (const id of ["n2", "n3"]) cluster.holdDisk(id)
     assert.strictEqual(ask(cluster, add("n5", "Learner")), "waits")
@@ -291,7 +302,7 @@ describe("thesis §4.2.1, rule M5: a new server", () => {
     const cluster = leading(3, { checkQuorum: false })
     cluster.add("n4")
     cluster.reconfigure("n1", add("n4"))
-    cluster.settle(({ to }) => to !== "n4")
+    untilSnapshot(cluster, "n4")
     for (const id of ["n2", "n3"]) cluster.isolate(id)
     cluster.run(400, ({ to }) => to !== "n4")
     cluster.run(1000)

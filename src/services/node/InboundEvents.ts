@@ -1,12 +1,8 @@
 /** Passes each event of the transport to the part of the node that handles it. */
 import type { NodeInbound } from "../adapters/NodeTransport.ts"
 import type { NodeParts } from "./NodeParts.ts"
-import type { Skips } from "./upgrades/MissedCommands.ts"
 
-export const delivery = (
-  { newServer, offer, partList, progress, snapshots, state }: NodeParts,
-  skips: Skips | undefined
-) => {
+export const delivery = ({ missedCommands, newServer, offer, partList, progress, snapshots, state }: NodeParts) => {
   const handlers = new Map(partList.flatMap(({ topics = {} }) => Object.entries(topics)))
   return (event: NodeInbound): void => {
     if (event._tag === "PeerLost") return offer(event)
@@ -15,7 +11,8 @@ export const delivery = (
     const { from, message } = event
     if (message._tag === "AppendEntries") {
       progress.heard(message, state().term)
-      if (skips?.(from, message) === true) return
+      const unreadableIndex = missedCommands?.findUnreadable(message)
+      if (unreadableIndex !== undefined) return offer({ _tag: "Received", from, message, unreadableIndex })
     }
     if (message._tag === "InstallSnapshot") snapshots.receiver.onRequest(from, message)
     else if (message._tag === "InstallSnapshotResponse") snapshots.sender.onResponse(from, message)

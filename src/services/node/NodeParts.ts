@@ -39,6 +39,7 @@ import type { NodeRequests } from "./requests/NodeRequests.ts"
 import * as SnapshotWork from "./snapshots/SnapshotWork.ts"
 import { DiskMonitor } from "./stalls/DiskMonitor.ts"
 import { findOutage } from "./stalls/Outage.ts"
+import * as MissedCommands from "./upgrades/MissedCommands.ts"
 import { Upgrades } from "./upgrades/Upgrades.ts"
 
 /** An assembled node: its main loops, and the parts that others call by name. */
@@ -60,6 +61,8 @@ export interface NodeParts extends MainLoops, Pick<SnapshotWork.SnapshotWork, "c
   readonly checksums: ChecksumKeeper | undefined
   /** Switches machines to their next versions, and holds their commands meanwhile. */
   readonly upgrades: Upgrades
+  /** Finds commands that this program can't read; `undefined` if it reads all of them. */
+  readonly missedCommands: MissedCommands.MissedCommands | undefined
 
   /** Raises the feature level, and refuses commands that need a higher one. */
   readonly levels: FeatureLevels
@@ -152,6 +155,7 @@ export const make = Effect.fnUntraced(function*(
     ...base,
     ...monitors,
     ...copying,
+    missedCommands: MissedCommands.make(base, schemas),
     levels,
     timelines,
     subscriptions,
@@ -183,6 +187,7 @@ export const list = (parts: NodeParts, { propose }: NodeRequests): ReadonlyArray
     parts.levels,
     parts.timelines,
     parts.upgrades,
+    parts.missedCommands,
     parts.ownEntries,
     parts.pacedWrites,
     parts.handOvers,

@@ -1,15 +1,14 @@
 /**
- * Lets a server whose program lacks a part of the commands catch up by a snapshot.
- *
- * The leader refuses such commands once it knows this program, but may have taken some while the
- * server was away. The server would stop at them. So it drops their messages, as a network may.
+ * Finds commands in the leader's messages that use a part which this server's program lacks. The
+ * core then catches up by a snapshot instead (`domain/UnreadableEntries.ts`).
  */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
+import type { LogIndex } from "../../../domain/Entry.ts"
 import * as Log from "../../../domain/Log.ts"
 import type { AppendEntries } from "../../../domain/Message.ts"
-import type { NodeId } from "../../../domain/NodeId.ts"
 import type { NodeState } from "../../../domain/NodeState.ts"
+import { maySkip } from "../../../domain/UnreadableEntries.ts"
 import { isWrapped } from "../../machine/compatibility/AnnouncedLayouts.ts"
 import * as CommandLevels from "../../machine/compatibility/CommandLevels.ts"
 import type { Schemas } from "../../machine/compatibility/StartupCheck.ts"
@@ -20,10 +19,7 @@ import { areSame, commandIn } from "../../machine/encoding/SchemaNotes.ts"
 import { isFramed } from "../../machine/encoding/ValueCodec.ts"
 import { hostedBy } from "../../machine/interface/HostedMachines.ts"
 import type { Hosted } from "../../machine/interface/NodeHooks.ts"
-import type { NodeBase } from "../NodePart.ts"
-
-/** A leader of Titan 0.5 goes on taking such commands. `CommandGuard.ts` then stops the server. */
-const snapshotsMax = 3
+import type { NodeBase, NodePart } from "../NodePart.ts"
 
 /** Returns a test for unreadable commands, if the program lacks a part of the declared layout. */
 const testOf = (hosted: Hosted, declared: SchemaLayout | undefined): ((bytes: Uint8Array) => boolean) | undefined => {
@@ -56,11 +52,13 @@ const unappliedOpenings = ({ lastApplied, log }: NodeState): ReadonlyMap<string,
   return openings
 }
 
-/** Returns true if the node must drop the message. */
-export type Skips = (from: NodeId, message: AppendEntries) => boolean
+export interface MissedCommands extends NodePart {
+  /** Returns the first entry of the message that this program can't read. */
+  readonly findUnreadable: (message: AppendEntries) => LogIndex | undefined
+}
 
 /** Returns `undefined` for the usual program, which reads every command. */
-export const make = ({ id, machine, run, state, transport }: NodeBase, { guard }: Schemas): Skips | undefined => {
+export const make = ({ id, machine, run, state }: NodeBase, { guard }: Schemas): MissedCommands | undefined => {
   const openings = machine.machines && unappliedOpenings(state())
   const declaredFor = ({ declared, machine: { nodeHooks }, name }: Hosted): SchemaLayout | undefined => {
     if (name === "") return guard?.declared
@@ -69,39 +67,31 @@ export const make = ({ id, machine, run, state, transport }: NodeBase, { guard }
   }
   const tests = hostedBy(machine).all.flatMap((hosted) => testOf(hosted, declaredFor(hosted)) ?? [])
   if (tests.length === 0) return undefined
-  let snapshots = 0
-  let wantedIndex = 0
+  let reported: NodeState["skipping"]
   let uncommittedIndex = 0
   const warn = (index: number, consequence: string): void => {
     const text = `clients have used a part of a command that this program lacks, so ${consequence}`
     run(Effect.annotateLogs(Effect.logWarning(text), { node: id, index }))
   }
-  return (from, { entries, leaderCommit, term }) => {
-    const { commitIndex, term: ownTerm } = state()
-    const isWaiting = wantedIndex > commitIndex
-    if (term < ownTerm || (!isWaiting && snapshots === snapshotsMax)) return false
-    const unreadable = entries.find((entry) => {
+  const findUnreadable = ({ entries, leaderCommit }: AppendEntries): LogIndex | undefined => {
+    const { commitIndex } = state()
+    const index = entries.find((entry) => {
       const command = entry.index > commitIndex ? commandIn(entry) : undefined
       return command !== undefined && tests.some((isUnreadable) => isUnreadable(command))
-    })
-    if (unreadable === undefined) return false
-    if (unreadable.index > leaderCommit && unreadable.index !== uncommittedIndex) {
-      uncommittedIndex = unreadable.index
+    })?.index
+    if (index !== undefined && index > leaderCommit && index !== uncommittedIndex && maySkip(state())) {
+      uncommittedIndex = index
       warn(
-        unreadable.index,
+        index,
         "it waits until the other servers commit it. If they are no majority, start this server with its former program"
       )
     }
-    // The leader sends the entry again, until the others commit it or a new leader replaces it.
-    if (term > ownTerm || unreadable.index > leaderCommit) return true
-    if (!isWaiting) {
-      snapshots++
-      wantedIndex = leaderCommit
-      warn(unreadable.index, "it takes the leader's snapshot")
-    }
-    const result = { _tag: "NeedsSnapshot", prevIndex: wantedIndex } as const
-    // Round 0 confirms no read and no lease.
-    run(transport.send(from, { _tag: "AppendEntriesResponse", term, round: 0, result }))
-    return true
+    return index
   }
+  const observe = ({ skipping }: NodeState): void => {
+    if (skipping === undefined || skipping === reported) return
+    reported = skipping
+    warn(skipping.unreadableIndex, "it takes the leader's snapshot")
+  }
+  return { findUnreadable, observe }
 }

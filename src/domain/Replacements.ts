@@ -1,0 +1,62 @@
+/**
+ * Keeps the number of voters, if `Settings.keepVoters` is set. A server that joins beyond that
+ * number stays a learner, called a spare. The leader gives a spare the place of a voter that has
+ * been silent for `replaceAfterMs`, and removes a learner that has been silent for as long.
+ *
+ * This file says which changes are due. `Membership.ts` makes them, with the same checks as for an
+ * operator's changes. No voter is removed without a replacement.
+ */
+import * as Configuration from "./Configuration.ts"
+import type { NodeId } from "./NodeId.ts"
+import { hasDiverged, type LeaderState, type NodeState } from "./NodeState.ts"
+
+/**
+ * Updates for how long each member has been silent. Called when a heartbeat is due. A pause of the
+ * leader counts as one election timeout at most, because the leader could hear no member meanwhile.
+ * A new leader begins at 0, because it doesn't know whom its predecessor has heard.
+ */
+export const measureSilences = (state: LeaderState, nowMs: number): LeaderState => {
+  const { configuration: { latest }, role, settings: { electionTimeoutMsMax, heartbeatIntervalMs, keepVoters } } = state
+  if (keepVoters === 0) return state
+  const passedMs = Math.min(heartbeatIntervalMs + nowMs - state.deadlineMs, electionTimeoutMsMax)
+  const silences = new Map<NodeId, number>()
+  for (const id of Configuration.members(latest)) {
+    const lastContactMs = role.progress.get(id)?.lastContactMs ?? nowMs
+    if (id === state.id || nowMs - lastContactMs < electionTimeoutMsMax) continue
+    const before = role.silences?.get(id)
+    silences.set(id, before === undefined ? electionTimeoutMsMax : Math.min(before + passedMs, nowMs - lastContactMs))
+  }
+  return { ...state, role: { ...role, silences } }
+}
+
+/**
+ * Returns those of `ids` that have been silent for too long, beginning with the longest silence.
+ */
+const overdue = ({ role: { silences }, settings }: LeaderState, ids: ReadonlyArray<NodeId>): ReadonlyArray<NodeId> => {
+  const silentMs = (id: NodeId): number => silences?.get(id) ?? 0
+  return ids.filter((id) => silentMs(id) >= settings.replaceAfterMs).toSorted((a, b) => silentMs(b) - silentMs(a))
+}
+
+/** Returns true if learners that have joined to become voters wait as spares. */
+export const hasAllVoters = ({ configuration, settings: { keepVoters } }: NodeState): boolean =>
+  keepVoters > 0 && configuration.latest.voters.length >= keepVoters
+
+/**
+ * Returns true if a learner that has caught up becomes an additional voter. Replacing a dead voter
+ * comes first, because the cluster then tolerates more failures than with one more voter.
+ */
+export const mayAddVoter = (state: LeaderState): boolean =>
+  !hasAllVoters(state) && overdue(state, state.configuration.latest.voters).length === 0
+
+/**
+ * Returns the changes that are due, in the order in which the leader tries them. Learners that were
+ * added as read replicas are not in `joining`, so they never get a vote.
+ */
+export const dueChanges = (state: LeaderState): ReadonlyArray<ReadonlyArray<Configuration.Change>> => {
+  const { joining, learners, voters } = state.configuration.latest
+  const spares = joining.filter((id) => !hasDiverged(state, id))
+  const replacements = overdue(state, voters).flatMap((silent) =>
+    spares.map((spare) => [{ _tag: "Promote", id: spare }, { _tag: "Remove", id: silent }] as const)
+  )
+  return [...replacements, ...overdue(state, learners).map((id) => [{ _tag: "Remove", id }] as const)]
+}

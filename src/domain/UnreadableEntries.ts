@@ -1,0 +1,45 @@
+/**
+ * Lets a follower catch up by a snapshot if its program can't read a command in the leader's log.
+ *
+ * The leader refuses such commands once it knows this program, but may have taken some while the
+ * server was away. The server would stop at them. So it stores no message with such an entry, waits
+ * until the others have committed the entry, and asks for a snapshot that includes it. The driver
+ * says which entry is unreadable (`services/node/upgrades/MissedCommands.ts`).
+ */
+import type { LogIndex } from "./Entry.ts"
+import type { AppendEntries } from "./Message.ts"
+import type { NodeId } from "./NodeId.ts"
+import type { NodeState } from "./NodeState.ts"
+import * as Turn from "./Turn.ts"
+
+/**
+ * A leader of Titan 0.5 goes on taking such commands. After so many snapshots the follower stores
+ * the entry, and `CommandGuard.ts` stops it with an explanation.
+ */
+const snapshotsMax = 3
+
+const isWaiting = ({ commitIndex, skipping }: NodeState): boolean => (skipping?.wantedIndex ?? 0) > commitIndex
+
+/** Returns true if this server still avoids entries that it can't read. */
+export const maySkip = (state: NodeState): boolean => isWaiting(state) || state.skipping?.snapshots !== snapshotsMax
+
+/** Handles a message whose entry at `index` is unreadable, and stores none of its entries. */
+export const skip = (
+  state: NodeState,
+  from: NodeId,
+  { leaderCommit }: AppendEntries,
+  index: LogIndex,
+  turn: Turn.Turn
+): NodeState => {
+  // The leader sends the entry again, until the others commit it or a new leader replaces it.
+  if (index > leaderCommit) return state
+  // A snapshot has covered the entry since the driver looked, but later ones may be unreadable too.
+  if (index <= state.commitIndex) return state
+  const skipping = state.skipping !== undefined && isWaiting(state)
+    ? state.skipping
+    : { unreadableIndex: index, wantedIndex: leaderCommit, snapshots: (state.skipping?.snapshots ?? 0) + 1 }
+  // Round 0 confirms no read and no lease.
+  const result = { _tag: "NeedsSnapshot", prevIndex: skipping.wantedIndex } as const
+  Turn.send(turn, from, { _tag: "AppendEntriesResponse", term: state.term, round: 0, result })
+  return { ...state, skipping }
+}
