@@ -129,7 +129,7 @@ describe("titan status, titan doctor and the dashboard", () => {
     assert.notMatch(text + advice, /[{}]|undefined/)
     assert.include(StatusTable.text(survey).split("\n"), `${text}: ${advice}`)
 
-    const rows = [Verdict.servers(survey, true), ...Verdict.cluster(survey, "0.6.0", Verdict.clocks([]))]
+    const rows = [Verdict.servers(survey, true), ...Verdict.cluster(survey, "0.7.0", Verdict.clocks([]))]
     const row = rows.find((one) => one.check === check && `${one.found}: ${one.advice}`.includes(`${text}: ${advice}`))
     assert.strictEqual(row?.verdict, survey.leader === undefined ? "fail" : severity)
 

@@ -33,7 +33,7 @@ describe("a symptom", () => {
     it(`has one verdict everywhere: the ${text}`, () => {
       const cluster = view([up("n1", fields), up("n2", fields), up("n3")])
       const [shown] = findProblems(cluster)
-      const findings = Verdict.cluster(surveyOf(cluster), "0.6.0", Verdict.clocks([]))
+      const findings = Verdict.cluster(surveyOf(cluster), "0.7.0", Verdict.clocks([]))
       const finding = findings.find(({ verdict }) => verdict !== "ok")
       const rows = Overview.json(surveyOf(cluster))
       assert.deepStrictEqual([shown?.level, finding?.verdict], [level, level])
@@ -138,7 +138,7 @@ describe("the advice of status and doctor", () => {
 
 describe("titan doctor", () => {
   const failures = (cluster: ClusterView) =>
-    [Verdict.servers(surveyOf(cluster), true), ...Verdict.cluster(surveyOf(cluster), "0.6.0", Verdict.clocks([]))]
+    [Verdict.servers(surveyOf(cluster), true), ...Verdict.cluster(surveyOf(cluster), "0.7.0", Verdict.clocks([]))]
       .filter(({ verdict }) => verdict === "fail").map(({ check }) => check)
 
   /** Returns a server without the fields that the first release lacks. */

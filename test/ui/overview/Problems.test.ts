@@ -105,7 +105,7 @@ describe("the most serious problem of a cluster", () => {
   it("is a difference between versions", () => {
     assert.strictEqual(
       worst(view([up("n1"), up("n2", { version: "0.1.0" })])),
-      "warn: The versions differ: 0.6.0 (n1), 0.1.0 (n2)"
+      "warn: The versions differ: 0.7.0 (n1), 0.1.0 (n2)"
     )
   })
 

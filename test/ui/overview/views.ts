@@ -21,7 +21,7 @@ export const status = (id: string, fields: Partial<ServerStatus> = {}): ServerSt
   leaderlessMs: null,
   electionTimeoutMsMax: 300,
   timeMs,
-  version: "0.6.0",
+  version: "0.7.0",
   ...fields
 })
 
