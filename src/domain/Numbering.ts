@@ -51,7 +51,9 @@ export const termAt = (nowMs: number): Term => {
   return term >= clockTermMin && term <= clockTermMax ? term : 0
 }
 
-const indicesPerTerm = 2 ** 15
+export const indicesPerTerm = 2 ** 15
+
+export const indicesPerMs = indicesPerTerm / termMs
 
 /** Returns the first index of a cluster that is created at `nowMs`, or 0 if the clock is wrong. */
 export const firstIndexAt = (nowMs: number): LogIndex => termAt(nowMs) * indicesPerTerm

@@ -69,9 +69,11 @@ export const copy = ({ disks, origin }: Directories): Directories => ({
 export const restore = Effect.fnUntraced(function*(archive: Memory, opened: ArchiveReader.Opened, size: number) {
   const restoredAtMs = yield* Clock.currentTimeMillis
   const revision = opened.log.last.index
+  const source = { clusterId: opened.head.clusterId, last: opened.log.last }
+  const forHistories = UsedRevisions.toSkip(yield* UsedRevisions.list(archive), revision, restoredAtMs)
   const options = {
     urls: new Map(idsOf(size).map((id) => [id, `http://${id}`])),
-    skippedIndices: UsedRevisions.toSkip(yield* UsedRevisions.list(archive), revision, restoredAtMs),
+    skippedIndices: Math.max(Restore.toSkip(source, restoredAtMs) ?? 0, forHistories),
     restoredAtMs,
     levelMin: (yield* IsOwn) ? 0 : firstLevel.timelines
   }

@@ -4,10 +4,13 @@
  */
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
+import * as Clock from "effect/Clock"
 import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
 import * as Configuration from "../../domain/Configuration.ts"
 import * as LostQuorum from "../../layers/storage/backups/LostQuorum.ts"
+import * as Succession from "../../layers/storage/backups/Succession.ts"
 import * as MachineFile from "../../layers/storage/MachineFile.ts"
 import { readVerdict } from "../../services/node/comparisons/OwnVerdict.ts"
 import type { Difference } from "../../services/status/StateComparison.ts"
@@ -15,11 +18,14 @@ import { shellWord } from "../../services/text/Wording.ts"
 import { CommandFailed, failed, usageError } from "../ExitCodes.ts"
 import * as ServerFlags from "../server/SettingFlags.ts"
 import * as PlainFlag from "../text/PlainFlag.ts"
+import * as WholeNumber from "../text/WholeNumber.ts"
+import * as AheadOfClock from "./AheadOfClock.ts"
 
 interface Flags {
   readonly directory: string
   readonly asSingleNode: boolean
   readonly yes: boolean
+  readonly skipRevisions: Option.Option<number>
   readonly json: boolean
 }
 
@@ -158,6 +164,10 @@ const recover = Effect.fnUntraced(function*(flags: Flags) {
       "--as-single-node is missing; it confirms that this server becomes the only one of a new cluster"
     )
   }
+  const skippedIndices = Option.getOrUndefined(flags.skipRevisions)
+  if (skippedIndices !== undefined && skippedIndices < Succession.gap) {
+    return yield* usageError(`--skip-revisions ${skippedIndices}: expected a whole number from ${Succession.gap}`)
+  }
   const found = yield* LostQuorum.examine(flags.directory)
   const verdict = yield* verdictOf(found)
   if (found._tag === "Alone") {
@@ -172,8 +182,9 @@ const recover = Effect.fnUntraced(function*(flags: Flags) {
     return yield* usageError("nothing was changed; to recover the server, add --yes")
   }
   if (!flags.json) yield* Console.error(`${describePlan(found)}\n`)
-  const now = yield* LostQuorum.recover(found)
+  const now = yield* LostQuorum.recover(found, { skippedIndices })
   yield* print(flags, toJson(found, verdict, true, now.identity.clusterId), describeResult(found, now))
+  yield* AheadOfClock.warn(now.movesTo, yield* Clock.currentTimeMillis)
 }, Effect.scoped)
 
 export const command = Command.make(
@@ -189,6 +200,13 @@ export const command = Command.make(
     yes: PlainFlag.boolean(
       "yes",
       "Recover the server; without this flag the command only describes the outcome, and its exit code is 2"
+    ),
+    skipRevisions: WholeNumber.flag("skip-revisions").pipe(
+      Flag.optional,
+      Flag.withDescription(
+        "Least number of revisions to skip before the next write, so that fencing tokens pass those of a cluster that was restored or recovered in the last hours; " +
+          "default: chosen by the clock"
+      )
     ),
     json: PlainFlag.json
   },

@@ -15,6 +15,7 @@ import { formatTime } from "../../features/archive/reading/Periods.ts"
 import { locationOf } from "../../features/archive/reading/RestorePlan.ts"
 import * as UsedRevisions from "../../features/archive/reading/UsedRevisions.ts"
 import * as RestoreFiles from "../../layers/storage/backups/Restore.ts"
+import * as Succession from "../../layers/storage/backups/Succession.ts"
 import * as DisposableFolders from "../../layers/storage/DisposableFolders.ts"
 import { permissionProblem } from "../../layers/storage/wal/File.ts"
 import { timeText } from "../../layers/wire/RestoredId.ts"
@@ -27,6 +28,7 @@ import * as ServerFlags from "../server/SettingFlags.ts"
 import * as PlainFlag from "../text/PlainFlag.ts"
 import * as StandardError from "../text/StandardError.ts"
 import * as WholeNumber from "../text/WholeNumber.ts"
+import * as AheadOfClock from "./AheadOfClock.ts"
 import * as ArchivedMachines from "./ArchivedMachines.ts"
 import * as BackupSource from "./BackupSource.ts"
 import * as Moment from "./Moment.ts"
@@ -76,7 +78,7 @@ const parseCluster = ({ id, peers, skipRevisions }: Flags): Effect.Effect<Cluste
 const repetition = Effect.map(
   Clock.currentTimeMillis,
   (nowMs) =>
-    `if a backup of this cluster has been restored before, fencing tokens, revisions and sessions can repeat. To avoid that, restore every server into an empty directory with the same time, such as --restored-at ${
+    `if this cluster has been restored or recovered before, fencing tokens, revisions and sessions can repeat. To avoid that, restore every server into an empty directory with the same time, such as --restored-at ${
       timeText(1000 * Math.floor(nowMs / 1000))
     }`
 )
@@ -92,24 +94,42 @@ const commandFor = (
     `titan snapshot restore ${source.arguments}`,
     ...(restoredAtMs === undefined ? [] : [`--restored-at ${timeText(restoredAtMs)}`]),
     `--id ${id} --data-dir DIR ${peers}`,
-    // The default for an archive depends on its histories, which may change meanwhile.
+    // The default depends on the version of Titan, and on an archive's histories, which may change.
     ...(source.kind === "file" && skippedIndices === RestoreFiles.skippedIndicesDefault
       ? []
       : [`--skip-revisions ${skippedIndices}`])
   ].join(" ")
 
-type Target = Omit<RestoreFiles.Options, "levelMin">
+interface Target extends Omit<RestoreFiles.Options, "levelMin" | "skippedIndices"> {
+  readonly skipRevisions: Option.Option<number>
+}
 
-const create = (source: RestoreFiles.Source, target: Target, hasStore: boolean) =>
-  Effect.map(
-    RestoreFiles.restore(source, { ...target, levelMin: hasStore ? firstLevel.timelines : 0 }),
-    ({ directory, identity: { clusterId }, snapshot }) => ({
-      directory,
-      clusterId,
-      index: snapshot?.last.index ?? 0,
-      skippedIndices: target.skippedIndices
-    })
-  )
+/** Returns the number of revisions to skip. `used` has the histories of the source's archive. */
+const chooseSkip = (
+  { head, log, snapshot }: RestoreFiles.Source,
+  { restoredAtMs, skipRevisions }: Target,
+  used: ReadonlyArray<UsedRevisions.Used>
+): Effect.Effect<number, CommandFailed> => {
+  if (Option.isSome(skipRevisions)) return Effect.succeed(skipRevisions.value)
+  if (restoredAtMs === undefined) return Effect.succeed(RestoreFiles.skippedIndicesDefault)
+  const source = { clusterId: head.clusterId, last: (log ?? snapshot).last }
+  const forSource = RestoreFiles.toSkip(source, restoredAtMs)
+  return forSource === undefined
+    ? Effect.fail(usageError(Succession.describeWrongTime(source, restoredAtMs)))
+    : Effect.succeed(Math.max(forSource, UsedRevisions.toSkip(used, source.last.index, restoredAtMs)))
+}
+
+const create = Effect.fnUntraced(function*(
+  source: RestoreFiles.Source,
+  target: Target,
+  hasStore: boolean,
+  used: ReadonlyArray<UsedRevisions.Used> = []
+) {
+  const skippedIndices = yield* chooseSkip(source, target, used)
+  const levelMin = hasStore ? firstLevel.timelines : 0
+  const { directory, identity, snapshot } = yield* RestoreFiles.restore(source, { ...target, skippedIndices, levelMin })
+  return { directory, clusterId: identity.clusterId, index: snapshot?.last.index ?? 0, skippedIndices }
+})
 
 /** The result of a restore, as the output needs it. */
 interface Restored {
@@ -160,7 +180,7 @@ const describeRepeat = ({ history, last }: UsedRevisions.Used, location: string)
   `${locationOf(location, history)} has reached revision ${last}, so fencing tokens can go back or repeat. If the ` +
   "new cluster replaces that one, restore all its servers again, the first without --restored-at and --skip-revisions"
 
-const fromArchive = ({ file, skipRevisions }: Flags, moment: ArchiveReader.Moment, target: Target) =>
+const fromArchive = ({ file }: Flags, moment: ArchiveReader.Moment, target: Target) =>
   withAllHistories(file, (archive) =>
     ArchiveReader.read(
       archive,
@@ -170,11 +190,7 @@ const fromArchive = ({ file, skipRevisions }: Flags, moment: ArchiveReader.Momen
         const revision = opened.log.last.index
         const whole = archiveOf(archive.location, opened) ?? archive.location
         const used = yield* usedRevisions(whole)
-        const skippedIndices = Option.getOrElse(
-          skipRevisions,
-          () => UsedRevisions.toSkip(used, revision, target.restoredAtMs ?? 0)
-        )
-        const created = yield* create(source, { ...target, skippedIndices }, hasStore)
+        const created = yield* create(source, target, hasStore, used)
         const above = UsedRevisions.findAbove(used, created.clusterId, created.index)
         if (above !== undefined) yield* StandardError.warn(describeRepeat(above, whole))
         yield* warnOfForks(archive.location, moment, opened)
@@ -190,7 +206,7 @@ const fromArchive = ({ file, skipRevisions }: Flags, moment: ArchiveReader.Momen
           history: location,
           archive: advisedArchive(archive.location, opened, used),
           needsReplay: revision > opened.snapshot.last.index,
-          json: { machines: machines(), skipRevisions: skippedIndices, archive: { location, revision, time } }
+          json: { machines: machines(), archive: { location, revision, time } }
         } satisfies Restored
       })
     ))
@@ -250,14 +266,14 @@ const restore = Effect.fnUntraced(function*(flags: Flags) {
   const restoredAtMs = yield* chooseTime(flags, urls.size === 1 || kind === "archive")
   const problem = permissionProblem() ?? DisposableFolders.problem(flags.directory, "--data-dir")
   if (problem !== undefined) return yield* usageError(problem)
-  const skippedIndices = Option.getOrElse(flags.skipRevisions, () => RestoreFiles.skippedIndicesDefault)
-  const target = { directory: flags.directory, nodeId: id, urls, skippedIndices, restoredAtMs }
+  const target = { directory: flags.directory, nodeId: id, urls, skipRevisions: flags.skipRevisions, restoredAtMs }
   const restored: Restored = kind === "archive" || momentFlag !== undefined
     ? yield* fromArchive(flags, moment, target)
     : yield* fromFile(flags, target)
-  const { clusterId, directory, index } = restored
+  const { clusterId, directory, index, skippedIndices: skipRevisions } = restored
   const time = restoredAtMs === undefined ? {} : { restoredAt: timeText(restoredAtMs) }
-  const json = { directory, id, clusterId, voters: [...urls.keys()].toSorted(), index, ...time, ...restored.json }
+  const voters = [...urls.keys()].toSorted()
+  const json = { directory, id, clusterId, voters, index, ...time, skipRevisions, ...restored.json }
   yield* Console.log(flags.json ? JSON.stringify(json) : describe(restored, target))
   if (urls.size > 1 && Moment.isRelative(flags)) {
     yield* StandardError.warn(
@@ -265,6 +281,7 @@ const restore = Effect.fnUntraced(function*(flags: Flags) {
     )
   }
   if (restoredAtMs === undefined) yield* StandardError.warn(yield* repetition)
+  else yield* AheadOfClock.warn(index, restoredAtMs)
 })
 
 export const command = Command.make(
@@ -287,13 +304,13 @@ export const command = Command.make(
       Flag.optional,
       Flag.withDescription(
         "Number of revisions to skip before the next write, so that revisions that clients got after the backup are not reused. Use the same number for all " +
-          "servers; default 1000000000, or as many as it takes to pass all histories of the archive"
+          "servers; default 1000000000, or as many as it takes to pass earlier restores of the same cluster, and all histories of the archive"
       )
     ),
     restoredAt: Flag.Date("restored-at").pipe(
       Flag.optional,
       Flag.withDescription(
-        "The present time, such as 2026-12-21T03:00:00Z, the same for all servers. Revisions and fencing tokens are then higher than those of every cluster that was restored before, even from the same backup; default for a single server, and for the first one from an archive: this machine's clock"
+        "The present time, such as 2026-12-21T03:00:00Z, the same for all servers. Revisions and fencing tokens are then higher than those of earlier restores, even of the same backup; default for a single server, and for the first one from an archive: this machine's clock"
       )
     ),
     json: PlainFlag.json

@@ -3,6 +3,9 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { existsSync, renameSync } from "node:fs"
 import { join } from "node:path"
+import * as BackupFile from "../../../src/layers/storage/backups/BackupFile.ts"
+import * as Restore from "../../../src/layers/storage/backups/Restore.ts"
+import { indexAt } from "../../../src/layers/storage/backups/Succession.ts"
 import { serve } from "../singleServer.ts"
 import * as Titan from "../titan.ts"
 
@@ -24,7 +27,38 @@ const ran = Effect.fnUntraced(function*(directory: string, ids: ReadonlyArray<st
   return args
 })
 
+/** Restores n1 of two servers into `directory`, at this time. */
+const restored = Effect.fnUntraced(function*(directory: string, restoredAtMs: number) {
+  const backup = yield* BackupFile.open(join(import.meta.dirname, "../../fixtures/server-2/000000000000004-4.snapshot"))
+  const urls = new Map([["n1", "http://127.0.0.1:7101"], ["n2", "http://127.0.0.1:7102"]])
+  yield* Restore.restore(backup, { directory, nodeId: "n1", urls, skippedIndices: 0, restoredAtMs })
+}, Effect.scoped)
+
 describe("titan recover", () => {
+  it.live("refuses a clock that is behind the cluster, and takes a number of revisions instead", () =>
+    Effect.scoped(Effect.gen(function*() {
+      const directory = join(yield* Titan.directory, "n1")
+      const restoredAtMs = Date.now() + 86_400_000
+      yield* restored(directory, restoredAtMs)
+      const refusals = [
+        {
+          flags: [],
+          code: 1,
+          text: /is before the beginning of cluster .* pass --skip-revisions .* Nothing was changed/
+        },
+        { flags: ["--skip-revisions", "5"], code: 2, text: /expected a whole number from 3000000000/ },
+        { flags: ["--skip-revisions", `${2 ** 47}`], code: 1, text: /the largest is 140737488355328/ }
+      ]
+      for (const { code, flags, text } of refusals) {
+        const refused = yield* recover(directory, "--yes", ...flags)
+        assert.strictEqual(refused.code, code)
+        assert.match(refused.stderr, text)
+      }
+      const { stderr, stdout } = yield* recover(directory, "--yes", "--skip-revisions", "3000000000")
+      assert.include(stdout, `New writes get revisions above ${indexAt(restoredAtMs) + 3e9}.`)
+      assert.include(stderr, "the revisions of the new cluster are ahead of the clock until")
+    })))
+
   it.live("exits with 1 if there is nothing to recover, and says that nothing was changed", () =>
     Effect.scoped(Effect.gen(function*() {
       const directory = join(yield* Titan.directory, "n1")

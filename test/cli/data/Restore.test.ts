@@ -1,7 +1,12 @@
 /** Tests `titan snapshot restore` for several servers, with real processes. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import { existsSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
+import { termAt } from "../../../src/domain/Numbering.ts"
+import { indexAt } from "../../../src/layers/storage/backups/Succession.ts"
+import * as RestoredId from "../../../src/layers/wire/RestoredId.ts"
+import * as Backups from "../../layers/backups.ts"
 import * as Titan from "../titan.ts"
 
 const backup = join(import.meta.dirname, "../../fixtures/server-2/000000000000004-4.snapshot")
@@ -15,6 +20,53 @@ describe("a backup with state machines of a program", () => {
       const { stdout } = yield* Titan.runHere(["snapshot", "restore", machinesBackup, ...flags])
       assert.include(stdout, "Start your program as server n1")
       assert.notInclude(stdout, "titan serve")
+    })))
+})
+
+describe("a backup of a cluster that was just restored", () => {
+  const hourMs = 3_600_000
+
+  /** Saves a backup of a cluster that was restored `agoMs` ago. `restore` counts from then. */
+  const prepare = Effect.fnUntraced(function*(agoMs: number) {
+    const directory = yield* Titan.directory
+    const beganMs = 1000 * Math.floor((Date.now() - agoMs) / 1000)
+    const began = indexAt(beganMs)
+    const file = join(directory, "titan.snapshot")
+    const clusterId = RestoredId.make(beganMs, "0123456789abcdef")
+    const last = { term: termAt(beganMs), index: began + 7 }
+    writeFileSync(file, yield* Backups.bytesOf({ ...Backups.some, clusterId, last }))
+    const peers = ["--peer", "n1=http://127.0.0.1:7101", "--peer", "n2=http://127.0.0.1:7102"]
+    const restore = (name: string, afterMs: number, ...flags: ReadonlyArray<string>) => {
+      const place = ["--id", "n1", "--data-dir", join(directory, name), ...peers]
+      const time = new Date(beganMs + afterMs).toISOString()
+      return Titan.runHere(["snapshot", "restore", file, "--restored-at", time, ...place, ...flags])
+    }
+    return { began, beganMs, directory, restore }
+  })
+
+  it.live("gives higher revisions at each restore, and the same ones to all servers of a restore", () =>
+    Effect.scoped(Effect.gen(function*() {
+      const { began, beganMs, restore } = yield* prepare(hourMs)
+      const first = JSON.parse((yield* restore("a", 1000, "--json")).stdout)
+      assert.deepInclude(first, { index: began + 3_000_032_768, skipRevisions: 3_000_032_761 })
+      const second = yield* restore("b", 2000)
+      assert.include(second.stdout, `a revision above ${began + 3_000_065_536}.`)
+      assert.include(second.stdout, " --skip-revisions 3000065529\n")
+      assert.include(second.stderr, `ahead of the clock until ${RestoredId.timeText(beganMs + 22_889_000)}.`)
+      // With the number, 0.6.0 computes the same cluster.
+      const pinned = yield* restore("c", 1000, "--json", "--skip-revisions", "3000032761")
+      assert.deepInclude(JSON.parse(pinned.stdout), { clusterId: first.clusterId, index: first.index })
+    })))
+
+  it.live("is refused with a time before that restore, until the operator follows the advice", () =>
+    Effect.scoped(Effect.gen(function*() {
+      const { began, directory, restore } = yield* prepare(0)
+      const refused = yield* restore("a", -10 * hourMs)
+      assert.strictEqual(refused.code, 2)
+      assert.match(refused.stderr, /is before the beginning of cluster restored-.* pass --skip-revisions/)
+      assert.isFalse(existsSync(join(directory, "a")))
+      const { stdout } = yield* restore("a", -10 * hourMs, "--skip-revisions", "3000000000", "--json")
+      assert.strictEqual(JSON.parse(stdout).index, began + 3_000_000_007)
     })))
 })
 

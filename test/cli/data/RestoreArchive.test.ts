@@ -7,7 +7,7 @@ import { command, type Entry } from "../../../src/domain/Entry.ts"
 import * as ObjectNames from "../../../src/features/archive/formats/ObjectNames.ts"
 import * as ArchiveDirectory from "../../../src/features/archive/places/ArchiveDirectory.ts"
 import * as Origin from "../../../src/layers/storage/backups/Origin.ts"
-import { indexAt } from "../../../src/layers/storage/backups/Restore.ts"
+import { indexAt } from "../../../src/layers/storage/backups/Succession.ts"
 import * as NamedRequests from "../../../src/services/machine/encoding/NamedRequests.ts"
 import { flipped, snapshotAt, writer } from "../../features/archive/archivedObjects.ts"
 import * as Titan from "../titan.ts"
@@ -97,7 +97,7 @@ describe("an archive", () => {
       const second = yield* run()
       assert.include(second.stdout, `new cluster ${clusterId},`)
       assert.include(second.stdout, ` --skip-revisions ${skipRevisions}\n`)
-      assert.notInclude(second.stderr, "tokens")
+      assert.notInclude(second.stderr, "tokens can go back")
       assert.include((yield* run("--at-revision", "6")).stderr, `has reached revision ${index + 5}, so fencing tokens`)
 
       yield* reach("later", index + 4e9)

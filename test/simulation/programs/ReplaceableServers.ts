@@ -3,8 +3,8 @@ import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import type { NodeId } from "../../../src/domain/NodeId.ts"
 import type { Snapshot } from "../../../src/domain/Snapshot.ts"
-import * as LostQuorum from "../../../src/layers/storage/backups/LostQuorum.ts"
 import * as Restore from "../../../src/layers/storage/backups/Restore.ts"
+import * as Succession from "../../../src/layers/storage/backups/Succession.ts"
 import * as StorageMemory from "../../../src/layers/storage/StorageMemory.ts"
 import { firstLevel } from "../../../src/support/Features.ts"
 import { Servers } from "../../../src/testing/programs/Servers.ts"
@@ -43,9 +43,9 @@ export class ReplaceableServers extends Servers {
     const from = this.diskOf(id)
     if (from === undefined) return
     const { entries, prev } = from.durable()
-    const lastIndex = prev.index + entries.length
-    if (lastIndex === 0) return yield* this.start
-    const movesTo = LostQuorum.firstIndexAfter(lastIndex, this.nextMs)
+    if (prev.index + entries.length === 0) return yield* this.start
+    // A day passes between two clusters, so each begins at the clock's index.
+    const movesTo = Succession.indexAt(this.nextMs)
     const disk = yield* Effect.orDie(recoverDisk(from, { clusterId: this.nextId, movesTo }))
     yield* this.begin(new Map([[id, disk]]))
   })

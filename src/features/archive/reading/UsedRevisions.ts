@@ -8,6 +8,7 @@ import * as Stream from "effect/Stream"
 import type { LogIndex } from "../../../domain/Entry.ts"
 import { lostIndicesMax } from "../../../domain/Numbering.ts"
 import * as Restore from "../../../layers/storage/backups/Restore.ts"
+import { indexAt } from "../../../layers/storage/backups/Succession.ts"
 import * as RestoredId from "../../../layers/wire/RestoredId.ts"
 import type { Archive, ArchiveError } from "../Archive.ts"
 import * as ObjectNames from "../formats/ObjectNames.ts"
@@ -36,14 +37,14 @@ const isOf = ({ history }: Used, idPrefix: string): boolean =>
   history.startsWith(ObjectNames.history(idPrefix, undefined))
 
 /**
- * Returns how many indices a restore of `index` must skip.
+ * Returns how many indices a restore of `index` must skip to pass the histories.
  *
  * Servers are restored one by one and must agree, while the archive grows. So the new cluster's own
  * history doesn't count, and the others are rounded up to a billion. Histories that the clock has
  * passed don't count either, so that restores stay with the clock wherever they can.
  */
 export const toSkip = (used: ReadonlyArray<Used>, index: LogIndex, restoredAtMs: number): number =>
-  used.filter((one) => one.last >= Restore.indexAt(restoredAtMs) && !isOf(one, RestoredId.make(restoredAtMs, "")))
+  used.filter((one) => one.last >= indexAt(restoredAtMs) && !isOf(one, RestoredId.make(restoredAtMs, "")))
     .map(({ last }) => (Math.floor(last / lostIndicesMax) + 2) * lostIndicesMax - index)
     .reduce((a, b) => Math.max(a, b), Restore.skippedIndicesDefault)
 

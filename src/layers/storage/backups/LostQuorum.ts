@@ -63,6 +63,7 @@ import * as File from "../wal/File.ts"
 import { refused } from "../wal/File.ts"
 import * as Recovery from "../wal/Recovery.ts"
 import * as Segment from "../wal/Segment.ts"
+import * as Succession from "./Succession.ts"
 
 /** The contents of a server's directory. */
 export interface Held {
@@ -95,8 +96,10 @@ export type Found =
    */
   | { readonly _tag: "Interrupted"; readonly directory: string; readonly backup: string; readonly held: Held }
 
-/** Options for the new log, as in `StorageFile.layer`. */
-export type Options = Pick<StorageFile.Options, "segmentBytes">
+export interface Options extends Pick<StorageFile.Options, "segmentBytes"> {
+  /** Replaces the gap that `Succession.ts` chooses. It must not be below `Succession.gap`. */
+  readonly skippedIndices?: number | undefined
+}
 
 export const lastHeld = ({ entries, prev }: Held): EntryId => entries[entries.length - 1] ?? prev
 
@@ -262,29 +265,26 @@ interface Beginning {
   readonly movesTo: LogIndex
 }
 
-/**
- * Returns the first index of the new cluster. It is higher than any index that the old cluster can
- * have written, and not lower than the first index of a cluster that is created now. The current
- * time counts in both cases, because two servers of one young cluster may be recovered one after
- * the other.
- *
- * There is room before the first index, because the last old entries get numbers halfway there
- * (`domain/Bootstrap.ts`). These must be far from both sides: a state whose last revision is close
- * to the end of the log counts as one without losses (`kv/store/Timeline.ts`).
- */
-export const firstIndexAfter = (lastIndex: LogIndex, nowMs: number): LogIndex => {
-  const present = Numbering.firstIndexAt(nowMs)
-  return Math.max(lastIndex + 3 * Numbering.lostIndicesMax + present % Numbering.lostIndicesMax, present)
-}
+/** Refuses a new cluster whose log would begin after the largest index. */
+export const checkRoom = (directory: string, index: LogIndex): Effect.Effect<void, StorageError> =>
+  index <= Succession.indexMax ? Effect.void : Effect.fail(refused(
+    directory,
+    `the log cannot continue at index ${index}: the largest is ${Succession.indexMax}. Check the clock, or pass a ` +
+      "lower --skip-revisions"
+  ))
 
-const planRecovered = (held: Held, nowMs: number): Beginning => {
+const planRecovered = Effect.fnUntraced(function*(directory: string, held: Held, skippedIndices: number | undefined) {
+  const nowMs = yield* Clock.currentTimeMillis
   const last = lastHeld(held)
-  return {
-    alone: soleMember(held),
-    term: Math.max(held.hardState.term, last.term, Numbering.termAt(nowMs)) + 1,
-    movesTo: firstIndexAfter(last.index, nowMs)
-  }
-}
+  const source = { clusterId: held.identity.clusterId, last }
+  const movesTo = skippedIndices === undefined
+    ? Succession.indexAfter(source, nowMs)
+    : Math.max(last.index + skippedIndices, Succession.indexAt(nowMs))
+  if (movesTo === undefined) return yield* refused(directory, Succession.describeWrongTime(source, nowMs))
+  yield* checkRoom(directory, movesTo)
+  const term = Math.max(held.hardState.term, last.term, Numbering.termAt(nowMs)) + 1
+  return { alone: soleMember(held), term, movesTo } satisfies Beginning
+})
 
 /** Notes in a closed log that it must move. */
 const awaitMove = Effect.fnUntraced(function*(directory: string, movesTo: LogIndex) {
@@ -299,7 +299,7 @@ const write = Effect.fnUntraced(function*(
   from: string,
   held: Held,
   { alone, movesTo, term }: Beginning,
-  options: Options
+  options: Pick<Options, "segmentBytes">
 ) {
   const { entries, identity: { nodeId }, snapshot } = held
   // Clients know the survivor by the end of its former disk id (`OwnCluster.ts`).
@@ -364,7 +364,7 @@ const soleMember = ({ configuration, identity: { nodeId } }: Held): Configuratio
  */
 export const recover = Effect.fnUntraced(function*(
   found: Exclude<Found, { readonly _tag: "Alone" }>,
-  options: Options = {}
+  { skippedIndices, ...options }: Options = {}
 ) {
   const { backup, directory } = found
   const above = Path.dirname(directory)
@@ -372,7 +372,7 @@ export const recover = Effect.fnUntraced(function*(
   const finished = finishedPath(directory)
   let { held } = found
   if (found._tag === "Member") {
-    const beginning = planRecovered(held, yield* Clock.currentTimeMillis)
+    const beginning = yield* planRecovered(directory, held, skippedIndices)
     for (const earlier of [unfinished, finished]) yield* removeWritten(earlier)
     yield* write(unfinished, directory, held, beginning, options)
     held = yield* verify(unfinished, held, beginning)

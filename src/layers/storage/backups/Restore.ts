@@ -42,7 +42,7 @@ import * as Configuration from "../../../domain/Configuration.ts"
 import type { Entry, EntryId, LogIndex } from "../../../domain/Entry.ts"
 import * as Levels from "../../../domain/Levels.ts"
 import type { NodeId } from "../../../domain/NodeId.ts"
-import { firstIndexAt, lostIndicesMax, termAt } from "../../../domain/Numbering.ts"
+import { lostIndicesMax, termAt } from "../../../domain/Numbering.ts"
 import { refusing } from "../../../services/machine/compatibility/StartupCheck.ts"
 import * as ReplayContent from "../../../services/node/recovery/ReplayContent.ts"
 import * as SessionContent from "../../../services/snapshot-content/SessionContent.ts"
@@ -60,6 +60,7 @@ import * as Segment from "../wal/Segment.ts"
 import type { Backup } from "./BackupFile.ts"
 import * as LostQuorum from "./LostQuorum.ts"
 import * as Origin from "./Origin.ts"
+import * as Succession from "./Succession.ts"
 
 /** A backup, and the committed entries that follow it. Each stream is read once. */
 export interface Source extends Pick<Backup, "path" | "head" | "snapshot" | "content"> {
@@ -72,20 +73,21 @@ export interface Source extends Pick<Backup, "path" | "head" | "snapshot" | "con
   } | undefined
 }
 
-export interface Options extends LostQuorum.Options {
+export interface Options extends Pick<StorageFile.Options, "segmentBytes"> {
   readonly directory: string
   readonly nodeId: NodeId
   /** The URL of each voter of the new cluster, including `nodeId`. */
   readonly urls: ReadonlyMap<NodeId, string>
   /**
-   * The number of indices to skip after the backup's last one. It must be the same on all servers.
+   * The least number of indices to skip after the backup's last one (`toSkip`). It must be the same
+   * on all servers.
    */
   readonly skippedIndices: number
   /**
    * The time of the restore, in milliseconds since 1970. It must be the same on all servers.
    *
-   * With it, the log begins after all indices of the clusters before, even if one of them was
-   * restored from the same backup. Without it, only `skippedIndices` counts.
+   * With it, the log begins no lower than the clock's index (`Succession.ts`). Without it, only
+   * `skippedIndices` counts.
    */
   readonly restoredAtMs?: number | undefined
   /**
@@ -97,8 +99,15 @@ export interface Options extends LostQuorum.Options {
 
 export const skippedIndicesDefault = lostIndicesMax
 
-/** The largest index that fits into the six bytes of the disk and wire formats. */
-export const indexMax = 2 ** 47
+/**
+ * Returns how many indices a restore at this time must skip, or `undefined` if the time is wrong.
+ * Versions up to 0.6.0 don't compute this, but begin at the same index if they get the number.
+ */
+export const toSkip = (source: Succession.Source, restoredAtMs: number): number | undefined => {
+  const index = Succession.indexAfter(source, restoredAtMs)
+  if (index === undefined) return undefined
+  return index > Succession.indexAt(restoredAtMs) ? index - source.last.index : skippedIndicesDefault
+}
 
 /**
  * Returns true for files that don't belong to a server: those that file systems and the directory
@@ -133,16 +142,6 @@ const clear = Effect.fnUntraced(function*(directory: string, staging: string, ba
   yield* File.removeDirectory(staging)
 })
 
-/**
- * A restored cluster begins its log at an index higher than an empty cluster does at the same time.
- * This is the difference. The restored cluster may replace a recovered one, which is up to
- * `4 * lostIndicesMax` ahead (`LostQuorum.firstIndexAfter`).
- */
-const aheadMax = 5 * lostIndicesMax
-
-/** Returns the lowest index at which a cluster begins that is restored at this time. */
-export const indexAt = (restoredAtMs: number): LogIndex => firstIndexAt(restoredAtMs) + aheadMax
-
 /** The state with which every server of the new cluster begins. */
 interface Beginning {
   readonly last: EntryId
@@ -158,7 +157,7 @@ export const planBeginning = (
   { levelMin = 0, restoredAtMs, skippedIndices, urls }: Omit<Options, "directory" | "nodeId" | "segmentBytes">
 ): Beginning => {
   const { index, term } = log?.last ?? snapshot.last
-  const present = restoredAtMs === undefined ? 0 : indexAt(restoredAtMs)
+  const present = restoredAtMs === undefined ? 0 : Succession.indexAt(restoredAtMs)
   const last = { term, index: Math.max(index + skippedIndices, present) }
   const configuration = Configuration.ofVoters([...urls.keys()].toSorted(), urls)
   const level = ReplayContent.levelAtLeast(snapshot.level, levelMin, last.index)
@@ -295,9 +294,7 @@ export const restore = Effect.fnUntraced(function*(backup: Source, options: Opti
   const staging = Path.join(directory, Segment.restoringName)
   const beginning = planBeginning(backup, options)
   const { last } = beginning
-  if (last.index > indexMax) {
-    return yield* refused(directory, `the log cannot continue at index ${last.index}: the largest is ${indexMax}`)
-  }
+  yield* LostQuorum.checkRoom(directory, last.index)
   yield* File.makeDirectory(directory)
   yield* lock(directory)
   yield* clear(directory, staging, backup)

@@ -3,6 +3,7 @@
  * cluster of one, with all its data, even if power is lost in between.
  */
 import { assert, describe, it } from "@effect/vitest"
+import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
@@ -10,8 +11,10 @@ import * as Fs from "node:fs"
 import * as Path from "node:path"
 import { ofVoters, unknown } from "../../../../src/domain/Configuration.ts"
 import { command, type Entry } from "../../../../src/domain/Entry.ts"
+import type { EntryId } from "../../../../src/domain/Entry.ts"
 import * as Numbering from "../../../../src/domain/Numbering.ts"
 import * as LostQuorum from "../../../../src/layers/storage/backups/LostQuorum.ts"
+import { indexAt } from "../../../../src/layers/storage/backups/Succession.ts"
 import * as File from "../../../../src/layers/storage/wal/File.ts"
 import * as SchemaLayout from "../../../../src/services/machine/encoding/SchemaLayout.ts"
 import * as SchemaNotes from "../../../../src/services/machine/encoding/SchemaNotes.ts"
@@ -103,26 +106,38 @@ describe("the directory of one of three servers", () => {
       }))
   }
 
-  it.live("continues at other indices than another server of the same young cluster that is recovered, too", () =>
+  /** Recovers a new directory whose log ends at `last`, at this time. */
+  const recoveredAt = Effect.fnUntraced(function*(last: EntryId, timeMs: number) {
+    const directory = Path.join(yield* temporaryDirectory, "n1")
+    yield* session(layerOf(directory), (storage) =>
+      Effect.gen(function*() {
+        const snapshot = yield* storage.prepareSnapshot?.({ last, configuration: three }, Stream.make(content)) ??
+          Effect.die("no snapshot")
+        yield* storage.persist({ ...writeOf([]), install: { snapshot, keepsLog: false } })
+      }), three)
+    const clock = Object.create(yield* Clock.Clock, { currentTimeMillis: { value: Effect.succeed(timeMs) } })
+    const { hardState, movesTo } = yield* Effect.provideService(recovered(directory), Clock.Clock, clock)
+    return { term: hardState.term, index: movesTo }
+  }, quietly)
+
+  const startMs = Date.UTC(2027, 0, 1)
+
+  it.live("continues above a cluster that was restored a second before, although its own log is old", () =>
     Effect.gen(function*() {
-      const root = yield* temporaryDirectory
-      const { firstTerm, indicesPerTerm } = Numbering.at(Date.now())
-      const last = { term: firstTerm, index: firstTerm * indicesPerTerm }
-      const ends: Array<number> = []
-      for (const name of ["a", "b"]) {
-        const directory = Path.join(root, name)
-        yield* session(layerOf(directory), (storage) =>
-          Effect.gen(function*() {
-            const snapshot = yield* storage.prepareSnapshot?.({ last, configuration: three }, Stream.make(content)) ??
-              Effect.die("no snapshot")
-            yield* storage.persist({ ...writeOf([]), install: { snapshot, keepsLog: false } })
-          }), three)
-        ends.push((yield* recovered(directory)).movesTo)
-        yield* Effect.sleep("300 millis")
+      assert.deepStrictEqual(yield* recoveredAt({ term: 3, index: 40 }, startMs + 1000), {
+        term: Numbering.termAt(startMs) + 5,
+        index: indexAt(startMs) + 131_072
+      })
+    }))
+
+  it.live("continues at higher indices each time that a copy of a recovered directory is recovered", () =>
+    Effect.gen(function*() {
+      const last = { term: Numbering.termAt(startMs), index: indexAt(startMs) + 7 }
+      for (const hours of [1, 2, 3]) {
+        const { index } = yield* recoveredAt(last, startMs + hours * 3_600_000)
+        assert.strictEqual(index, indexAt(startMs) + 3e9 + hours * 117_964_800)
       }
-      const [first = 0, second = 0] = ends
-      assert.isAtLeast(Math.abs(second - first), indicesPerTerm)
-    }).pipe(quietly))
+    }))
 
   it.live("keeps the note that its log must move, in every new file, until the log has moved", () =>
     Effect.gen(function*() {

@@ -7,10 +7,9 @@ import * as Stream from "effect/Stream"
 import Fs from "node:fs"
 import * as Path from "node:path"
 import * as Configuration from "../../../../src/domain/Configuration.ts"
-import { firstIndexAt, termAt } from "../../../../src/domain/Numbering.ts"
+import { termAt } from "../../../../src/domain/Numbering.ts"
 import { summarize } from "../../../../src/layers/kv/store/Summary.ts"
 import * as BackupFile from "../../../../src/layers/storage/backups/BackupFile.ts"
-import { firstIndexAfter } from "../../../../src/layers/storage/backups/LostQuorum.ts"
 import * as Restore from "../../../../src/layers/storage/backups/Restore.ts"
 import * as StorageFile from "../../../../src/layers/storage/StorageFile.ts"
 import { Storage } from "../../../../src/services/Storage.ts"
@@ -137,8 +136,6 @@ describe("restored servers", () => {
       assert.notStrictEqual(next?.clusterId, first?.clusterId)
       // More than the first cluster can have written in this minute.
       assert.strictEqual((next?.index ?? 0) - (first?.index ?? 0), 60 * 131_072)
-      const recovered = firstIndexAfter(firstIndexAt(restoredAtMs), restoredAtMs)
-      assert.isAbove(first?.index ?? 0, recovered, "the replaced cluster may have been recovered")
       const skipped = yield* restore(path, Path.join(root, "far"), { restoredAtMs, skippedIndices: 1e13 })
       assert.strictEqual(skipped.prev.index, 1e13 + 40)
     }))

@@ -1,0 +1,95 @@
+/**
+ * Chooses the index after which a restored or recovered cluster begins. Indices are fencing tokens,
+ * so it must be above those of the clusters before it. A backup or a directory knows only its own
+ * cluster, so the order comes from the time.
+ *
+ * Normally, the cluster begins at the index of the clock (`indexAt`). That is too close to a source
+ * whose own cluster was restored or recovered in the last hours, because servers recognize lost
+ * indices by a gap of `lostIndicesMax`. The new cluster then begins ahead of the clock:
+ *
+ * ```
+ *   index
+ *     │                    ╱   the clock's index
+ *     │        __..--''''╱     a restore or recovery of B
+ *     │      ┬         ╱
+ *     │  gap │       ╱
+ *     │      B─────╱────────   B, which began at the clock's index
+ *     └──────┴───────────┴──── time
+ *                     8.5 hours
+ * ```
+ *
+ * That beginning rises with the time too, so each restore or recovery of B is above the earlier
+ * ones. It rises more slowly than the clock's index, so that clusters return to the clock, and
+ * restores use up no indices.
+ *
+ * Until then, a source from before B leads to lower indices, and nothing in it shows that. An
+ * archive does (`UsedRevisions.ts`). Otherwise only the operator knows, and gets a warning.
+ */
+import type { EntryId, LogIndex } from "../../../domain/Entry.ts"
+import { firstIndexAt, indicesPerMs, indicesPerTerm, lostIndicesMax, termAt } from "../../../domain/Numbering.ts"
+import * as RestoredId from "../../wire/RestoredId.ts"
+
+/** The largest index that fits into the six bytes of the disk and wire formats. */
+export const indexMax = 2 ** 47
+
+/**
+ * A cluster that is created empty begins this much lower, so that it can be restored at once.
+ * Servers of all versions must agree on the number.
+ */
+const aboveEmpty = 5 * lostIndicesMax
+
+/** Returns the clock's index: the lowest beginning of a cluster that replaces another. */
+export const indexAt = (timeMs: number): LogIndex => firstIndexAt(timeMs) + aboveEmpty
+
+/**
+ * The gap after the source. A recovery gives the last old entries numbers halfway through it
+ * (`domain/Bootstrap.ts`), which must be `lostIndicesMax` away from both ends. A restore leaves the
+ * same gap, because it may follow a recovery of the same cluster.
+ */
+export const gap = 3 * lostIndicesMax
+
+/** The smallest gap that a recovery can use. It has room for 250,000,000 entries in the log. */
+const gapMin = 2.25 * lostIndicesMax
+
+/** Ahead of the clock, beginnings rise at this share of its rate: 32,768 indices a second. */
+const pace = 1 / 4
+
+/** The last entry of a backup or a directory, and the cluster that it belongs to. */
+export interface Source {
+  readonly clusterId: string
+  readonly last: EntryId
+}
+
+/**
+ * Returns the clock's index at the beginning of the source's cluster. Its terms count from that
+ * time, but the first snapshot of a restored cluster still has a term of the cluster before.
+ */
+const clockAtBeginning = ({ clusterId, last }: Source): LogIndex => {
+  const restoredAt = RestoredId.timeIn(clusterId)
+  return restoredAt === undefined ? last.term * indicesPerTerm + aboveEmpty : indexAt(Date.parse(restoredAt))
+}
+
+/**
+ * Returns the index after which a cluster begins that replaces `source` at `timeMs`. Returns
+ * `undefined` if the time can't order the clusters: it is out of range, or hours before the
+ * beginning of the source's cluster.
+ */
+export const indexAfter = (source: Source, timeMs: number): LogIndex | undefined => {
+  const present = indexAt(timeMs)
+  const began = clockAtBeginning(source)
+  // Rounded, so that an earlier backup of the same cluster doesn't lead to a lower index.
+  const lead = Math.round((source.last.index - began) / lostIndicesMax) * lostIndicesMax
+  const index = Math.max(present, began + lead + gap + (present - began) * pace)
+  return termAt(timeMs) > 0 && index - source.last.index >= gapMin ? index : undefined
+}
+
+/** Explains why `indexAfter` has no result. */
+export const describeWrongTime = ({ clusterId }: Source, timeMs: number): string =>
+  `the time ${RestoredId.timeText(timeMs)} is ${
+    termAt(timeMs) > 0 ? `before the beginning of cluster ${clusterId}` : "not between 2026 and 2060"
+  }, so fencing tokens could go back or repeat. Correct the time. If it is right, pass --skip-revisions with a ` +
+  `number from ${gap} that takes the new cluster above the latest revision of the one that it replaces`
+
+/** Returns the time at which the clock reaches `index`, unless it has done so at `timeMs`. */
+export const aheadUntilMs = (index: LogIndex, timeMs: number): number | undefined =>
+  index > indexAt(timeMs) ? 1000 * Math.ceil((timeMs + (index - indexAt(timeMs)) / indicesPerMs) / 1000) : undefined
