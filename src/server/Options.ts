@@ -24,7 +24,7 @@ import * as SettingNames from "./settings/SettingNames.ts"
 import type { Description } from "./start/Startup.ts"
 
 /** The options whose types differ from those of their flags. */
-type WithOtherTypes = "peers" | "databases" | "backupEvery" | "archive" | "archiveKeep"
+type WithOtherTypes = "peers" | "databases" | "backupEvery" | "archive" | "archiveKeep" | "replaceAfter"
 
 /**
  * The options of a server. Only `id`, `directory`, and either `peers` or `join` are needed. Every
@@ -92,6 +92,20 @@ export interface Options extends Omit<OptionNames.FlagOptions, WithOtherTypes | 
    * can come back. One member with this option is enough. Default false.
    */
   readonly holdUpgrades?: boolean | undefined
+  /**
+   * The number of voters to keep, at least 3. Further servers wait as spares, and take the place of
+   * a silent voter. Give the same to every server. Default 0, which turns this off.
+   *
+   * @since 0.7.0
+   */
+  readonly keepVoters?: number | undefined
+  /**
+   * With `keepVoters`: the time of silence after which the leader replaces a voter or removes a
+   * learner, such as "90s", or milliseconds. Default: "5min".
+   *
+   * @since 0.7.0
+   */
+  readonly replaceAfter?: string | Durations.Ms | undefined
   /** Leadership moves to the healthy voter with the highest priority. Default 0, the lowest. */
   readonly leaderPriority?: number | undefined
   /** Settings of Raft, such as the election timeout. */
@@ -140,7 +154,9 @@ export interface StoreLimits {
 
 /** The limits and times of a server and its client, which test clusters take too. */
 export interface SharedOptions
-  extends Omit<OptionNames.SharedFlagOptions, "databases">, Pick<Options, "client" | "settings">
+  extends
+    Omit<OptionNames.SharedFlagOptions, "databases" | "replaceAfter">,
+    Pick<Options, "client" | "replaceAfter" | "settings">
 {}
 
 const names: KnownOptions.Names<Omit<Options, keyof OptionNames.FlagOptions>> = {

@@ -6,6 +6,7 @@ import type { Archive, ArchiveError } from "../../features/archive/Archive.ts"
 import type { Databases } from "../../features/sql/model/Options.ts"
 import * as Quota from "../../layers/kv/rights/Quota.ts"
 import type { SettingsError } from "../../services/errors/RaftErrors.ts"
+import * as Durations from "../../services/options/Durations.ts"
 import { invalid } from "../ServerError.ts"
 import { describe, givenIn, keys, type Values } from "./ServerSettings.ts"
 import { type Name, SettingNames } from "./SettingNames.ts"
@@ -46,6 +47,13 @@ const electionTimeout = (text: string, name: Name): Effect.Effect<Partial<Raft.S
     : Effect.succeed({ electionTimeoutMsMin: Number(min), electionTimeoutMsMax: Number(max) })
 }
 
+const replacementTime = (text: string, name: Name): Effect.Effect<Partial<Raft.Settings>, SettingsError> => {
+  const replaceAfterMs = Math.ceil(Durations.toMs(text))
+  return Number.isSafeInteger(replaceAfterMs) && replaceAfterMs > 0
+    ? Effect.succeed({ replaceAfterMs })
+    : Effect.fail(invalid(`${name("replaceAfter")} ${text}: expected a duration, such as 90s, 15min or 1h`))
+}
+
 /**
  * Checks the numbers, and returns the settings of Raft that aren't defaults, if all of them are
  * valid together.
@@ -56,12 +64,16 @@ export const checkNumbers = Effect.fnUntraced(function*({ raft, values }: Descri
   if (problem !== undefined) return yield* invalid(problem)
   const quotas = Quota.parseAll(values.quotas ?? [])
   if ("problem" in quotas) return yield* invalid(`${name("quotas")} ${quotas.problem}`)
-  const { electionTimeoutMs } = values
+  const { electionTimeoutMs, replaceAfter } = values
   const overrides: Partial<Raft.Settings> = {
     ...Object.fromEntries(Object.entries(givenIn(values)).filter(([key]) => Object.hasOwn(Raft.defaults, key))),
     ...(electionTimeoutMs === undefined ? {} : yield* electionTimeout(electionTimeoutMs, name)),
+    ...(replaceAfter === undefined ? {} : yield* replacementTime(replaceAfter, name)),
     ...raft
   }
-  const made = Raft.make(overrides, name)
+  const made = Raft.make(
+    overrides,
+    (setting) => name(setting === "replaceAfterMs" && raft?.replaceAfterMs === undefined ? "replaceAfter" : setting)
+  )
   return "problems" in made ? yield* invalid(made.problems.join("; ")) : overrides
 })

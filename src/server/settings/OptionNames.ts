@@ -59,10 +59,16 @@ export type SharedFlagOptions = Omit<FlagOptions, NamesOf<typeof realKeys[number
 
 const camelCase = (flag: string): string => flag.replaceAll(/-(.)/g, (_, letter: string) => letter.toUpperCase())
 
+/** The settings that are text, and the numbers that they become in `settings`. */
+const parsedAs: { readonly [K in Key]?: ReadonlyArray<keyof Raft.Settings> } = {
+  electionTimeoutMs: ["electionTimeoutMsMin", "electionTimeoutMsMax"],
+  replaceAfter: ["replaceAfterMs"]
+}
+
 /** Returns all names of a setting. A name with a dot is inside of another option. */
 const namesOf = (key: Key): ReadonlyArray<string> => {
   const { flag, option = key, plural = flag } = describe(key)
-  const inSettings = key === "electionTimeoutMs" ? ["electionTimeoutMsMin", "electionTimeoutMsMax"] : [key]
+  const inSettings = parsedAs[key] ?? [key]
   const nested = inSettings.filter((name) => Object.hasOwn(Raft.defaults, name)).map((name) => `settings.${name}`)
   return [...new Set([option, camelCase(flag), camelCase(plural), ...nested])]
 }
@@ -91,6 +97,7 @@ const examples: { readonly [K in Key]?: string } = {
   backupEvery: "6h",
   archive: "s3://bucket/prefix",
   archiveKeep: "30d",
+  replaceAfter: "5min",
   electionTimeoutMs: "1000-2000"
 }
 
@@ -110,7 +117,7 @@ const expected = (key: Key, value: unknown): string | undefined => {
 const normalized = (key: Key, value: unknown): unknown => {
   if (describe(key).type === "size") return ByteSize.normalized(value)
   if (describe(key).type === "number" && namesOf(key).some(Durations.isTimeName)) return Durations.normalized(value)
-  if ((key === "backupEvery" || key === "archiveKeep") && typeof value !== "string") {
+  if ((key === "backupEvery" || key === "archiveKeep" || key === "replaceAfter") && typeof value !== "string") {
     const ms = Durations.normalized(value)
     return typeof ms === "number" ? `${ms}ms` : value
   }

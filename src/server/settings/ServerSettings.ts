@@ -84,6 +84,20 @@ const cluster = {
     default: false,
     meaning:
       "Keep the cluster at its feature levels and versions of machines, so that a deployment can be rolled back; one server with it is enough"
+  },
+  keepVoters: {
+    flag: "keep-voters",
+    type: "number",
+    default: Raft.defaults.keepVoters,
+    meaning:
+      "Number of voters to keep, at least 3, or 0 for off: further servers wait as spares, and take the place of a silent voter. Give the same to every server; see docs/operations/change.md#keep-the-number-of-voters"
+  },
+  replaceAfter: {
+    flag: "replace-after",
+    type: "text",
+    default: `${Raft.defaults.replaceAfterMs / 60_000}min`,
+    meaning:
+      "With --keep-voters: time of silence after which the leader replaces a voter or removes a learner, such as 90s, 15min or 1h"
   }
 } as const satisfies Group
 
