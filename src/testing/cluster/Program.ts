@@ -27,6 +27,8 @@ export interface Program {
   /** Returns the state machine for other options, with the same databases. */
   readonly stateMachineOf: (options: Options, checked: ServerOptions.Checked) => Layer.Layer<StateMachine>
   readonly databaseFile: (id: NodeId, name: string) => string
+  /** Deletes the files of a node that is down. Absent if the nodes have none. */
+  readonly deleteFiles?: ((id: NodeId) => void) | undefined
   /**
    * Begins the migrations. Returns a client whose statements wait for them, and get random numbers
    * that the cluster's seed determines. `migrator` sends the migrations instead of that client.
@@ -76,6 +78,7 @@ const withDatabases = Effect.fnUntraced(
       stateMachine: stateMachineOf(options, checked),
       stateMachineOf,
       databaseFile: (id, name) => names.includes(name) ? Databases.fileOf(join(directory, id), name) : noDatabase(name),
+      deleteFiles: (id) => rmSync(join(directory, id), { recursive: true, force: true }),
       prepare: (given, migrator = given) => {
         const client = { ...migrator, seeds }
         const migrating = Effect.provideService(migrate(client, client), References.MinimumLogLevel, "Warn")

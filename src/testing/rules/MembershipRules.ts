@@ -8,6 +8,7 @@ import {
   type Change,
   type Configuration,
   isJoint,
+  isMember,
   isSame,
   isUnknown,
   isVoter,
@@ -117,7 +118,8 @@ export class MembershipRules {
    */
   #explained(id: NodeId, { configuration, index }: Situated): void {
     const committed = this.#figure3.configurationAt(index)
-    if (committed === undefined || (index === 0 && isUnknown(configuration))) return
+    // A server that waits to be added may have a list of the others, which it never uses.
+    if (committed === undefined || (index === 0 && !isMember(configuration, id))) return
     demand(
       isSame(configuration, committed),
       "the configuration is a function of snapshot and log (M2)",
