@@ -5,6 +5,7 @@
  */
 import type { HardState, Write } from "../../src/domain/Command.ts"
 import type { Entry, EntryId } from "../../src/domain/Entry.ts"
+import { isJoinAsk } from "../../src/domain/Joining.ts"
 import * as Log from "../../src/domain/Log.ts"
 import type { NodeId } from "../../src/domain/NodeId.ts"
 import type { NodeState } from "../../src/domain/NodeState.ts"
@@ -14,7 +15,7 @@ import type { Snapshot } from "../../src/domain/Snapshot.ts"
 import { codeOf } from "./Configurations.ts"
 import type { LogCode } from "./LogCode.ts"
 import { numberOf } from "./numbering.ts"
-import { isPayloadOf, nowMs, type Packet, type Released, type Server } from "./Server.ts"
+import { asksOfLife, isPayloadOf, lifeOf, nowMs, type Packet, type Released, type Server } from "./Server.ts"
 
 type Out = Array<number>
 
@@ -45,9 +46,15 @@ const snapshot = (out: Out, { configuration, last, sizeBytes }: Snapshot): void 
   out.push(codeOf(configuration))
 }
 
+/** The number of a question does not fit into one character. */
+const askNumber = (out: Out, ask: number): void => void out.push(lifeOf(ask), isJoinAsk(ask) ? 0 : 1 + ask % asksOfLife)
+
 const asks = (out: Out, list: ReadonlyArray<Ask>): void => {
   out.push(list.length)
-  for (const { ask, from } of list) out.push(node(from), ask)
+  for (const { ask, from } of list) {
+    out.push(node(from))
+    askNumber(out, ask)
+  }
 }
 
 const votes = (out: Out, cast: Votes): void => {
@@ -87,6 +94,15 @@ const leader = (out: Out, role: Leader): void => {
   out.push(role.waitingReads.length, ...role.waitingReads)
   asks(out, role.waitingAsks)
   changes(out, role)
+  joiners(out, role)
+}
+
+const joiners = (out: Out, { joinAsks }: Leader): void => {
+  out.push(joinAsks?.size ?? 0)
+  for (const [id, { ask, round }] of [...joinAsks ?? []].toSorted(([a], [b]) => numberOf(a) - numberOf(b))) {
+    out.push(node(id), round)
+    askNumber(out, ask)
+  }
 }
 
 /** The time at which a learner was last reported affects nothing else. */
@@ -97,8 +113,12 @@ const changes = (out: Out, { catchUps, hasHandedOver, reconfiguring, transfer }:
 }
 
 const askedReads = (out: Out, { ask, asked, waiting }: NodeState["askedReads"]): void => {
-  out.push(ask, asked.length)
-  for (const question of asked) out.push(question.ask, question.requestIds.length, ...question.requestIds)
+  askNumber(out, ask)
+  out.push(asked.length)
+  for (const question of asked) {
+    askNumber(out, question.ask)
+    out.push(question.requestIds.length, ...question.requestIds)
+  }
   out.push(waiting.length, ...waiting)
 }
 
@@ -138,7 +158,10 @@ const encodeState = (out: Out, state: NodeState): void => {
     state.unsnapshottedBytes
   )
   snapshot(out, state.snapshot)
-  const { log } = state
+  const { joinsAt, log, skipping } = state
+  out.push(joinsAt?.term ?? 0, joinsAt?.index ?? 0)
+  // Only the driver's warning uses `skipping.unreadableIndex`.
+  out.push(skipping?.wantedIndex ?? 0, skipping?.snapshots ?? 0)
   entryId(out, log.prev)
   out.push(codeOf(state.configuration.along[0].configuration))
   entries(out, Log.slice(log, { from: Log.firstIndex(log), to: log.lastIndex }))
@@ -170,11 +193,11 @@ const encodeMessage = (out: Out, message: Packet["message"]): void => {
       return
     }
     case "RequestReadIndex":
-      out.push(6, message.ask)
-      return
+      out.push(6)
+      return askNumber(out, message.ask)
     case "RequestReadIndexResponse":
-      out.push(7, message.ask, (message.readIndex ?? -1) + 1)
-      return
+      out.push(7, (message.readIndex ?? -1) + 1)
+      return askNumber(out, message.ask)
     case "TimeoutNow":
       out.push(10)
       return

@@ -5,7 +5,7 @@ import * as NodeState from "../../src/domain/NodeState.ts"
 import { countingFromOne } from "../../src/domain/Numbering.ts"
 import * as Settings from "../../src/domain/Settings.ts"
 import { step } from "../../src/domain/Step.ts"
-import type { Bounds } from "./bound.ts"
+import { type Bounds, hasLives } from "./bound.ts"
 import { clock } from "./Clock.ts"
 import { eachOf, emptyTally, type Finding, type Seen, type Sometimes, sometimes, type Tally } from "./Properties.ts"
 import type { Rules } from "./Server.ts"
@@ -124,7 +124,7 @@ class Search {
       numbering: bounds.begins === "new, by the clock" ? clock : countingFromOne,
       waitsForDisk: bounds.disks === "waited for",
       isFixed: bounds.changes === 0,
-      hasLives: bounds.asks > 0,
+      hasLives: hasLives(bounds),
       invariants: options.invariants ?? true,
       tally: this.tally
     }

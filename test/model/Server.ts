@@ -9,6 +9,7 @@
 import type { Command, Write } from "../../src/domain/Command.ts"
 import type { Entry } from "../../src/domain/Entry.ts"
 import type { Event } from "../../src/domain/Event.ts"
+import { isJoinAsk } from "../../src/domain/Joining.ts"
 import type { Message } from "../../src/domain/Message.ts"
 import type { NodeId } from "../../src/domain/NodeId.ts"
 import * as NodeState from "../../src/domain/NodeState.ts"
@@ -134,7 +135,7 @@ export interface Rules {
   readonly waitsForDisk: boolean
   /** True if the configuration cannot change. */
   readonly isFixed: boolean
-  /** True if servers ask for read indices. Their lives must then differ. */
+  /** True if servers ask for read indices, as joiners do too. Their lives must then differ. */
   readonly hasLives: boolean
   /**
    * Runs `checkState`, `checkStep` and `checkMembership` as well. False leaves only the checks from
@@ -214,15 +215,18 @@ export const withTransferTimedOut = (state: NodeState.NodeState): NodeState.Node
 
 export const withReversedVoters = (state: NodeState.NodeState): NodeState.NodeState => renameState(state, turning())
 
-/** The number of questions that fit into one life. No bound allows so many. */
-const asksOfLife = 32
+/** The core numbers the questions of a life from a multiple of this number on. */
+export const asksOfLife = 2 ** 20
+
+/** A joiner's question has this number plus that of its life (rule M8). */
+const joinAskMin = 2 ** 52
 
 /**
  * Seeds for the random number that begins a life. `ask` stands for that number, and the seeds are
  * in its order.
  */
 const seeds = [1, 2, 3, 4, 5, 6, 7]
-  .map((seed) => ({ seed, ask: Random.nextInt(seed, { min: 0, max: 2 ** 31 }).value * 2 ** 20 }))
+  .map((seed) => ({ seed, ask: Random.nextInt(seed, { min: 0, max: 2 ** 31 }).value * asksOfLife }))
   .toSorted((a, b) => a.ask - b.ask)
 
 const firstLife = 3
@@ -239,7 +243,7 @@ export const askOf = (drawn: number): number => {
   return life * asksOfLife
 }
 
-export const lifeOf = (ask: number): number => Math.floor(ask / asksOfLife)
+export const lifeOf = (ask: number): number => isJoinAsk(ask) ? ask - joinAskMin : Math.floor(ask / asksOfLife)
 
 /** The payload of a proposal at this position of the log, so that a wrong one shows. */
 export const bytesAt = (term: number, index: number): Uint8Array => Uint8Array.of(term, index)

@@ -130,6 +130,7 @@ const renameRole = (role: Role, rename: Rename): Role => {
         pendingReads: role.pendingReads.map((read) => ({ ...read, asks: renameAsks(read.asks, rename) })),
         waitingAsks: renameAsks(role.waitingAsks, rename),
         catchUps: keys(role.catchUps, rename),
+        joinAsks: role.joinAsks === undefined ? undefined : keys(role.joinAsks, rename),
         transfer: role.transfer === undefined
           ? undefined
           : { ...role.transfer, to: rename.id(role.transfer.to) }

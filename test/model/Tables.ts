@@ -3,6 +3,8 @@
  * state of the whole system is then a few numbers. The effect of an action is looked up, so that
  * the core steps each pair of server and event only once.
  */
+import { isJoinAsk, wantedIndex } from "../../src/domain/Joining.ts"
+import { isJoining } from "../../src/domain/NodeState.ts"
 import { act } from "./Acting.ts"
 import { clock, positionIn, withShortLogs } from "./Clock.ts"
 import { crashed } from "./Disk.ts"
@@ -268,7 +270,8 @@ export class Tables {
     const { message } = this.packetOf(packet).packet
     if (state === undefined || message._tag !== "RequestReadIndexResponse") return false
     const { ask, asked } = state.askedReads
-    const isOfThisLife = lifeOf(ask) === lifeOf(message.ask) && message.ask <= ask
-    return isOfThisLife && asked.every((question) => question.ask > message.ask)
+    if (lifeOf(ask) !== lifeOf(message.ask)) return false
+    if (isJoinAsk(message.ask)) return !isJoining(state) || wantedIndex(state) !== undefined
+    return message.ask <= ask && asked.every((question) => question.ask > message.ask)
   }
 }

@@ -3,12 +3,13 @@
  * servers on the way; in the trace every server keeps its name.
  */
 import type { Entry } from "../../src/domain/Entry.ts"
+import { isJoinAsk } from "../../src/domain/Joining.ts"
 import { codeOf, shownCode } from "./Configurations.ts"
 import * as Events from "./Events.ts"
 import { roles } from "./Facts.ts"
 import { shown } from "./LogCode.ts"
 import { idOf } from "./numbering.ts"
-import type { Packet } from "./Server.ts"
+import { asksOfLife, lifeOf, type Packet } from "./Server.ts"
 import type { Successors, Taken } from "./Successors.ts"
 import type { Tables } from "./Tables.ts"
 import type { Visited } from "./Visited.ts"
@@ -25,6 +26,9 @@ const shownEntries = (entries: ReadonlyArray<Entry>, nameOf: NameOf): string =>
       ? `${term}:${named(shownCode(codeOf(payload.configuration)), nameOf)}`
       : String(term)
   ).join(" ")
+
+const shownAsk = (ask: number): string =>
+  `${isJoinAsk(ask) ? "to join" : `ask ${ask % asksOfLife}`} in life ${lifeOf(ask)}`
 
 const textOf = (message: Packet["message"], nameOf: NameOf): string => {
   switch (message._tag) {
@@ -53,9 +57,9 @@ const textOf = (message: Packet["message"], nameOf: NameOf): string => {
       return `AppendEntriesResponse t${message.term} ${said} round ${message.round}`
     }
     case "RequestReadIndex":
-      return `RequestReadIndex t${message.term} ask ${message.ask}`
+      return `RequestReadIndex t${message.term} ${shownAsk(message.ask)}`
     case "RequestReadIndexResponse":
-      return `RequestReadIndexResponse t${message.term} ask ${message.ask} index ${message.readIndex ?? "-"}`
+      return `RequestReadIndexResponse t${message.term} ${shownAsk(message.ask)} index ${message.readIndex ?? "-"}`
     case "TimeoutNow":
       return `TimeoutNow t${message.term}`
     case "InstallSnapshot": {

@@ -119,6 +119,9 @@ const small: Bounds = {
 
 export const custom = (overrides: Partial<Bounds>): Bounds => ({ ...small, ...overrides })
 
+/** Returns true if servers number questions, so that each start must draw another number. */
+export const hasLives = ({ asks, newcomers }: Bounds): boolean => asks > 0 || newcomers > 0
+
 /**
  * Returns the reasons why the bound cannot be searched, because the fields of the packed state are
  * too small.
@@ -137,8 +140,8 @@ export const problems = (bounds: Bounds): ReadonlyArray<string> => {
     newcomers: [0, 3],
     ...Object.fromEntries(budgets.map((budget) => [budget, [0, 7] as const]))
   }
-  const lives = bounds.asks > 0 && bounds.crashes > 3
-    ? ["with asks a path has at most 3 crashes: there are 7 lives"]
+  const lives = hasLives(bounds) && bounds.crashes > 3
+    ? ["with asks or newcomers a path has at most 3 crashes: there are 7 lives"]
     : []
   const voters = bounds.nodes - bounds.learners - bounds.newcomers
   const members = voters < 1 ? ["a cluster needs at least one voter"] : []

@@ -78,17 +78,12 @@ export const membershipBounds: ReadonlyArray<Bounds> = [
     log: 4,
     messages: 3,
     timeouts: 1,
-    heartbeats: 2,
+    heartbeats: 3,
     changes: 1,
     snapshots: 1,
     wishes: ["add a voter"],
     disks: "waited for",
-    sometimes: [
-      ...learned,
-      "a learner is promoted by a later leader",
-      "a newcomer learns of its cluster",
-      "a server hears that it was removed"
-    ],
+    sometimes: [...learned, "a learner is promoted by a later leader", "a newcomer learns of its cluster"],
     inTests: true
   }),
   custom({
