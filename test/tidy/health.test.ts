@@ -108,6 +108,7 @@ const clusters: Readonly<Record<Name, ClusterView>> = {
   }),
   stateUnstorable: withLeader({ unfitStates: [{ problem: "no snapshot can hold a function", isStorable: false }] }),
   snapshotFailed: recently({ snapshotsFailed: 1 }),
+  joinWaits: withLeader({ waitingJoins: [{ id: "n4", reason: "it needs a fresh snapshot" }] }),
   outcomesUnknown: recently({ outcomesUnknown: 31 }),
   overloaded: recently({ overloaded: 301 }),
   connectionsRefused: recently({ connectionsRefused: 1 }),

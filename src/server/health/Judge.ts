@@ -363,6 +363,7 @@ export const judge = (answers: Answers): Findings => {
     ...archives(statuses),
     ...unsharedArchives(statuses),
     ...measured(statuses),
+    ...(leader?.waitingJoins ?? []).map(({ id, reason }) => finding("joinWaits", [id], { reason })),
     ...(leader === undefined ? [] : lag(answers, leader)),
     ...(trip !== undefined && trip.share >= problems.slowNetwork.threshold ? [trip] : []),
     ...differences("timeouts", timed, (one) => `${one.electionTimeoutMsMin}-${one.electionTimeoutMsMax} ms`),

@@ -340,6 +340,11 @@ export const problems = {
     advice: "the log grows until one succeeds, and the server tries again by itself: its log names the cause",
     alerts: ["TitanSnapshotsFail"]
   },
+  joinWaits: {
+    ...warn("replication", "behind"),
+    text: "{servers} waits to join",
+    advice: "{reason}"
+  },
   outcomesUnknown: {
     ...warn("unknown outcomes", "strain"),
     threshold: 30,

@@ -14,6 +14,7 @@ import { HandOvers } from "./cluster/HandOvers.ts"
 import { Leadership, runMachineWork } from "./cluster/Leadership.ts"
 import * as NewServer from "./cluster/NewServer.ts"
 import { UpgradeHold } from "./cluster/UpgradeHold.ts"
+import * as WaitingJoins from "./cluster/WaitingJoins.ts"
 import { Comparisons } from "./comparisons/Comparisons.ts"
 import { PacedWrites } from "./Fairness.ts"
 import type { MainLoops } from "./MainLoops.ts"
@@ -195,6 +196,7 @@ export const list = (parts: NodeParts, { propose }: NodeRequests): ReadonlyArray
     parts.checksums,
     parts.comparisons,
     parts.newServer,
+    WaitingJoins.make(parts, parts.compactor),
     refusingNewCluster(parts.machine),
     parts.memory,
     { loops: [runMachineWork(parts.machine, parts.leadership, { propose, clusterId, now, clockDriftPercentMax })] },

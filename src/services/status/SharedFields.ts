@@ -129,6 +129,8 @@ export const sharedFields = {
    * may name the leader itself, and is absent if all servers store entries.
    */
   notStoring: Schema.optionalKey(Schema.Array(Schema.Struct({ id: Schema.String, ms: Schema.Int }))),
+  /** On a leader: the new servers that get no data, each with the reason and its remedy. */
+  waitingJoins: Schema.optionalKey(Schema.Array(Schema.Struct({ id: Schema.String, reason: Schema.String }))),
   /**
    * The states of your own machines that did not fit their schemas when they were last checked. A
    * limited token sees none.

@@ -12,7 +12,7 @@ import * as Stream from "effect/Stream"
 import * as Bootstrap from "../../../domain/Bootstrap.ts"
 import type { Command } from "../../../domain/Command.ts"
 import * as Compaction from "../../../domain/Compaction.ts"
-import type { EntryId } from "../../../domain/Entry.ts"
+import type { EntryId, LogIndex } from "../../../domain/Entry.ts"
 import * as Log from "../../../domain/Log.ts"
 import { configurationAt, isRecovering, mustMove, type NodeState } from "../../../domain/NodeState.ts"
 import type { Snapshot } from "../../../domain/Snapshot.ts"
@@ -60,6 +60,9 @@ type Job =
   | { readonly _tag: "Renew"; readonly taken: Waiting }
   | { readonly _tag: "Notify"; readonly done: Deferred.Deferred<void> }
 
+/** The cause of a failed snapshot. */
+export type Failure = "DiskFull" | "Unwritable" | "Postponed"
+
 export interface Compactor {
   readonly offer: (job: Job) => void
   /**
@@ -73,6 +76,8 @@ export interface Compactor {
   readonly renew: Effect.Effect<Snapshot, SnapshotFailed>
   /** True while the log is full, and the snapshot that would shorten it has failed. */
   readonly isLogStuck: () => boolean
+  /** Returns why the latest attempt has failed, until the server has a later snapshot. */
+  readonly failure: () => Failure | undefined
   /** Waits until no unfinished snapshot keeps an earlier state in memory. */
   readonly released: Effect.Effect<void>
   readonly run: Effect.Effect<never, StorageError>
@@ -217,14 +222,21 @@ const renewing = (jobs: Queue.Queue<Job>): Compactor["renew"] =>
     return Deferred.await(waiting)
   })
 
+/** Other errors of the storage than a full disk stop the node. */
+const failureOf = (error: StorageError | SnapshotFailed): Failure =>
+  error._tag === "StorageError" ? "DiskFull" : error instanceof SnapshotPostponed ? "Postponed" : "Unwritable"
+
 /** Returns the storage, which remembers a failed snapshot until the server has a later one. */
 const watched = ({ state, storage }: Parts) => {
-  let failedAfter: number | undefined
-  const remember = Effect.sync(() => failedAfter = state().snapshot.last.index)
+  let failed: { readonly afterIndex: LogIndex; readonly failure: Failure } | undefined
+  const remember = (error: StorageError | SnapshotFailed) =>
+    Effect.sync(() => failed = { afterIndex: state().snapshot.last.index, failure: failureOf(error) })
   const saveSnapshot: ReturnType<typeof saving> = (of, content) =>
-    Effect.tapError(saving(storage.saveSnapshot)(of, content), () => remember)
-  const isLogStuck = (): boolean => failedAfter === state().snapshot.last.index && Compaction.isFull(state())
-  return { ...storage, saveSnapshot, isLogStuck }
+    Effect.tapError(saving(storage.saveSnapshot)(of, content), remember)
+  const failure = (): Failure | undefined =>
+    failed?.afterIndex === state().snapshot.last.index ? failed.failure : undefined
+  const isLogStuck = (): boolean => failure() !== undefined && Compaction.isFull(state())
+  return { ...storage, saveSnapshot, failure, isLogStuck }
 }
 
 export const make = Effect.fnUntraced(function*(parts: Parts) {
@@ -291,6 +303,7 @@ export const make = Effect.fnUntraced(function*(parts: Parts) {
     renew: renewing(jobs),
     released: released.await,
     isLogStuck: storage.isLogStuck,
+    failure: storage.failure,
     run: Effect.forever(Effect.flatMap(Queue.take(jobs), perform), { disableYield: true })
   } satisfies Compactor
 })

@@ -1,0 +1,54 @@
+/**
+ * Explains on the leader why a new server gets no data. Such a server begins with a fresh snapshot
+ * (`domain/Joining.ts`), and would otherwise wait without any visible cause.
+ */
+import * as Effect from "effect/Effect"
+import * as Joining from "../../../domain/Joining.ts"
+import type { NodeId } from "../../../domain/NodeId.ts"
+import { isLeader, type LeaderState, type NodeState } from "../../../domain/NodeState.ts"
+import { listed } from "../../text/Wording.ts"
+import type { NodeBase, NodePart } from "../NodePart.ts"
+import type { Compactor, Failure } from "../snapshots/Compactor.ts"
+
+interface WaitingJoin {
+  readonly id: NodeId
+  readonly reason: string
+}
+
+const causes: Readonly<Record<Failure, string>> = {
+  DiskFull: "the leader's disk has no room for one. Free some space there, or let another server lead",
+  Unwritable: "the leader's state machine cannot write its state. The leader's log names the value to remove",
+  Postponed: "the leader cannot copy its state at the moment, and tries again by itself"
+}
+
+export const make = ({ id: node, run }: NodeBase, compactor: Pick<Compactor, "failure">): NodePart => {
+  const reasonFor = (state: LeaderState, id: NodeId, nowMs: number): string | undefined => {
+    const silent = Joining.awaitedVoters(state, id, nowMs)
+    if (silent.length > 0) {
+      return `it is a voter without data, so all other voters must answer. Start or remove ${listed(silent)}`
+    }
+    const failure = compactor.failure()
+    return failure && `it needs a fresh snapshot, but ${causes[failure]}`
+  }
+  const find = (state: NodeState, nowMs: number): ReadonlyArray<WaitingJoin> =>
+    !isLeader(state) ? [] : Joining.waiting(state).flatMap((id) => {
+      const reason = reasonFor(state, id, nowMs)
+      return reason === undefined ? [] : [{ id, reason }]
+    })
+
+  let logged: ReadonlyArray<WaitingJoin> = []
+  return {
+    observe: (state, nowMs) => {
+      const found = find(state, nowMs)
+      for (const { id, reason } of found) {
+        if (logged.some((one) => one.id === id && one.reason === reason)) continue
+        run(Effect.annotateLogs(Effect.logWarning(`${id} waits to join: ${reason}`), { node, peer: id }))
+      }
+      logged = found
+    },
+    report: (state, nowMs) => {
+      const waitingJoins = find(state, nowMs)
+      return waitingJoins.length === 0 ? {} : { waitingJoins }
+    }
+  }
+}
