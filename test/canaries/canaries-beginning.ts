@@ -71,7 +71,7 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "identity",
     bug: "a server whose log has begun votes for a candidate whose log has not",
     file: "src/domain/Election.ts",
-    find: "  if (last.index < state.log.prev.index) return false\n",
+    find: " || last.index < state.log.prev.index",
     replace: "",
     caughtBy: "tests",
     tests: crashes,

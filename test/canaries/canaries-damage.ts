@@ -110,8 +110,8 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "snapshot",
     bug: "a server that has lost its state becomes a candidate",
     file: "src/domain/Election.ts",
-    find: "if (!mayStandForElection(state) || needsSnapshot(state)) return",
-    replace: "if (!mayStandForElection(state)) return",
+    find: "if (!mayStandForElection(state) || needsSnapshot(state)",
+    replace: "if (!mayStandForElection(state)",
     caughtBy: "simulation",
     property: /./
   },
@@ -142,8 +142,8 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "L7",
     bug: "a leader sends a follower a snapshot that ends before the follower's log starts",
     file: "src/domain/Compaction.ts",
-    find: "if (state.snapshot.last.index < Math.max(prevIndex, 1)) return",
-    replace: "if (state.snapshot.last.index < 1) return",
+    find: "if (state.snapshot.last.index < Math.max(prevIndex, 1))",
+    replace: "if (state.snapshot.last.index < 1)",
     caughtBy: "tests",
     tests: ["test/services/RaftNodeSnapshots.test.ts"],
     property: /gets a new one from the leader if the leader's latest one does not reach far enough/
@@ -153,10 +153,8 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "L7",
     bug: "a leader whose snapshot ends before a follower's log starts takes no new one for it",
     file: "src/domain/Compaction.ts",
-    find: `return takeSnapshot(state, turn)
-  if (isOnItsWay)`,
-    replace: `return state
-  if (isOnItsWay)`,
+    find: "return state.lastApplied < prevIndex ? state : takeSnapshot(state, turn)",
+    replace: "return state",
     caughtBy: "tests",
     tests: ["test/services/RaftNodeSnapshots.test.ts"],
     property: /gets a new one from the leader/

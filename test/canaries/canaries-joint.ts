@@ -341,9 +341,8 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "M5",
     bug: "only the leader that added a learner can promote it",
     file: core,
-    find: "if (latest.joining.length === 0 || notNow(state) !== undefined) return state",
-    replace:
-      "if (latest.joining.length === 0 || notNow(state) !== undefined || state.configuration.latestIndex < state.role.termStartIndex) return state",
+    find: "if (latest.joining.length === 0 || ",
+    replace: "if (latest.joining.length === 0 || state.configuration.latestIndex < state.role.termStartIndex || ",
     caughtBy: "simulation",
     property: /^Liveness/
   },
@@ -353,7 +352,7 @@ export const canaries: ReadonlyArray<Canary> = [
     bug: "learners that should stay learners are promoted, too",
     file: core,
     find:
-      "if (latest.joining.length === 0 || notNow(state) !== undefined) return state\n  const ready = latest.joining.find((id) => hasCaughtUp(state, id, turn.nowMs))",
+      "if (latest.joining.length === 0 || notNow(state) !== undefined || !Replacements.mayAddVoter(state)) return state\n  const ready = latest.joining.find((id) => hasCaughtUp(state, id, turn.nowMs))",
     replace: `if (notNow(state) !== undefined) return state
   const ready = latest.learners.find((id) => hasCaughtUp(state, id, turn.nowMs))`,
     caughtBy: "simulation",
@@ -375,8 +374,8 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "M5",
     bug: "a learner that does not catch up is never reported",
     file: core,
-    find: "if (isDue && progress !== undefined) {",
-    replace: "if (isDue && progress === undefined) {",
+    find: "if (isDue && progress !== undefined && ",
+    replace: "if (isDue && progress === undefined && ",
     caughtBy: "tests",
     tests: [learners],
     property: /reported after a hundred election timeouts|is also reported/

@@ -39,9 +39,8 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "R2",
     bug: "a leader answers a follower's read request without a heartbeat round",
     file: "src/domain/FollowerReads.ts",
-    find:
-      "if (isLeader(state) && message.term === state.term) return ReadIndex.onAsk(state, { from, ask: message.ask }, turn)",
-    replace: `if (isLeader(state)) {
+    find: "if (isLeader(state) && message.term === state.term) {",
+    replace: `if (isLeader(state) && !Joining.isJoinAsk(message.ask)) {
     Turn.send(turn, from, {
       _tag: "RequestReadIndexResponse",
       term: state.term,
@@ -49,7 +48,8 @@ export const canaries: ReadonlyArray<Canary> = [
       readIndex: Math.max(state.commitIndex, state.role.termStartIndex)
     })
     return state
-  }`,
+  }
+  if (isLeader(state) && message.term === state.term) {`,
     caughtBy: "simulation",
     property: byRound
   },
@@ -95,8 +95,8 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "R2",
     bug: "a follower accepts an answer to a request that it has not sent since its start",
     file: "src/domain/FollowerReads.ts",
-    find: "if (from !== knownLeader(state) || message.ask > askedReads.ask) return state",
-    replace: "if (from !== knownLeader(state)) return state",
+    find: "if (message.ask > askedReads.ask) return state",
+    replace: "",
     caughtBy: "tests",
     tests: ["test/domain/FollowerReads.test.ts"],
     property: /before a restart/

@@ -125,8 +125,8 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "M2",
     bug: "a server that waits to be added accepts entries before it knows the previous ones",
     file: "src/domain/Replication.ts",
-    find: "if (Configuration.isUnknown(follower.configuration.latest)) {",
-    replace: "if (Configuration.isUnknown(follower.configuration.latest) && message.entries.length === 0) {",
+    find: "if (isJoining(follower)) return",
+    replace: "if (isJoining(follower) && message.entries.length === 0) return",
     caughtBy: "simulation",
     property: /./
   },

@@ -150,11 +150,11 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "V10",
     bug: "any message postpones the election",
     file: "src/domain/Step.ts",
-    find: "return onReceived(state, event.from, event.message, turn)",
+    find: "return onReceived(state, event, turn)",
     replace: `return isLeader(state)
-        ? onReceived(state, event.from, event.message, turn)
+        ? onReceived(state, event, turn)
         : onReceived(
-          { ...state, deadlineMs: turn.nowMs + state.settings.electionTimeoutMsMin }, event.from, event.message, turn)`,
+          { ...state, deadlineMs: turn.nowMs + state.settings.electionTimeoutMsMin }, event, turn)`,
     caughtBy: "simulation",
     property: /^a pre-vote changes nothing at the voter \(V5\)/
   },

@@ -19,6 +19,7 @@ import { canaries as driver } from "./canaries-driver.ts"
 import { canaries as edges } from "./canaries-edges.ts"
 import { canaries as expiry } from "./canaries-expiry.ts"
 import { canaries as input } from "./canaries-input.ts"
+import { canaries as joining } from "./canaries-joining.ts"
 import { canaries as joint } from "./canaries-joint.ts"
 import { canaries as leadership } from "./canaries-leadership.ts"
 import { canaries as leases } from "./canaries-leases.ts"
@@ -113,6 +114,7 @@ const single: ReadonlyArray<Canary> = [
   ...timelines,
   ...transfer,
   ...membership,
+  ...joining,
   ...joint,
   ...removal,
   ...leadership,

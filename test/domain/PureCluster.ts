@@ -10,7 +10,7 @@
  * ```
  */
 import { isSnapshotWanted } from "../../src/domain/Compaction.ts"
-import { members } from "../../src/domain/Configuration.ts"
+import { members, unknown } from "../../src/domain/Configuration.ts"
 import { ticked } from "../../src/domain/Event.ts"
 import * as Log from "../../src/domain/Log.ts"
 import type { NodeId } from "../../src/domain/NodeId.ts"
@@ -19,6 +19,7 @@ import { none } from "../../src/domain/Snapshot.ts"
 import { nextDeadlineMs } from "../../src/domain/Step.ts"
 import type { InstallSnapshot, PeerMessage } from "../../src/services/Transport.ts"
 import { Violation } from "../../src/testing/rules/Figure3.ts"
+import { Disk } from "./Disk.ts"
 import { Servers } from "./Servers.ts"
 
 export type { Observed, Reply } from "./Servers.ts"
@@ -34,6 +35,14 @@ export type Where = (packet: Packet) => boolean
 export class PureCluster extends Servers {
   packets: Array<Packet> = []
   private readonly cuts = new Set<string>()
+
+  /**
+   * Replaces a server by an empty one with the same id. Messages of the former one still arrive.
+   */
+  empty(id: NodeId, configuration = unknown): void {
+    this.figure3.lostDisk(id)
+    this.make(id, new Disk(configuration))
+  }
 
   // ---- network
 

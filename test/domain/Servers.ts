@@ -69,7 +69,7 @@ export abstract class Servers {
     }
   }
 
-  private make(id: NodeId, disk: Disk): void {
+  protected make(id: NodeId, disk: Disk): void {
     const server: Server = {
       state: undefined,
       disk,

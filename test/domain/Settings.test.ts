@@ -14,6 +14,14 @@ describe("Settings", () => {
     assert.deepEqual(Settings.make(), { settings: Settings.defaults })
   })
 
+  it("refuses a number of voters or a time of silence with which no replacement works", () => {
+    assert.deepEqual(problemsOf({ keepVoters: 3, replaceAfterMs: 1500 }), [])
+    assert.match(problemsOf({ keepVoters: 2 }).join(), /keepVoters \(2\) must be at least 3/)
+    assert.match(problemsOf({ keepVoters: 5, membersMax: 5 }).join(), /keepVoters \(5\) must be below membersMax/)
+    assert.match(problemsOf({ keepVoters: 3, replaceAfterMs: 1499 }).join(), /at least 5 times electionTimeoutMsMax/)
+    assert.match(problemsOf({ replaceAfterMs: 60_000 }).join(), /has no effect with keepVoters \(0\)/)
+  })
+
   it("the settings that a program of the first release writes out compile, and a node adds the later ones", () => {
     const settings: Settings.Settings = {
       electionTimeoutMsMin: 150,

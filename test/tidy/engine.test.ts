@@ -56,3 +56,9 @@ describe("the engine names no feature", () => {
     assert.isNotEmpty(linesWhere([folder + file], (line) => namesFeature(line) && names.test(line)))
   })
 })
+
+it("only the core builds Raft's messages, apart from their decoders and the samples of contracts", () => {
+  const builds = /_tag: "(?:AppendEntries|Request(?:PreVote|Vote|ReadIndex)|TimeoutNow)(?:Response)?"/
+  const others = sources.filter((file) => !/^src\/(?:domain|layers\/wire|testing\/contracts)\//.test(file))
+  assertNone(linesWhere(others, (line) => builds.test(line)))
+})

@@ -15,6 +15,7 @@ import { disputeAdvice, repairAdvice } from "../../services/status/StateComparis
 import { copyAdvice } from "../../services/text/CopiedServers.ts"
 import { listed } from "../../services/text/Wording.ts"
 import * as BackupProblems from "./BackupProblems.ts"
+import * as ChangeProblems from "./ChangeProblems.ts"
 import * as ConsumerProblems from "./ConsumerProblems.ts"
 import { lagEntriesWarn } from "./FollowerLag.ts"
 import * as UnfitProblems from "./UnfitProblems.ts"
@@ -340,11 +341,6 @@ export const problems = {
     advice: "the log grows until one succeeds, and the server tries again by itself: its log names the cause",
     alerts: ["TitanSnapshotsFail"]
   },
-  joinWaits: {
-    ...warn("replication", "behind"),
-    text: "{servers} waits to join",
-    advice: "{reason}"
-  },
   outcomesUnknown: {
     ...warn("unknown outcomes", "strain"),
     threshold: 30,
@@ -396,11 +392,7 @@ export const problems = {
     advice: "complete the upgrade, one server after the other (docs/operations/change.md#upgrade)"
   },
   ...VersionProblems.problems,
-  jointChange: {
-    ...warn("members", "joint-change"),
-    text: "several members are being changed at once; these still vote: {servers}",
-    advice: "keep them running until the change is complete"
-  }
+  ...ChangeProblems.problems
 } as const satisfies Record<string, Problem>
 
 export type Name = keyof typeof problems

@@ -5,6 +5,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as TestClock from "effect/testing/TestClock"
+import { unknown } from "../../../../src/domain/Configuration.ts"
 import type { EntryId } from "../../../../src/domain/Entry.ts"
 import type { Event } from "../../../../src/domain/Event.ts"
 import * as Log from "../../../../src/domain/Log.ts"
@@ -51,7 +52,7 @@ const receiving = Effect.gen(function*() {
     inbound: () => Effect.void,
     contacts: Effect.succeed([])
   })
-  const state = node({ term: 5 })
+  let state = node({ term: 5 })
   /** The waits of the databases that have left their room to a transfer. */
   const waits: Array<Effect.Effect<void>> = []
   const receiver = yield* SnapshotReceiver.make({
@@ -76,12 +77,27 @@ const receiving = Effect.gen(function*() {
     })
   const received = () => events.flatMap((event) => event._tag === "SnapshotReceived" ? [event.snapshot] : [])
   const silenceMs = SnapshotReceiver.silentTimeouts * state.settings.electionTimeoutMsMax
-  return { events, received, receiver, silenceMs, take, waits }
+  const become = (next: NodeState) => void (state = next)
+  return { become, events, received, receiver, silenceMs, take, waits }
 })
 
 describe("a receiver", () => {
   const whole = sent(idOf(4, 9), "content of nine")
   const end = whole.bytes.length
+
+  it.effect("that joins takes no piece before it knows which snapshot it needs, and none of an older one", () =>
+    Effect.gen(function*() {
+      const { become, received, take } = yield* receiving
+      const joiner = node({ term: 5, configuration: unknown })
+      become(joiner)
+      assert.deepStrictEqual(yield* take(whole, { offset: 0, to: end }), [])
+      become({ ...joiner, joinsAt: { term: 5, index: 10 } })
+      assert.deepStrictEqual(yield* take(whole, { offset: 0, to: 1 }), [{ _tag: "Received" }])
+      assert.isEmpty(received())
+      become({ ...joiner, joinsAt: { term: 5, index: 9 } })
+      yield* take(whole, { offset: 0, to: end })
+      assert.deepStrictEqual(received().map(({ last }) => last.index), [9])
+    }).pipe(Effect.provide(layer())))
 
   it.effect("keeps the room of databases until neither pieces nor questions arrive", () =>
     Effect.gen(function*() {

@@ -8,7 +8,7 @@ import type { NodeId } from "../../../domain/NodeId.ts"
 import { isLeader, type LeaderState, type NodeState } from "../../../domain/NodeState.ts"
 import { listed } from "../../text/Wording.ts"
 import type { NodeBase, NodePart } from "../NodePart.ts"
-import type { Compactor, Failure } from "../snapshots/Compactor.ts"
+import type { Compactor, Failure } from "./Compactor.ts"
 
 interface WaitingJoin {
   readonly id: NodeId

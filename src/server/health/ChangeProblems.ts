@@ -1,0 +1,16 @@
+/** The problems of changes of members that are under way, a part of `Problems.ts`. */
+
+export const problems = {
+  joinWaits: {
+    severity: "warn",
+    check: "replication",
+    topic: "behind",
+    text: "{servers} waits to join",
+    advice: "{reason}"
+  },
+  jointChange: {
+    ...warn("members", "joint-change"),
+    text: "several members are being changed at once; these still vote: {servers}",
+    advice: "keep them running until the change is complete"
+  }
+} as const

@@ -1,0 +1,265 @@
+/**
+ * Servers that join (rule M8), the replacement of silent members (rule M9), and entries that a
+ * program can't read (rule L14).
+ */
+import type { Canary } from "./canaries.ts"
+
+const joining = {
+  rule: "M8",
+  file: "src/domain/Joining.ts",
+  caughtBy: "tests",
+  tests: ["test/domain/Joining.test.ts"]
+} as const
+
+const replacing = {
+  rule: "M9",
+  file: "src/domain/Replacements.ts",
+  caughtBy: "tests",
+  tests: ["test/domain/Replacements.test.ts"]
+} as const
+
+const skipping = {
+  rule: "L14",
+  file: "src/domain/UnreadableEntries.ts",
+  caughtBy: "tests",
+  tests: ["test/domain/UnreadableEntries.test.ts"]
+} as const
+
+export const canaries: ReadonlyArray<Canary> = [
+  {
+    ...joining,
+    id: "M8a",
+    bug: "a joiner votes",
+    file: "src/domain/Election.ts",
+    find: "if (isJoining(state) || last.index",
+    replace: "if (last.index",
+    property: /elects no candidate that has the old members/
+  },
+  {
+    ...joining,
+    id: "M8b",
+    bug: "a joiner stores and acknowledges entries",
+    file: "src/domain/Replication.ts",
+    find: "if (isJoining(follower)) return",
+    replace: "if (false) return",
+    property: /neither stores nor acknowledges entries/
+  },
+  {
+    ...joining,
+    id: "M8c",
+    bug: "a joiner installs a snapshot before it has an answer",
+    find: "wantedIndex(state) ?? Infinity",
+    replace: "wantedIndex(state) ?? 0",
+    property: /does not lead alone by the snapshot/
+  },
+  {
+    ...joining,
+    id: "M8d",
+    bug: "a joiner installs a snapshot that ends before the answer",
+    find: "index >= (wantedIndex(state) ?? Infinity)",
+    replace: "wantedIndex(state) !== undefined",
+    property: /installs only a snapshot that reaches the index/
+  },
+  {
+    ...joining,
+    id: "M8e",
+    bug: "the leader takes a joiner's request for that of a read, and counts the joiner",
+    file: "src/domain/FollowerReads.ts",
+    find: "return Joining.isJoinAsk(message.ask) ?",
+    replace: "return false ?",
+    property: /commits nothing for a deposed leader/
+  },
+  {
+    ...joining,
+    id: "M8f",
+    bug: "a round from before the request confirms it",
+    find: "round: role.round + 1",
+    replace: "round: 0",
+    property: /answers only after a majority has confirmed a round/
+  },
+  {
+    ...joining,
+    id: "M8g",
+    bug: "the round of an earlier process confirms the request of a later one",
+    find: "known?.ask !== ask",
+    replace: "known === undefined",
+    property: /asks for a new round if another process/
+  },
+  {
+    ...joining,
+    id: "M8h",
+    bug: "a joiner takes the answer to an earlier process",
+    find: " && ask === askOf(state)",
+    replace: "",
+    property: /ignores an answer to an earlier process/
+  },
+  {
+    ...joining,
+    id: "M8i",
+    bug: "a joiner keeps the index of an earlier leader",
+    find: "joinsAt?.term === term ? joinsAt.index : undefined",
+    replace: "joinsAt?.index",
+    property: /asks a new leader again/
+  },
+  {
+    ...joining,
+    id: "M8j",
+    bug: "the leader answers with its commit index",
+    find: "readIndex: log.lastIndex",
+    replace: "readIndex: state.commitIndex",
+    property: /answers with its last index/
+  },
+  {
+    ...joining,
+    id: "M8k",
+    bug: "the leader answers during a change of members",
+    find: " && !isReconfiguring(state)",
+    replace: "",
+    property: /does not answer while a change of members may still be undone/
+  },
+  {
+    ...joining,
+    id: "M8l",
+    bug: "a majority is enough for an empty voter",
+    find: "return Configuration.isVoter(latest, joiner)",
+    replace: "return false",
+    property: /waits for all other voters/
+  },
+  {
+    ...joining,
+    id: "M8m",
+    bug: "a server that still asks for its cluster has the rights of its list",
+    file: "src/domain/NodeState.ts",
+    find: "awaitsBeginning === true || ",
+    replace: "",
+    property: /still asks which cluster/
+  },
+  {
+    ...joining,
+    id: "M8n",
+    bug: "an empty server with a list of the others is no joiner",
+    file: "src/domain/NodeState.ts",
+    find: "!Configuration.isMember(configuration.latest, id))",
+    replace: "Configuration.isUnknown(configuration.latest))",
+    property: /with a list of the other servers/
+  },
+  {
+    ...joining,
+    id: "M8o",
+    bug: "a joiner stands for election",
+    file: "src/domain/Election.ts",
+    find: " || isJoining(state)) return standBy",
+    replace: ") return standBy",
+    property: /does not stand for election when its leader falls silent/
+  },
+  {
+    ...joining,
+    id: "M8p",
+    bug: "a joiner takes over from a leader",
+    file: "src/domain/Transfer.ts",
+    find: " && !isJoining(state)",
+    replace: "",
+    property: /does not stand for election when a leader hands over/
+  },
+  {
+    ...joining,
+    id: "M8q",
+    bug: "a joiner follows every later answer, so a busy leader never has its snapshot",
+    find: " && wantedIndex(state) === undefined",
+    replace: "",
+    property: /asks for the snapshot of the first answer/
+  },
+  {
+    ...joining,
+    id: "M8r",
+    bug: "a leader without learners begins no round for a joiner",
+    file: "src/domain/ReadIndex.ts",
+    find: " && !Joining.needsRound(state)",
+    replace: "",
+    property: /waits for all other voters/
+  },
+  {
+    ...joining,
+    id: "M8s",
+    bug: "the driver receives a snapshot that the joiner must discard, and never takes it again",
+    file: "src/services/node/snapshots/SnapshotReceiver.ts",
+    find: "if (isJoining(node) && Joining.wantedIndex(node) === undefined) return undefined",
+    replace: "",
+    tests: ["test/services/node/snapshots/SnapshotSender.test.ts"],
+    property: /takes no piece before it knows which snapshot it needs/
+  },
+  {
+    ...replacing,
+    id: "M9a",
+    bug: "a spare is promoted beyond the number",
+    find: "voters.length >= keepVoters",
+    replace: "voters.length > keepVoters",
+    property: /lets a further server wait as a learner/
+  },
+  {
+    ...replacing,
+    id: "M9b",
+    bug: "a voter is replaced at its first silence",
+    find: "silentMs(id) >= settings.replaceAfterMs",
+    replace: "silentMs(id) > 0",
+    property: /after the time of silence and not before/
+  },
+  {
+    ...replacing,
+    id: "M9c",
+    bug: "a read replica gets a vote",
+    find: "const spares = joining.filter(",
+    replace: "const spares = learners.filter(",
+    property: /never promotes a read replica/
+  },
+  {
+    ...replacing,
+    id: "M9d",
+    bug: "a silent voter is removed without a replacement",
+    find: "...overdue(state, learners)",
+    replace: "...overdue(state, [...voters, ...learners])",
+    property: /keeps a dead voter until a spare has caught up/
+  },
+  {
+    ...replacing,
+    id: "M9e",
+    bug: "the leader's own pause counts as the silence of others",
+    find: "Math.min(heartbeatIntervalMs + nowMs - state.deadlineMs, electionTimeoutMsMax)",
+    replace: "Infinity",
+    property: /does not count its own pause/
+  },
+  {
+    ...replacing,
+    id: "M9f",
+    bug: "a replacement takes one entry, although two voters move",
+    file: "src/domain/Membership.ts",
+    find: "nextToAppend(state.configuration.latest, previewed.next)",
+    replace: "previewed.next",
+    property: /in one joint change/
+  },
+  {
+    ...skipping,
+    id: "L14a",
+    bug: "a follower stores an entry that it can't read",
+    file: "src/domain/Replication.ts",
+    find: "unreadableIndex !== undefined && ",
+    replace: "false && ",
+    property: /neither stores nor answers the message/
+  },
+  {
+    ...skipping,
+    id: "L14b",
+    bug: "a follower asks for a snapshot that can't have the entry",
+    find: "if (index > leaderCommit) return state",
+    replace: "",
+    property: /neither stores nor answers the message/
+  },
+  {
+    ...skipping,
+    id: "L14c",
+    bug: "a follower takes snapshots for ever",
+    find: "const snapshotsMax = 3",
+    replace: "const snapshotsMax = Infinity",
+    property: /stores such an entry after three snapshots/
+  }
+]

@@ -1,0 +1,255 @@
+/** Rule M8: an empty server has none of the rights of a former server with its id. */
+import { assert, describe, it } from "@effect/vitest"
+import { ofVoters, unknown } from "../../src/domain/Configuration.ts"
+import { type Event, ticked } from "../../src/domain/Event.ts"
+import * as Joining from "../../src/domain/Joining.ts"
+import type { Message } from "../../src/domain/Message.ts"
+import type { NodeState } from "../../src/domain/NodeState.ts"
+import { add, configurationOf, leading, promote, remove, untilSnapshot, votersOf } from "./Changes.ts"
+import { after, answersTo, entriesOf, node, received, stepped } from "./Given.ts"
+import type { Packet, PureCluster } from "./PureCluster.ts"
+
+const heartbeat = (term = 2): Event =>
+  received("n2", { _tag: "AppendEntries", term, prev: { term: 0, index: 0 }, entries: [], leaderCommit: 0, round: 7 })
+
+const snapshotAt = (index: number, term = 2): Event => ({
+  _tag: "SnapshotReceived",
+  from: "n2",
+  term,
+  snapshot: { last: { term: 1, index }, configuration: ofVoters(["n1"]), sizeBytes: 1 }
+})
+
+/** Returns the number with which a joiner asks its leader. */
+const askOf = (state: NodeState): number => {
+  const [message] = answersTo(stepped(state, heartbeat(), 1000), "n2")
+  return message?._tag === "RequestReadIndex" ? message.ask : assert.fail("the server does not ask")
+}
+
+const answer = (ask: number, readIndex: number | undefined, term = 2): Event =>
+  received("n2", { _tag: "RequestReadIndexResponse", term, ask, readIndex })
+
+const lastIndexAfter = (state: NodeState, events: ReadonlyArray<Event>): number =>
+  after(state, events, 1000).state.log.lastIndex
+
+const joiners = {
+  "without a configuration": () => node({ configuration: unknown }),
+  "with a list of the other servers": () => node({ configuration: ofVoters(["n2", "n3"]) }),
+  "that still asks which cluster its list belongs to": () => stepped(node(), { _tag: "AwaitBeginning" }, 0).state
+}
+
+describe.each(Object.entries(joiners))("an empty server %s", (_, joiner) => {
+  it("grants neither a vote nor a pre-vote", () => {
+    const last = { term: 1, index: 9 }
+    const requests: ReadonlyArray<Message> = [
+      { _tag: "RequestPreVote", term: 2, last },
+      { _tag: "RequestVote", term: 2, last, isTransfer: true }
+    ]
+    const answers = requests.flatMap((request) => answersTo(stepped(joiner(), received("n2", request), 1000), "n2"))
+    assert.deepEqual(answers.map((one) => "voteGranted" in one && one.voteGranted), [false, false])
+  })
+
+  it("neither stores nor acknowledges entries", () => {
+    const prev = { term: 0, index: 0 }
+    const message = {
+      _tag: "AppendEntries",
+      term: 2,
+      prev,
+      entries: entriesOf([1]),
+      leaderCommit: 1,
+      round: 7
+    } as const
+    const outcome = stepped(joiner(), received("n2", message), 1000)
+    assert.strictEqual(outcome.state.log.lastIndex, 0)
+    assert.deepEqual(answersTo(outcome, "n2").map(({ _tag }) => _tag), ["RequestReadIndex"])
+  })
+
+  it("does not stand for election when its leader falls silent", () => {
+    const { state } = stepped(joiner(), heartbeat(), 1000)
+    assert.strictEqual(stepped(state, ticked, 100_000).state.role._tag, "Follower")
+  })
+
+  it("does not stand for election when a leader hands over to its id", () => {
+    const { state } = after(joiner(), [heartbeat(), received("n2", { _tag: "TimeoutNow", term: 2 })], 1000)
+    assert.strictEqual(state.role._tag, "Follower")
+  })
+
+  it("installs only a snapshot that reaches the index which the leader has told it", () => {
+    const told = [heartbeat(), answer(askOf(joiner()), 10)]
+    assert.strictEqual(lastIndexAfter(joiner(), [heartbeat(), snapshotAt(10)]), 0)
+    assert.strictEqual(lastIndexAfter(joiner(), [...told, snapshotAt(9)]), 0)
+    assert.strictEqual(lastIndexAfter(joiner(), [...told, snapshotAt(10)]), 10)
+  })
+})
+
+describe("a joiner", () => {
+  const joiner = node({ configuration: unknown })
+  const told = () => [heartbeat(), answer(askOf(joiner), 10)]
+  const request = { _tag: "NeedsSnapshot", prevIndex: 10 } as const
+
+  it("asks for the snapshot of the first answer, and confirms no round with that", () => {
+    const outcome = after(joiner, [...told(), answer(askOf(joiner), 20), heartbeat()], 1000)
+    assert.deepEqual(answersTo(outcome, "n2"), [{ _tag: "AppendEntriesResponse", term: 2, round: 0, result: request }])
+  })
+
+  it("ignores an answer to an earlier process with its id", () => {
+    const earlier = askOf(node({ configuration: unknown, seed: 2 }))
+    assert.strictEqual(lastIndexAfter(joiner, [heartbeat(), answer(earlier, 10), snapshotAt(10)]), 0)
+  })
+
+  it("asks a new leader again, whose log may be shorter", () => {
+    assert.strictEqual(lastIndexAfter(joiner, [...told(), heartbeat(3), snapshotAt(10, 3)]), 0)
+    const again = [...told(), heartbeat(3), answer(askOf(joiner), 8, 3), snapshotAt(8, 3)]
+    assert.strictEqual(lastIndexAfter(joiner, again), 8)
+  })
+})
+
+const change = (cluster: PureCluster, leader: string, ...changes: Parameters<PureCluster["reconfigure"]>[1][]) => {
+  const request = cluster.reconfigure(leader, ...changes)
+  cluster.run(1000)
+  assert.strictEqual(cluster.replies.get(request)?._tag, "Completed")
+}
+
+const wantedBy = (cluster: PureCluster, id: string) => Joining.wantedIndex(cluster.state(id))
+
+describe("a leader that a joiner asks", () => {
+  /** n4 has been added, and has heard nothing yet. */
+  const withJoiner = (settings = {}) => {
+    const cluster = leading(3, settings)
+    cluster.add("n4")
+    cluster.reconfigure("n1", add("n4"))
+    cluster.settle(({ to }) => to !== "n4")
+    return cluster
+  }
+
+  it("answers only after a majority has confirmed a round that began after the request", () => {
+    const cluster = withJoiner({ checkQuorum: false })
+    cluster.run(200, ({ to }) => to !== "n4")
+    cluster.cut("n1", "n2")
+    cluster.cut("n1", "n3")
+    cluster.crash("n2")
+    cluster.run(1000)
+    assert.isUndefined(wantedBy(cluster, "n4"))
+    cluster.heal()
+    cluster.run(1000)
+    assert.include(votersOf(cluster), "n4")
+  })
+
+  it("asks for a new round if another process of that id asks", () => {
+    const cluster = withJoiner({ checkQuorum: false })
+    cluster.stillWriting.add("n1")
+    cluster.run(500)
+    assert.isDefined(wantedBy(cluster, "n4"))
+    for (const id of ["n2", "n3"]) cluster.crash(id)
+    cluster.empty("n4")
+    cluster.run(1000)
+    assert.isUndefined(wantedBy(cluster, "n4"))
+  })
+
+  it("answers with its last index, which covers all that a former server has acknowledged", () => {
+    const cluster = withJoiner()
+    for (const id of ["n2", "n3"]) cluster.holdDisk(id)
+    cluster.propose("n1", "uncommitted")
+    cluster.run(250)
+    const { commitIndex, log, snapshot } = cluster.state("n1")
+    assert.deepEqual([wantedBy(cluster, "n4"), log.lastIndex], [commitIndex + 1, commitIndex + 1])
+    assert.strictEqual(snapshot.last.index, 0, "a snapshot without that entry would be useless")
+  })
+
+  it("does not answer while a change of members may still be undone", () => {
+    const cluster = leading()
+    cluster.add("n4")
+    for (const id of ["n2", "n3"]) cluster.holdDisk(id)
+    cluster.reconfigure("n1", add("n4"))
+    cluster.run(250)
+    assert.isUndefined(wantedBy(cluster, "n4"))
+  })
+
+  it("waits for all other voters if the joiner is listed as a voter, and then lets it vote", () => {
+    const cluster = leading(5)
+    cluster.crash("n4")
+    cluster.empty("n5")
+    cluster.run(1000)
+    assert.isUndefined(wantedBy(cluster, "n5"))
+    assert.deepEqual(Joining.awaitedVoters(cluster.leaderState("n1"), "n5", cluster.nowMs), ["n4"])
+    cluster.restart("n4")
+    assert.strictEqual(cluster.converge(), "n1")
+    assert.include(votersOf(cluster, "n5"), "n5")
+  })
+})
+
+describe("a removed server that returns empty", () => {
+  it("does not lead alone by the snapshot of the time when it was the only voter", () => {
+    const cluster = leading(1)
+    cluster.takeSnapshot("n1")
+    const { snapshot } = cluster.disk("n1")
+    for (const id of ["n2", "n3"]) {
+      cluster.add(id)
+      change(cluster, "n1", add(id))
+    }
+    change(cluster, "n1", remove("n1"))
+    const [leader = ""] = cluster.leaders()
+    cluster.empty("n1")
+    cluster.receiveSnapshot("n1", leader, { snapshot, term: cluster.state(leader).term })
+    cluster.run(2000)
+    assert.deepEqual(cluster.leaders(), [leader])
+
+    cluster.reconfigure(leader, add("n1"))
+    untilSnapshot(cluster, "n1")
+    cluster.crash("n1")
+    cluster.restart("n1")
+    cluster.isolate("n1")
+    cluster.run(2000)
+    assert.deepEqual(cluster.leaders(), [leader])
+    cluster.converge()
+    cluster.run(1000)
+    assert.sameMembers([...votersOf(cluster, leader)], ["n1", "n2", "n3"])
+  })
+
+  /** `absent` misses its own replacement by n4, and the removal of n3, which then starts empty. */
+  const besideAbsent = (absent: string, other: string) => {
+    const cluster = leading(3, { checkQuorum: false })
+    cluster.isolate(absent)
+    cluster.add("n4")
+    cluster.isolate(absent)
+    cluster.run(2000)
+    const leader = cluster.leaders().find((id) => id !== absent) ?? ""
+    if (leader !== other) cluster.transfer(leader, other)
+    cluster.run(1000)
+    change(cluster, other, add("n4", "Learner"))
+    change(cluster, other, promote("n4"), remove(absent), remove("n3"))
+    cluster.empty("n3")
+    cluster.heal()
+    for (const id of [absent, "n3"]) for (const current of [other, "n4"]) cluster.cut(id, current)
+    return cluster
+  }
+
+  it("elects no candidate that has the old members", () => {
+    const cluster = besideAbsent("n2", "n1")
+    cluster.run(3000)
+    assert.deepEqual(cluster.leaders(), ["n1"])
+  })
+
+  it("commits nothing for a deposed leader", () => {
+    const cluster = besideAbsent("n1", "n2")
+    const { commitIndex } = cluster.leaderState("n1")
+    cluster.run(1000)
+    cluster.propose("n1", "lost")
+    cluster.run(2000)
+    assert.deepEqual([cluster.state("n1").commitIndex, cluster.state("n3").log.lastIndex], [commitIndex, 0])
+  })
+
+  it("is not accused of forgetting the entries that its former self acknowledges late", () => {
+    const cluster = leading()
+    const isHeld = ({ from }: Packet) => from === "n3"
+    cluster.reconfigure("n1", remove("n3"))
+    cluster.propose("n1", "after the removal")
+    cluster.settle((packet) => !isHeld(packet))
+    const late = cluster.drop(isHeld)
+    cluster.empty("n3")
+    cluster.reconfigure("n1", add("n3"))
+    for (const packet of late) cluster.hand(packet)
+    assert.isAbove(cluster.leaderState("n1").role.progress.get("n3")?.matchIndex ?? 0, 0)
+    cluster.run(2000)
+    assert.deepEqual(configurationOf(cluster).voters, ["n1", "n2", "n3"])
+  })
+})
