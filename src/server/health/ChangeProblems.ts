@@ -9,7 +9,9 @@ export const problems = {
     advice: "{reason}"
   },
   jointChange: {
-    ...warn("members", "joint-change"),
+    severity: "warn",
+    check: "members",
+    topic: "joint-change",
     text: "several members are being changed at once; these still vote: {servers}",
     advice: "keep them running until the change is complete"
   }
