@@ -40,12 +40,27 @@ describe("programs on a simulated cluster", () => {
     )
   }
 
+  for (const [tags, seeds] of [["slow", [19, 30]], ["long/seeds", seedsFrom(31, 60)]] as const) {
+    it(`go on while servers join, leave and return empty after restores and recoveries: ${seeds.length} seeds`, {
+      tags,
+      timeout: 240_000
+    }, () => {
+      // A kind that is listed several times is drawn more often.
+      const replacements = Array.from({ length: 3 }, () => ["Restore", "Recover"] as const).flat()
+      const others = ["CrashLeader", "IsolateLeader", "PauseLeader", "Outage", "Transfer", "FullStore"] as const
+      const reports = seeds.map((seed) => Programs.runSeed(seed, { kinds: [...replacements, ...others] }, true))
+      for (const report of reports) if (report.violation !== undefined) assert.fail(Programs.format(report))
+      const trace = reports.flatMap(({ trace }) => trace).join("\n")
+      assert.match(trace, /committed: Remove (n\d).*\1 starts with an empty disk.*\1 is cut off in its catch-up/s)
+    })
+  }
+
   it("handle each event after four dead programs and a new leader", { tags: "long/seeds" }, () => {
     assertHeld(Programs.hunt([246_491_067], { features: ["deliveries"], shrink: false }))
   })
 
   it("may hold a lock whose grant arrives after its cluster was replaced", { tags: "slow" }, () => {
-    assertHeld(Programs.hunt([76], { features: ["locks"], shrink: false }))
+    assertHeld(Programs.hunt([76], { features: ["locks"], keepsMembers: true, shrink: false }))
   })
 
   it("do exactly the same for the same seed", () => {

@@ -73,7 +73,8 @@ export interface Options extends TestedLayers {
 /** One cluster, from its creation until another one takes its place. */
 interface Cluster {
   readonly nodes: Nodes
-  readonly disks: ReadonlyMap<NodeId, StorageMemory.Disk>
+  readonly id: string
+  readonly disks: Map<NodeId, StorageMemory.Disk>
   readonly network: TransportMemory.Network
 }
 
@@ -105,7 +106,7 @@ export class Servers {
     return this.#clusters
   }
 
-  /** The servers of the present cluster. A recovered one has a single server. */
+  /** The servers of the present cluster. A recovered one begins with a single server. */
   get members(): ReadonlyArray<NodeId> {
     return [...this.#cluster?.disks.keys() ?? []]
   }
@@ -146,13 +147,17 @@ export class Servers {
     return this.#cluster?.disks.get(id)
   }
 
-  /** Starts a cluster in place of the present one. `fill` writes to each of its new disks. */
+  /** Starts a cluster of `ids` in place of the present one. `fill` writes to each new disk. */
   protected readonly replace = Effect.fnUntraced(
     { self: this },
-    function*(this: Servers, fill?: (disk: StorageMemory.Disk) => Effect.Effect<void>) {
+    function*(
+      this: Servers,
+      fill?: (disk: StorageMemory.Disk) => Effect.Effect<void>,
+      ids: ReadonlyArray<NodeId> = this.ids
+    ) {
       yield* this.stop
       const clusterId = this.nextId
-      const disks = new Map(this.ids.map((nodeId) => [nodeId, StorageMemory.makeDisk({ clusterId, nodeId })] as const))
+      const disks = new Map(ids.map((nodeId) => [nodeId, StorageMemory.makeDisk({ clusterId, nodeId })] as const))
       if (fill !== undefined) yield* Effect.forEach(disks.values(), fill)
       yield* this.begin(disks)
     }
@@ -165,9 +170,10 @@ export class Servers {
 
   protected readonly begin = Effect.fnUntraced(
     { self: this },
-    function*(this: Servers, disks: ReadonlyMap<NodeId, StorageMemory.Disk>) {
+    function*(this: Servers, disks: Map<NodeId, StorageMemory.Disk>) {
       const { electionTimeoutMs, node, seed, simulator } = this.#options
       const numbering = Numbering.at(this.nextMs)
+      const clusterId = this.nextId
       const number = ++this.#clusters
       const network = TransportMemory.makeNetwork({
         seed: seed + number,
@@ -193,7 +199,7 @@ export class Servers {
         processes: this.processes,
         parent: yield* Scope.make()
       })
-      this.#cluster = { nodes, network, disks }
+      this.#cluster = { id: clusterId, nodes, network, disks }
       const begun = this.#nextCluster
       this.#nextCluster = Deferred.makeUnsafe()
       Deferred.doneUnsafe(begun, Effect.void)
@@ -202,6 +208,17 @@ export class Servers {
   )
 
   readonly crash = (id: NodeId): Effect.Effect<void> => this.#cluster?.nodes.crash(id) ?? Effect.void
+
+  /** Starts a server with an empty disk, in place of any former one. It waits to be added. */
+  readonly startEmpty = Effect.fnUntraced({ self: this }, function*(this: Servers, nodeId: NodeId) {
+    if (this.#cluster === undefined) return
+    const { disks, id: clusterId, nodes } = this.#cluster
+    // The end of a fault may start the former server again.
+    while (!nodes.isDown(nodeId)) yield* nodes.end(nodeId)
+    nodes.beginnings.delete(nodeId)
+    disks.set(nodeId, StorageMemory.makeDisk({ clusterId, nodeId }))
+    if (this.hasPower) yield* Effect.orDie(nodes.start(nodeId))
+  })
 
   /** Starts all servers that are down. */
   get start(): Effect.Effect<void> {

@@ -1,4 +1,4 @@
-/** The faults that an operator causes: in the store, and by replacing the cluster. */
+/** The faults that an operator causes: in the store, and with a cluster and its members. */
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
 import * as Semaphore from "effect/Semaphore"
@@ -7,6 +7,7 @@ import { atOnce, type Ending } from "../../../src/testing/programs/Injector.ts"
 import type { Operation } from "../../../src/testing/programs/plan.ts"
 import type { Program } from "../../../src/testing/programs/Program.ts"
 import type { Stage } from "../../../src/testing/programs/Stage.ts"
+import { MemberChanges } from "./MemberChanges.ts"
 import type { Backup, ReplaceableServers } from "./ReplaceableServers.ts"
 
 /** The sizes of the values that fill a store, down to the last byte. */
@@ -19,9 +20,13 @@ export class Operations {
   readonly #servers: ReplaceableServers
   readonly #draws: Draws
   readonly #operator: Program
+  /** Decides the changes of members. Without it, there are none. */
+  readonly #memberDraws: Draws | undefined
   #backup: Backup | undefined
+  #changedCluster = 0
 
-  constructor(stage: Stage, servers: ReplaceableServers, operator: Program, draws: Draws) {
+  constructor(stage: Stage, servers: ReplaceableServers, operator: Program, draws: Draws, memberDraws?: Draws) {
+    this.#memberDraws = servers.ids.length > 1 ? memberDraws : undefined
     this.#stage = stage
     this.#servers = servers
     this.#draws = draws
@@ -38,7 +43,7 @@ export class Operations {
       case "Restore":
         return this.#restore
       case "Recover":
-        return Effect.as(this.#recover, atOnce)
+        return Effect.map(this.#recover, () => ({ end: this.#changeMembers() }))
       case "CreateAnew":
         return Effect.as(this.#replace(this.#servers.create()), atOnce)
       default:
@@ -86,12 +91,25 @@ export class Operations {
     const running = this.#servers.running()
     const taken = running.length === 0 ? undefined : yield* this.#servers.backup(this.#draws.pick(running))
     this.#backup = taken ?? this.#backup
-    return { end: this.#replace(Effect.suspend(() => this.#servers.create(this.#backup))) }
+    const { ids } = this.#servers
+    // The manual also allows to restore one server, which the others join.
+    const restored = this.#memberDraws?.happens(0.5) === true ? [this.#memberDraws.pick(ids)] : ids
+    const restore = this.#replace(Effect.suspend(() => this.#servers.create(this.#backup, restored)))
+    return { end: Effect.andThen(restore, () => this.#changeMembers()) }
   })
 
   readonly #recover: Effect.Effect<void> = this.#replace(
     Effect.suspend(() => this.#servers.recover(this.#draws.pick(this.#servers.members)))
   )
+
+  /** Returns the changes of the present cluster. Only one operator changes a cluster. */
+  #changeMembers(): Effect.Effect<void> {
+    const servers = this.#servers
+    const draws = this.#memberDraws?.fork()
+    if (draws === undefined || servers.clusters === this.#changedCluster) return Effect.void
+    this.#changedCluster = servers.clusters
+    return new MemberChanges({ stage: this.#stage, servers, draws, replacing: this.#replacing }).run
+  }
 
   /** Runs an effect that puts another cluster in the place of the present one. */
   #replace(replacement: Effect.Effect<void>): Effect.Effect<void> {

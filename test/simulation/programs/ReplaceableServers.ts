@@ -32,9 +32,9 @@ export const backupOf = Effect.fnUntraced(function*(servers: Servers, id: NodeId
 })
 
 export class ReplaceableServers extends Servers {
-  /** The store of the new cluster is empty, or has the contents of a backup. */
-  override create(backup?: Backup): Effect.Effect<void> {
-    return this.replace(backup && ((disk) => this.#restore(disk, backup)))
+  /** The store of the new cluster of `ids` is empty, or has the contents of a backup. */
+  override create(backup?: Backup, ids = this.ids): Effect.Effect<void> {
+    return this.replace(backup && ((disk) => this.#restore(disk, backup, ids)), ids)
   }
 
   /** Loses all servers but one, and does what `titan recover` does to that one. */
@@ -51,8 +51,12 @@ export class ReplaceableServers extends Servers {
   })
 
   /** Writes what `titan snapshot restore` writes. */
-  #restore(disk: StorageMemory.Disk, { content, log, snapshot }: Backup): Effect.Effect<void> {
-    const urls = new Map(this.ids.map((id) => [id, `http://${id}`]))
+  #restore(
+    disk: StorageMemory.Disk,
+    { content, log, snapshot }: Backup,
+    ids: ReadonlyArray<NodeId>
+  ): Effect.Effect<void> {
+    const urls = new Map(ids.map((id) => [id, `http://${id}`]))
     const skippedIndices = Restore.skippedIndicesDefault
     const options = { urls, skippedIndices, restoredAtMs: this.nextMs, levelMin: firstLevel.timelines }
     const beginning = Restore.planBeginning({ snapshot, log }, options)

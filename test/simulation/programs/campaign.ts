@@ -9,7 +9,7 @@ import { features } from "./features/all.ts"
 import { backlogsWith } from "./features/backlogs.ts"
 import { queuesWith } from "./features/queues.ts"
 import { steps } from "./features/steps.ts"
-import { run } from "./runFeature.ts"
+import { type Options as RunOptions, run } from "./runFeature.ts"
 
 const byName = new Map([...features, steps].map((feature) => [feature.name, feature]))
 
@@ -33,7 +33,7 @@ const featureOf = ({ feature }: Plan): Feature => {
   return found
 }
 
-export interface Options extends Overrides {
+export interface Options extends Overrides, Pick<RunOptions, "keepsMembers"> {
   /** The names of the features. Default: all. */
   readonly features?: ReadonlyArray<string>
 }
@@ -49,13 +49,16 @@ const planned = (seed: number, { features = names, ...overrides }: Options): Pla
 /** Runs one seed. */
 export const runSeed = (seed: number, options: Options = {}, isTraced = false): Report => {
   const plan = planned(seed, options)
-  return run(plan, featureOf(plan), { trace: isTraced })
+  return run(plan, featureOf(plan), { trace: isTraced, keepsMembers: options.keepsMembers })
 }
 
 /** Repeats a failing run with the fewest faults, and with its trace. */
-const shrink = (failing: Report): Report => {
+const shrink = (failing: Report, { keepsMembers }: Options): Report => {
   const again = (plan: Plan, keep: ReadonlyArray<number>, trace = false) =>
-    run({ ...plan, faults: plan.faults.filter(({ number }) => keep.includes(number)) }, featureOf(plan), { trace })
+    run({ ...plan, faults: plan.faults.filter(({ number }) => keep.includes(number)) }, featureOf(plan), {
+      trace,
+      keepsMembers
+    })
   const numbersOf = ({ plan }: Report) => plan.faults.map(({ number }) => number)
   const best = shrunk(failing, numbersOf(failing), (fewer) => {
     const report = again(failing.plan, fewer)
@@ -90,7 +93,9 @@ export const hunt = (
     const report = runSeed(seed, others)
     runs++
     simulatedMs += report.simulatedMs
-    if (report.violation !== undefined) return { runs, simulatedMs, failure: isShrunk ? shrink(report) : report }
+    if (report.violation !== undefined) {
+      return { runs, simulatedMs, failure: isShrunk ? shrink(report, others) : report }
+    }
     if (!onRun(runs)) break
   }
   return { runs, simulatedMs, failure: undefined }

@@ -6,5 +6,7 @@ import { runSeed } from "./campaign.ts"
 /** `clients` is `programs/FEATURE` or `programs/FEATURE/FAULT`. */
 export const simulationOf = (clients: string) => (seed: number): Finding | undefined => {
   const [, feature = "", fault] = clients.split("/")
-  return runSeed(seed, { features: [feature], kinds: kinds.filter((kind) => kind === (fault ?? kind)) }).violation
+  const chosen = kinds.filter((kind) => kind === (fault ?? kind))
+  // A change of members counts as a fault, and so would hide some of these bugs.
+  return runSeed(seed, { features: [feature], kinds: chosen, keepsMembers: true }).violation
 }

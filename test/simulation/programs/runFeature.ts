@@ -5,6 +5,7 @@ import crypto from "node:crypto"
 import { syncBuiltinESMExports } from "node:module"
 import * as KeyValueStore from "../../../src/features/KeyValueStore.ts"
 import * as TestHooks from "../../../src/services/time/TestHooks.ts"
+import { Draws } from "../../../src/testing/Draws.ts"
 import { type Plan, scaleDefault } from "../../../src/testing/programs/plan.ts"
 import type { Program } from "../../../src/testing/programs/Program.ts"
 import { prepare, type Report } from "../../../src/testing/programs/run.ts"
@@ -43,17 +44,25 @@ const describeStore = (stage: Stage, operator: Program): Effect.Effect<void> => 
   return operator.run(Effect.ignore(Effect.timeoutOption(listed, 5000)))
 }
 
+export interface Options {
+  readonly trace?: boolean
+  /** If true, no change of members follows a restore or a recovery. */
+  readonly keepsMembers?: boolean | undefined
+}
+
 /** Runs `plan` to its end. The same plan gives the same report. */
-export const run = (plan: Plan, feature: Feature, options: { readonly trace?: boolean } = {}): Report => {
+export const run = (plan: Plan, feature: Feature, options: Options = {}): Report => {
   const { storeBytesMax } = feature.scale ?? scaleDefault
   const stateMachine = feature.machines === undefined
     ? KeyValueStore.layerWithLimits({ storeBytesMax })
     : KeyValueStore.layerWithMachines(feature.machines, { storeBytesMax })
+  // These draws leave all others of the seed as they are.
+  const memberDraws = options.keepsMembers === true ? undefined : new Draws(Math.imul(plan.seed, 0xc2b2ae35))
   const { isBroken, program, report, simulator } = prepare(plan, { client: withFixedHost, ...feature }, {
     isTraced: options.trace === true,
     simulator: (given) => new Simulator(given),
     servers: (given) => new ReplaceableServers({ ...given, stateMachine, node: feature.node ?? {} }),
-    operations: (...given) => new Operations(...given).begin,
+    operations: (...given) => new Operations(...given, memberDraws).begin,
     explain: describeStore
   })
   const { stackTraceLimit } = Error
