@@ -86,7 +86,7 @@ export interface HuntOptions {
   readonly shrink?: boolean
 }
 
-const overrideNames: KnownOptions.Names<Swarm.Overrides> = {
+const overrideNames: KnownOptions.Names<Omit<Swarm.Overrides, "extend">> = {
   size: true,
   settings: true,
   faultyMs: true,
@@ -185,7 +185,8 @@ const huntOne = (workload: Workload, seed: number, options: Omit<HuntOptions, "s
  */
 export const hunt = (workload: Workload, options: HuntOptions): Hunted => {
   KnownOptions.check(options, { seeds: true, overrides: true, onRun: true, shrink: true }, "a hunt")
-  KnownOptions.check(options.overrides ?? {}, overrideNames, "a simulation")
+  const { extend: _, ...overrides } = options.overrides ?? {}
+  KnownOptions.check(overrides, overrideNames, "a simulation")
   let hunted = none
   for (const seed of options.seeds) {
     hunted = join(hunted, huntOne(workload, seed, options))
@@ -240,12 +241,14 @@ export const shrink = (failing: Run.Report, workload: Workload): Run.Report => {
   })
 }
 
-const actLines = ({ operator, size }: Swarm.Plan): ReadonlyArray<string> =>
+const actLine = ({ atMs, number }: Pick<Operator.PlannedAct, "atMs" | "number">, text: string): string =>
+  `${String(number).padStart(6)} ${atMs.toFixed(0).padStart(7)} ms  ${text}`
+
+const actLines = ({ maintenance, operator, size }: Swarm.Plan): ReadonlyArray<string> =>
   operator === undefined ? [] : [
     `an operator with ${operator.spares} spare nodes after n${size}; actions that matter (${operator.acts.length}):`,
-    ...operator.acts.map((act) =>
-      `${String(act.number).padStart(6)} ${act.atMs.toFixed(0).padStart(7)} ms  ${Operator.describe(act)}`
-    )
+    ...operator.acts.map((act) => actLine(act, Operator.describe(act))),
+    ...maintenance?.tasks.map((task) => actLine(task, task.kind)) ?? []
   ]
 
 const eventLines = (trace: ReadonlyArray<string>, lines: number): ReadonlyArray<string> => {
@@ -448,7 +451,7 @@ export const check = <
   Effect.gen(function*() {
     const { firstSeed = 1, picture, previous, seeds = 10, ...overrides } = options
     const names = { ...overrideNames, firstSeed: true, picture: true, previous: true, seeds: true } as const
-    KnownOptions.check(options, names, "a simulation")
+    KnownOptions.check<Omit<typeof options, "extend">>(options, names, "a simulation")
     const file = picture === undefined ? {} : { file: picture }
     const replayOf = (changed: CheckOptions) =>
       `Simulation.check(machine, workload, ${optionsText({ ...overrides, ...changed }, previous && ["previous"])})`

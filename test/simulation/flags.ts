@@ -3,7 +3,7 @@ import { parseArgs } from "node:util"
 
 export const usage =
   "usage: npm run simulate -- [--seed N [--keep 1,2] [--history FILE] | --seeds N | --minutes M | --rate] " +
-  "[--programs | --queues | --databases] [--first N] [--lines N] [--picture FILE] [--json]"
+  "[--programs | --queues | --databases | --maintenance] [--first N] [--lines N] [--picture FILE] [--json]"
 
 export class UsageError extends Error {}
 
@@ -31,6 +31,7 @@ export const readFlags = (args: ReadonlyArray<string>) => {
       programs: { type: "boolean", default: false },
       queues: { type: "boolean", default: false },
       databases: { type: "boolean", default: false },
+      maintenance: { type: "boolean", default: false },
       json: { type: "boolean", default: false }
     }
   })
@@ -43,6 +44,9 @@ export const readFlags = (args: ReadonlyArray<string>) => {
   }
   if (values.databases && (other !== undefined || values.rate)) {
     throw new UsageError(`--databases can't be combined with ${other ?? "--rate"}`)
+  }
+  if (values.maintenance && (other !== undefined || values.rate || values.databases)) {
+    throw new UsageError("--maintenance can't be combined with --programs, --queues, --databases or --rate")
   }
   if (values.rate && values.picture !== undefined) throw new UsageError("--rate can't be combined with --picture")
   const minutes = values.minutes === undefined ? undefined : Number(values.minutes)
@@ -64,6 +68,7 @@ export const readFlags = (args: ReadonlyArray<string>) => {
     programs: values.programs,
     queues: values.queues,
     databases: values.databases,
+    maintenance: values.maintenance,
     json: values.json
   }
 }

@@ -10,6 +10,8 @@
  * - `--queues` is like `--programs`, but simulates only job queues, with the clients and servers of
  *   earlier releases among those of this version; it needs the git history
  * - `--databases` simulates a SQL database beside the store, and compares it with a plain SQLite
+ * - `--maintenance` gives every run the tasks of `maintenance/`, which otherwise a quarter has:
+ *   empty disks, new addresses, upgrades of Titan, and servers that die with `keepVoters`
  * - `--rate` measures how much faster than real time five nodes are simulated, without faults
  * - `--picture FILE` writes the run of `--seed`, or the failing run, as an HTML file that shows
  *   what each server did; by default, a failing run gets a file in `node_modules/.cache/titan-raft`
@@ -25,6 +27,8 @@ import * as Swarm from "../../src/testing/simulation/Swarm.ts"
 import type { Workload } from "../../src/testing/simulation/Workload.ts"
 import { noCoverage } from "./coordination.ts"
 import { type Flags, readFlags, usage, UsageError } from "./flags.ts"
+import * as Maintenance from "./maintenance/plan.ts"
+import { noOutcomes } from "./maintenance/Toolbox.ts"
 import * as Programs from "./programs/campaign.ts"
 import { workload, workloadWith } from "./workload.ts"
 
@@ -37,8 +41,10 @@ interface Subject {
   readonly coverage: object
 }
 
-const replayOf = ({ keep, seed }: Simulation.Failure, { databases }: Flags): string =>
-  `npm run simulate -- ${databases ? "--databases " : ""}--seed ${seed} --keep ${keep.join(",") || "0"}`
+const replayOf = ({ keep, seed }: Simulation.Failure, { databases, maintenance }: Flags): string => {
+  const mode = databases ? "--databases " : maintenance ? "--maintenance " : ""
+  return `npm run simulate -- ${mode}--seed ${seed} --keep ${keep.join(",") || "0"}`
+}
 
 const printFailure = (failure: Simulation.Failure, flags: Flags): void => {
   const { lines } = flags
@@ -176,7 +182,9 @@ const campaign = (flags: Flags, { coverage, overrides, workload: clients }: Subj
     ] as const)
       .filter((name) => totals[name] === 0)
       .map((name) => `no run counted any ${name}`),
-    ...Object.entries(coverage).filter(([, count]) => count === 0).map(([name]) => `no run had any ${name}`)
+    ...Object.entries(coverage)
+      .filter(([name, count]) => count === 0 && (flags.maintenance || !(name in noOutcomes())))
+      .map(([name]) => `no run had any ${name}`)
   ]
   if (failure !== undefined) {
     printFailure(failure, flags)
@@ -216,8 +224,13 @@ const campaign = (flags: Flags, { coverage, overrides, workload: clients }: Subj
 const simulate = async (flags: Flags): Promise<number> => {
   const run = (subject: Subject): number =>
     flags.seed === undefined ? campaign(flags, subject) : replay(flags.seed, flags, subject)
-  const coverage = noCoverage()
-  if (!flags.databases) return run({ workload: workloadWith(coverage), overrides: {}, coverage })
+  if (flags.maintenance) {
+    const coverage = noOutcomes()
+    return run({ workload, overrides: Maintenance.always(coverage), coverage })
+  }
+  const coverage = { ...noCoverage(), ...noOutcomes() }
+  const usual = { workload: workloadWith(coverage), overrides: Maintenance.sometimes(coverage), coverage }
+  if (!flags.databases) return run(usual)
   const { overrides, withDatabases } = await import("./databases.ts")
   return withDatabases((clients, reached) => run({ workload: clients, overrides, coverage: reached }))
 }

@@ -13,6 +13,7 @@ import * as Swarm from "../../src/testing/simulation/Swarm.ts"
 import { noCoverage } from "./coordination.ts"
 import * as JointChanges from "./jointChanges.ts"
 import { keptSeeds } from "./keptSeeds.ts"
+import * as Maintenance from "./maintenance/plan.ts"
 import { payments } from "./payments.ts"
 import { workload, workloadWith } from "./workload.ts"
 
@@ -25,7 +26,10 @@ const assertHeld = (hunted: Simulation.Hunted) => {
 
 describe("simulated clusters under faults", () => {
   it("the kept seeds break no property", { timeout: 120_000 }, () => {
-    const hunted = Simulation.hunt(workload, { seeds: keptSeeds.map(({ seed }) => seed) })
+    const hunted = Simulation.hunt(workload, {
+      seeds: keptSeeds.map(({ seed }) => seed),
+      overrides: Maintenance.sometimes()
+    })
     assertHeld(hunted)
     assert.strictEqual(hunted.runs, keptSeeds.length)
   })
@@ -44,7 +48,10 @@ describe("simulated clusters under faults", () => {
     { tags: "long/seeds", timeout: 240_000 },
     () => {
       const coverage = noCoverage()
-      const hunted = Simulation.hunt(workloadWith(coverage), { seeds: Array.from({ length: 50 }, (_, i) => 1 + i) })
+      const hunted = Simulation.hunt(workloadWith(coverage), {
+        seeds: Array.from({ length: 50 }, (_, i) => 1 + i),
+        overrides: Maintenance.sometimes()
+      })
       assertHeld(hunted)
       const { faults, totals } = hunted
       // Runs in which nothing happens prove nothing.

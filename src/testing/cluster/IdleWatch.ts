@@ -10,7 +10,7 @@ import type { TestClock } from "effect/testing/TestClock"
 import * as Configuration from "../../domain/Configuration.ts"
 import type { Event } from "../../domain/Event.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
-import type { NodeState } from "../../domain/NodeState.ts"
+import { isLeader, type NodeState } from "../../domain/NodeState.ts"
 import { announcementDelayMs } from "../../domain/Pipeline.ts"
 import * as Settings from "../../domain/Settings.ts"
 import type * as Step from "../../domain/Step.ts"
@@ -38,10 +38,25 @@ const isSamePlace = (a: NodeState, b: NodeState): boolean =>
 /** The events of a healthy cluster that serves requests. */
 const routine = new Set<Event["_tag"]>(["Ticked", "Received", "Propose", "Applied", "Read", "OpenSession", "Compared"])
 
+/**
+ * Returns true if a leader counts how long a member has been silent, in order to replace it. Its
+ * clock would stand still in skipped time.
+ */
+const countsSilence = (state: NodeState, nowMs: number): boolean => {
+  const { heartbeatIntervalMs, keepVoters, replaceAfterMs } = state.settings
+  if (keepVoters === 0 || !isLeader(state)) return false
+  const { progress, silences } = state.role
+  return Configuration.members(state.configuration.latest).some((id) =>
+    id !== state.id && nowMs - (progress.get(id)?.lastContactMs ?? nowMs) > 1.5 * heartbeatIntervalMs
+    && (silences?.get(id) ?? 0) < replaceAfterMs
+  )
+}
+
 /** Reports every step but those of a heartbeat. */
 export const withSteps = (idle: IdleTime, step: typeof Step.step): typeof Step.step => (before, event, nowMs) => {
   const stepped = step(before, event, nowMs)
   if (!routine.has(event._tag) || !isSameRole(before, stepped.state)) idle.onActivity()
+  else if (event._tag === "Ticked" && countsSilence(stepped.state, nowMs)) idle.onActivity()
   if (!isSamePlace(before, stepped.state)) idle.onChange()
   else if (event._tag !== "Ticked" && event._tag !== "Received") idle.onRoutine()
   return stepped

@@ -19,6 +19,7 @@ import type { Entry, LogIndex, Term } from "../../domain/Entry.ts"
 import * as Log from "../../domain/Log.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
 import { isLeader, type NodeState } from "../../domain/NodeState.ts"
+import { AutomaticChanges } from "./AutomaticChanges.ts"
 import { demand, type DiskOf, type Figure3, lastIndexOf } from "./Figure3.ts"
 import { votersText } from "./Majorities.ts"
 import type { Observed } from "./Observed.ts"
@@ -88,6 +89,7 @@ interface Length {
 export class MembershipRules {
   readonly #figure3: Figure3
   readonly #diskOf: DiskOf
+  readonly #automatic = new AutomaticChanges()
   readonly #along = new Map<NodeId, Along>()
   /**
    * The last index of each leader's log and when it reached that, over the last two election
@@ -148,6 +150,7 @@ export class MembershipRules {
     const { after, before } = observed
     const known = this.#along.get(before.id)
     this.#grew(observed)
+    this.#automatic.saw(observed)
     if (known === undefined) return
     const along = this.#follow(known, observed)
     if (along !== known || after.configuration !== before.configuration) this.#inForce(after, along)
@@ -188,7 +191,7 @@ export class MembershipRules {
 
   /**
    * Checks a configuration that a leader appends: a requested change, the second half of a joint
-   * change, or a promotion.
+   * change, new addresses, or a change of its own.
    */
   #changed(observed: Observed, known: Along, appended: ReadonlyArray<Situated>): void {
     const { after, before } = observed
@@ -209,18 +212,19 @@ export class MembershipRules {
     this.#caughtUp(observed, last.configuration, next.configuration)
   }
 
-  #meant({ before, event }: Observed, last: Configuration, next: Configuration): void {
+  #meant(observed: Observed, last: Configuration, next: Configuration): void {
+    const { before, event } = observed
     const detail = () => `${before.id} makes ${votersText(next)} of ${votersText(last)}`
     if (isJoint(last)) {
       const isLeft = isSame({ ...next, outgoing: last.outgoing, addresses: last.addresses }, last)
       return demand(isLeft, "a joint configuration is left for the requested one (M4)", detail)
     }
-    if (event._tag !== "Reconfigure") {
-      const promoted = next.voters.filter((id) => !last.voters.includes(id))
-      const isPromotion = promoted.length === 1 && promoted.every((id) => last.joining.includes(id))
-        && moved(last, next) === 1
-      return demand(isPromotion, "only a learner that is to become a voter is promoted (M5)", detail)
+    if (event._tag === "Moved") {
+      const reported = [...event.addresses].filter(([id]) => members(last).includes(id))
+      const isMoved = isSame(next, { ...last, addresses: new Map([...last.addresses, ...reported]) })
+      return demand(isMoved, "a move changes only the addresses that the transport has reported", detail)
     }
+    if (event._tag !== "Reconfigure") return this.#automatic.check(observed, last, next)
     const { joining, learners, voters } = wanted(last, event.changes)
     const isWanted = sameServers(next.voters, voters) && sameServers(next.learners, learners)
       && sameServers(next.joining, joining)

@@ -1,4 +1,5 @@
 /** Decides which runs end with the drill of `FailureDrill.ts`. */
+import type { Settings } from "../../domain/Settings.ts"
 import type { TestedLayers } from "../cluster/ClusterOptions.ts"
 import { Draws } from "../Draws.ts"
 import type { Kind } from "./Faults.ts"
@@ -18,10 +19,15 @@ const neededKinds: ReadonlyArray<Kind> = ["SlowDisk", "Crash"]
 export const drawDrill = (
   seed: number,
   number: number,
-  { kinds = neededKinds, storage }: TestedLayers & { readonly kinds?: ReadonlyArray<Kind> }
+  { kinds = neededKinds, settings, storage }: TestedLayers & {
+    readonly kinds?: ReadonlyArray<Kind>
+    readonly settings?: Partial<Settings>
+  }
 ): Drill | undefined => {
   // The simulation can't slow down a user's storage.
   if (storage !== undefined || !neededKinds.every((kind) => kinds.includes(kind))) return undefined
+  // The drill counts on fixed voters, and a leader would replace those that it crashes.
+  if ((settings?.keepVoters ?? 0) > 0) return undefined
   const draws = new Draws(Math.imul(seed, 0x2c1b3c6d) ^ 0x297a2d39)
   return draws.happens(ratio) ? { number, seed: draws.below(2 ** 32) } : undefined
 }

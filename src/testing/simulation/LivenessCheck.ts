@@ -97,13 +97,20 @@ type Whole =
 
 const not = (problem: string): Whole => ({ _tag: "Not", problem })
 
+/** Returns true if learners that are to become voters wait as spares. */
+const hasAllVoters = (plan: Plan, { voters }: Configuration.Configuration): boolean => {
+  const { keepVoters = 0 } = plan.settings
+  return keepVoters > 0 && voters.length >= keepVoters
+}
+
 /** Describes what is unfinished about the leader's configuration, if anything. */
-const unfinished = (leader: RaftNode.Status): string | undefined => {
+const unfinished = (plan: Plan, leader: RaftNode.Status): string | undefined => {
   const { configuration, followers } = leader
   const leaving = followers.find(({ id }) => !Configuration.isMember(configuration, id))
   if (!leader.isConfigurationCommitted) return `${configurationText(configuration)} is not committed`
   if (Configuration.isJoint(configuration)) return `${configurationText(configuration)} is not left`
-  if (configuration.joining.length > 0) return `${configuration.joining.join(", ")} not promoted`
+  const { joining } = configuration
+  if (joining.length > 0 && !hasAllVoters(plan, configuration)) return `${joining.join(", ")} not promoted`
   return leaving === undefined ? undefined : `${leaving.id} is removed and still sent to`
 }
 
@@ -143,7 +150,7 @@ const wholeness = Effect.fnUntraced(function*({ cluster, plan, session }: Runnin
   if (leaderContactAgeMs >= completeSettings(plan).electionTimeoutMsMax) {
     return not(`${leader.id} has heard no majority`)
   }
-  const problem = unfinished(leader) ?? disagreement(leader, members)
+  const problem = unfinished(plan, leader) ?? disagreement(leader, members)
   if (problem !== undefined) return not(problem)
   const contents = yield* Effect.forEach(ids, (id) => session.contents(cluster.machine(id)))
   const other = ids[contents.findIndex((text) => text !== contents[0])]
@@ -287,7 +294,7 @@ const mustPromote = Effect.fnUntraced(function*(running: Running, operator: Oper
   const { cluster, plan, simulator } = running
   const { leader: { configuration, id } } = yield* becomeWhole(running)
   const joining = cluster.ids.find((one) => !Configuration.isMember(configuration, one))
-  if (joining === undefined || !takesLoad(plan)) return
+  if (joining === undefined || !takesLoad(plan) || hasAllVoters(plan, configuration)) return
   const added: Configuration.Change = { _tag: "Add", id: joining, address: undefined, becomes: "Voter" }
   const untilMs = simulator.nowMs + patienceMs(plan)
   const isPromoted = Effect.map(

@@ -27,6 +27,7 @@ import * as FailureDrill from "./FailureDrill.ts"
 import { Injector } from "./Faults.ts"
 import { recordFaults } from "./FaultTexts.ts"
 import { becomeWhole, patienceMs, recover, type Recovered, type Running } from "./LivenessCheck.ts"
+import type { Maintainer } from "./Maintenance.ts"
 import { Operator } from "./Operator.ts"
 import * as PriorityCheck from "./PriorityCheck.ts"
 import { Deadlock, Livelock, Simulator } from "./Simulator.ts"
@@ -127,11 +128,15 @@ function* checkEnd(running: Running, caughtUp: Effect.Effect<void> | undefined):
 
 /** Runs the clients and faults, then the recovery. Returns how long the recovery took. */
 const scenario = Effect.fnUntraced(function*(
-  running: Running & { readonly injector: Injector; readonly deployment: Deployment | undefined },
+  running: Running & {
+    readonly injector: Injector
+    readonly deployment: Deployment | undefined
+    readonly maintainer: Maintainer | undefined
+  },
   draws: Draws,
   note: (text: string) => void
 ) {
-  const { cluster, deployment, injector, operator, plan, session, sessions, simulator } = running
+  const { cluster, deployment, injector, maintainer, operator, plan, session, sessions, simulator } = running
   const { clients, faults, faultyMs } = plan
   yield* Effect.forEach(cluster.ids, injector.watch, { discard: true })
   const caughtUp = session.subscribe && (yield* session.subscribe(cluster.client))
@@ -156,6 +161,9 @@ const scenario = Effect.fnUntraced(function*(
   const happening = Effect.forEach(faults, injector.inject, { concurrency: "unbounded", discard: true })
   // The operator may still be waiting for the answer to its last action.
   const operating = yield* Effect.forkChild(operator?.perform ?? Effect.void)
+  const parts = operator && { cluster, injector, operator, tell: note }
+  const tasks = parts && maintainer?.perform(parts, plan.maintenance?.tasks ?? [])
+  const maintaining = tasks && (yield* Effect.forkChild(tasks))
   const perform = session.rollsBack ? "performWithRollback" : "perform"
   const deploying = deployment === undefined
     ? []
@@ -164,9 +172,11 @@ const scenario = Effect.fnUntraced(function*(
   operator?.end()
   yield* injector.calm
   note("the faults have ended")
+  if (maintaining !== undefined) yield* Fiber.join(maintaining)
   if (session.rollsBack) yield* SwitchCheck.check(running, draws.fork())
   const recovered = yield* recover(running, Fiber.join(operating), draws.fork())
   yield* answered(running, Fiber.join(asking))
+  if (parts !== undefined && maintainer !== undefined) yield* maintainer.check(parts)
   yield* jumps.finish()
   yield* checkEnd(running, caughtUp)
   if (plan.drill !== undefined) {
@@ -245,10 +255,12 @@ const makeRunning = Effect.fnUntraced(function*(
 ) {
   const { earlierStateMachine: earlier, stateMachine } = session
   const deployment = earlier === undefined ? undefined : new Deployment(earlier, stateMachine)
+  const program = deployment?.stateMachine ?? stateMachine
+  const maintainer = plan.maintenance?.start({ ...session, stateMachine: program })
   const cluster = yield* TestCluster.make({
     size: plan.size,
     spares: plan.operator?.spares ?? 0,
-    stateMachine: deployment?.stateMachine ?? stateMachine,
+    stateMachine: program,
     seed,
     settings: { compareIntervalMs: 2 * electionMs(plan), ...plan.settings },
     numbering: plan.numbering ?? countingFromOne,
@@ -256,16 +268,23 @@ const makeRunning = Effect.fnUntraced(function*(
     waitingRequestsMax: plan.waitingRequestsMax,
     network: { ...plan.calm.network, after: (delayMs, arrive) => void simulator.after(delayMs, arrive) },
     ...testedLayers(plan),
-    observe: notes.observe
+    ...maintainer?.options,
+    observe: (observed) => {
+      notes.observe(observed)
+      maintainer?.observe(observed)
+    }
   })
   const { handedOver, note } = notes
-  const disturbed = deployment !== undefined && session.rollsBack ? deployment.checkingStarts(cluster) : cluster
+  const checked = deployment !== undefined && session.rollsBack ? deployment.checkingStarts(cluster) : cluster
+  const disturbed: TestCluster.TestCluster = maintainer === undefined
+    ? checked
+    : { ...checked, restart: (id) => maintainer.restart(checked, id) }
   const injector = new Injector(disturbed, plan.calm, note, recorder && recordFaults(recorder))
   const parts = { cluster, injector, tell: note }
   const upgrade = deployment?.upgrade.bind(deployment, parts)
   const operator = plan.operator === undefined ? undefined : new Operator({ ...parts, upgrade }, plan.operator)
   const sessions = { opened: 0, retried: 0, expired: 0 }
-  return { plan, simulator, cluster, injector, deployment, session, sessions, operator, handedOver }
+  return { plan, simulator, cluster, injector, deployment, maintainer, session, sessions, operator, handedOver }
 })
 
 /**
@@ -296,7 +315,7 @@ export const run = (plan: Plan, workload: Workload, options: Options = {}): Repo
   const recorder = options.record === true ? new Recorder(() => simulator.nowMs, recorded) : undefined
   let lastNs = 0
   const nowNs = () => lastNs = Math.max(lastNs + 1, Math.round(simulator.nowMs * 1e6))
-  const session = workload.start({ draws: draws.fork(), nowNs })
+  const session = (plan.maintenance?.workload ?? workload).start({ draws: draws.fork(), nowNs })
   let running: Running | undefined
 
   const program = Effect.gen(function*() {

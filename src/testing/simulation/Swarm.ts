@@ -14,6 +14,7 @@ import { type TestedLayers, testedLayers } from "../cluster/ClusterOptions.ts"
 import { Draws } from "../Draws.ts"
 import { drawDrill, type Drill } from "./DrillPlan.ts"
 import type { Calm, Fault, Kind, Planned, Target } from "./Faults.ts"
+import type { Maintenance } from "./Maintenance.ts"
 import { actKinds, type OperatorPlan, type PlannedAct } from "./Operator.ts"
 
 /**
@@ -75,6 +76,8 @@ export interface Plan extends TestedLayers {
   readonly numbering?: Numbering
   /** After the recovery, disks become slow or hang, and as many servers crash as may fail. */
   readonly drill?: Drill | undefined
+  /** @internal */
+  readonly maintenance?: Maintenance
 }
 
 /**
@@ -101,6 +104,12 @@ export interface Overrides extends TestedLayers {
   readonly operator?: boolean
   /** Gives a session to all clients, or to none. Default: to some of them, in most runs. */
   readonly sessions?: boolean
+  /**
+   * Changes the drawn plan, before `keep` applies.
+   *
+   * @internal
+   */
+  readonly extend?: (plan: Plan) => Plan
 }
 
 /**
@@ -366,10 +375,11 @@ const drawActs = (
  */
 export const keeping = (plan: Plan, numbers: ReadonlyArray<number>): Plan => {
   const kept = new Set(numbers)
-  const { drill, faults, operator } = plan
+  const { drill, faults, maintenance, operator } = plan
   const isKept = ({ number }: { readonly number: number }): boolean => kept.has(number)
   return {
     ...plan,
+    ...maintenance && { maintenance: { ...maintenance, tasks: maintenance.tasks.filter(isKept) } },
     faults: faults.filter(isKept),
     drill: drill !== undefined && isKept(drill) ? drill : undefined,
     operator: operator === undefined ? undefined : { ...operator, acts: operator.acts.filter(isKept) }
@@ -392,8 +402,11 @@ export const keeping = (plan: Plan, numbers: ReadonlyArray<number>): Plan => {
  * @category getters
  * @since 0.1.0
  */
-export const numbersOf = ({ drill, faults, operator }: Plan): ReadonlyArray<number> =>
-  [...faults, ...operator?.acts ?? [], ...drill === undefined ? [] : [drill]].map(({ number }) => number)
+export const numbersOf = (plan: Plan): ReadonlyArray<number> => {
+  const { drill, faults, maintenance, operator } = plan
+  const all = [...faults, ...operator?.acts ?? [], ...drill === undefined ? [] : [drill], ...maintenance?.tasks ?? []]
+  return all.map(({ number }) => number)
+}
 
 /** Draws limits under which sessions expire by their number, by time, or not at all. */
 const drawLimits = (draws: Draws, electionMs: number): Partial<Settings.Settings> => ({
@@ -522,6 +535,7 @@ export const plan = (seed: number, overrides: Overrides = {}): Plan => {
   const operator = spares === 0 ? undefined : drawOperator(changing, { electionMs, faults, faultyMs, spares })
   const limited = logEntriesMax === undefined ? settings : { ...settings, logEntriesMax }
   const drill = drawDrill(seed, faults.length + (operator?.acts.length ?? 0) + 1, overrides)
-  const whole: Plan = { ...most, settings: limited, faults, operator, drill }
+  const usual: Plan = { ...most, settings: limited, faults, operator, drill }
+  const whole = overrides.extend?.(usual) ?? usual
   return overrides.keep === undefined ? whole : keeping(whole, overrides.keep)
 }

@@ -1,0 +1,64 @@
+/**
+ * Checks the changes of members that a leader makes by itself: promotions (rule M5), and with
+ * `keepVoters` the replacement of silent members. Silence is judged by the messages that the leader
+ * has received, never by the conclusions of its core.
+ */
+import { type Configuration, members } from "../../domain/Configuration.ts"
+import type { Term } from "../../domain/Entry.ts"
+import type { NodeId } from "../../domain/NodeId.ts"
+import { isLeader } from "../../domain/NodeState.ts"
+import { votersText } from "./Majorities.ts"
+import type { Observed } from "./Observed.ts"
+import { demand } from "./Violation.ts"
+
+/** Clocks that run too fast or too slowly have times with rounding errors. */
+const roundingMs = 1e-6
+
+const without = (ids: ReadonlyArray<NodeId>, others: ReadonlyArray<NodeId>): ReadonlyArray<NodeId> =>
+  ids.filter((id) => !others.includes(id))
+
+export class AutomaticChanges {
+  /** For each leader, the time at which it last heard each server, or began to send to it. */
+  readonly #leaders = new Map<NodeId, { readonly term: Term; readonly heardMs: Map<NodeId, number> }>()
+
+  saw({ after, event, nowMs }: Observed): void {
+    if (!isLeader(after) || after.settings.keepVoters === 0) return
+    const { id, role, term } = after
+    const known = this.#leaders.get(id)
+    const heardMs = known?.term === term ? known.heardMs : new Map<NodeId, number>()
+    this.#leaders.set(id, { term, heardMs })
+    for (const peer of heardMs.keys()) if (!role.progress.has(peer)) heardMs.delete(peer)
+    for (const peer of role.progress.keys()) if (!heardMs.has(peer)) heardMs.set(peer, nowMs)
+    if (event._tag !== "Received" || event.message.term !== term) return
+    // A server that only asks for votes doesn't hear this leader, so it is of no use as a member.
+    const { _tag } = event.message
+    if (_tag === "AppendEntriesResponse" || _tag === "RequestReadIndex") heardMs.set(event.from, nowMs)
+  }
+
+  /** Checks a configuration that a leader appends without a request, after one that isn't joint. */
+  check({ before, nowMs }: Observed, last: Configuration, next: Configuration): void {
+    const { keepVoters, replaceAfterMs } = before.settings
+    const detail = () => `${before.id} makes ${votersText(next)} of ${votersText(last)}`
+    const promoted = without(next.voters, last.voters)
+    const removed = without(members(last), [...next.voters, ...next.learners])
+    const isPromotable = promoted.length <= 1 && promoted.every((id) => last.joining.includes(id))
+    demand(isPromotable, "only a learner that is to become a voter is promoted (M5)", detail)
+    demand(next.voters.length >= last.voters.length, "a leader never leaves itself fewer voters", detail)
+    const isWithin = keepVoters === 0 || next.voters.length <= Math.max(keepVoters, last.voters.length)
+    demand(isWithin, "a leader promotes no learner beyond keepVoters", detail)
+    const changed = [...promoted, ...removed]
+    const isRestKept = (["learners", "joining"] as const).every((part) =>
+      without(next[part], last[part]).length === 0 && without(last[part], [...next[part], ...changed]).length === 0
+    )
+    const isMinimal = changed.length > 0 && removed.length <= Math.sign(keepVoters) && isRestKept
+    demand(isMinimal, "a leader only promotes, replaces or removes one member by itself", detail)
+    for (const id of removed) {
+      const silentMs = nowMs - (this.#leaders.get(before.id)?.heardMs.get(id) ?? nowMs)
+      demand(
+        id !== before.id && silentMs + roundingMs >= replaceAfterMs,
+        "a leader removes only a member that was silent for replaceAfterMs",
+        () => `${before.id} removes ${id}, which it has heard ${Math.round(silentMs)} ms ago`
+      )
+    }
+  }
+}

@@ -1,0 +1,130 @@
+/**
+ * Checks rule M8 on every step: a server that waits to be added has no rights until it installs a
+ * snapshot with everything that was committed at its start. The checks use the messages that the
+ * servers have received, so they report a broken part of the rule long before it loses a write.
+ */
+import { isMember, isVoter } from "../../domain/Configuration.ts"
+import type { LogIndex, Term } from "../../domain/Entry.ts"
+import { isJoinAsk } from "../../domain/Joining.ts"
+import type { Message } from "../../domain/Message.ts"
+import type { NodeId } from "../../domain/NodeId.ts"
+import { isLeader, type NodeState } from "../../domain/NodeState.ts"
+import { demand, type Figure3 } from "./Figure3.ts"
+import { decide, votersText } from "./Majorities.ts"
+import { type Observed, sentBy } from "./Observed.ts"
+
+/** The facts about a joiner since its start. */
+interface Joiner {
+  /** The last entry that was committed at its start. That covers the removal of its id. */
+  readonly presentIndex: LogIndex
+  readonly asks: Set<number>
+  /** The lowest answer to its requests, by term. */
+  readonly answers: Map<Term, LogIndex>
+}
+
+/** The facts that a leader has learned from messages in its term. */
+interface Told {
+  readonly term: Term
+  /** The highest round that each server has acknowledged. */
+  readonly rounds: Map<NodeId, number>
+  /** The leader's round when a request first arrived, by joiner and number. */
+  readonly askedIn: Map<string, number>
+}
+
+const usesRight = (message: Message): boolean => {
+  switch (message._tag) {
+    case "RequestVote":
+    case "RequestPreVote":
+      return true
+    case "RequestVoteResponse":
+    case "RequestPreVoteResponse":
+      return message.voteGranted
+    case "AppendEntriesResponse":
+      return message.result._tag === "Matched" || message.round > 0
+    default:
+      return false
+  }
+}
+
+export class JoinRules {
+  readonly #figure3: Pick<Figure3, "committed">
+  readonly #joiners = new Map<NodeId, Joiner>()
+  readonly #leaders = new Map<NodeId, Told>()
+
+  constructor(figure3: Pick<Figure3, "committed">) {
+    this.#figure3 = figure3
+  }
+
+  /** A server has started with `state`, and has sent nothing yet. */
+  sawStart({ configuration, id, log }: NodeState): void {
+    this.#joiners.delete(id)
+    if (log.lastIndex > 0 || isMember(configuration.latest, id)) return
+    this.#joiners.set(id, { presentIndex: this.#figure3.committed.length, asks: new Set(), answers: new Map() })
+  }
+
+  saw(observed: Observed): void {
+    const { after, before, event } = observed
+    // A transport can find out that this server is one of the first members after all.
+    if (event._tag === "Begins" && isMember(after.configuration.latest, before.id)) this.#joiners.delete(before.id)
+    const joiner = this.#joiners.get(before.id)
+    if (joiner !== undefined) this.#joinerStepped(observed, joiner)
+    else if (event._tag === "Received") this.#leaderHeard(observed, event.from, event.message)
+  }
+
+  #joinerStepped({ after, before, commands, event }: Observed, joiner: Joiner): void {
+    const { id } = before
+    const heard = event._tag === "Received" ? event.message : undefined
+    if (heard?._tag === "RequestReadIndexResponse" && heard.readIndex !== undefined && joiner.asks.has(heard.ask)) {
+      joiner.answers.set(heard.term, Math.min(heard.readIndex, joiner.answers.get(heard.term) ?? Infinity))
+    }
+    const installed = commands.find((command) => command._tag === "Persist")?.write.install?.snapshot.last.index
+    if (installed !== undefined) return this.#installed(after, joiner, installed)
+    const hasNoRights = "a new server neither votes, stands nor acknowledges before its first snapshot (M8)"
+    demand(after.log.lastIndex === 0, hasNoRights, () => `${id} stores entries up to ${after.log.lastIndex}`)
+    for (const { message, to } of sentBy(commands)) {
+      demand(!usesRight(message), hasNoRights, () => `${id} sends ${to} ${JSON.stringify(message)}`)
+      if (message._tag === "RequestReadIndex" && isJoinAsk(message.ask)) joiner.asks.add(message.ask)
+    }
+  }
+
+  #installed({ id, term }: NodeState, { answers, presentIndex }: Joiner, index: LogIndex): void {
+    this.#joiners.delete(id)
+    demand(
+      index >= presentIndex,
+      "a new server's first snapshot has all that was committed at its start (M8)",
+      () => `${id} installs the snapshot of ${index}, and started after ${presentIndex}`
+    )
+    demand(
+      index >= (answers.get(term) ?? Infinity),
+      "a new server's first snapshot reaches the index that the leader of its term has named (M8)",
+      () => `${id} installs the snapshot of ${index} in term ${term}, and was told ${answers.get(term) ?? "nothing"}`
+    )
+  }
+
+  #leaderHeard({ before, commands }: Observed, from: NodeId, message: Message): void {
+    if (!isLeader(before) || message.term !== before.term) return
+    const { configuration: { latest }, id, role, term } = before
+    const known = this.#leaders.get(id)
+    const told: Told = known?.term === term ? known : { term, rounds: new Map(), askedIn: new Map() }
+    this.#leaders.set(id, told)
+    if (message._tag === "AppendEntriesResponse") {
+      told.rounds.set(from, Math.max(message.round, told.rounds.get(from) ?? 0))
+    }
+    if (message._tag !== "RequestReadIndex" || !isJoinAsk(message.ask)) return
+    const request = `${from} ${message.ask}`
+    const askedIn = told.askedIn.get(request) ?? role.round
+    told.askedIn.set(request, askedIn)
+    const answer = sentBy(commands).find(({ to }) => to === from)?.message
+    if (answer?._tag !== "RequestReadIndexResponse" || answer.readIndex === undefined) return
+    const { readIndex } = answer
+    const hasConfirmed = (voter: NodeId): boolean => voter === id || (told.rounds.get(voter) ?? 0) > askedIn
+    const isConfirmed = isVoter(latest, from)
+      ? latest.voters.every((voter) => voter === from || hasConfirmed(voter))
+      : decide(latest, hasConfirmed)
+    const detail = () => `${id} tells ${from} index ${readIndex} in term ${term}, with the voters ${votersText(latest)}`
+    demand(isConfirmed, "a leader answers a new server after the others have confirmed a later round (M8)", detail)
+    const isSettled = before.commitIndex >= Math.max(before.configuration.latestIndex, role.termStartIndex)
+    demand(isSettled, "a leader answers a new server only while its members are committed (M8)", detail)
+    demand(readIndex >= before.log.lastIndex, "a leader tells a new server the end of its log (M8)", detail)
+  }
+}

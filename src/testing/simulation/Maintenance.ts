@@ -1,0 +1,48 @@
+/**
+ * The hooks by which Titan's own simulations add an operator's rarer tasks to a run, such as a new
+ * disk or an upgrade of Titan (`test/simulation/maintenance`). These tasks test nothing in a user's
+ * machine, so the runs of users have none.
+ */
+import type * as Effect from "effect/Effect"
+import type { Observed } from "../rules/Observed.ts"
+import type { Violation } from "../rules/Violation.ts"
+import type { Options, TestCluster } from "../TestCluster.ts"
+import type { Injector } from "./Faults.ts"
+import type { Operator } from "./Operator.ts"
+import type { Session, Workload } from "./Workload.ts"
+
+export interface Task {
+  /** The number by which it is kept or left out, like a fault. */
+  readonly number: number
+  readonly atMs: number
+  readonly kind: string
+  /** A seed that decides which servers it affects. */
+  readonly luck: number
+}
+
+export interface Parts {
+  readonly cluster: TestCluster
+  readonly injector: Injector
+  readonly operator: Operator
+  readonly tell: (line: string) => void
+}
+
+/** Performs the tasks of one run. */
+export interface Maintainer {
+  /** Replace the options of the run's cluster. */
+  readonly options: Partial<Pick<Options, "stateMachine" | "transport">>
+  /** Starts a node that is down. */
+  readonly restart: (cluster: TestCluster, id: string) => ReturnType<TestCluster["restart"]>
+  readonly observe: (observed: Observed) => void
+  /** Runs during the faults. Afterwards every server can run again, with the present program. */
+  readonly perform: (parts: Parts, tasks: ReadonlyArray<Task>) => Effect.Effect<void, Violation>
+  /** Checks the cluster once it has recovered. */
+  readonly check: (parts: Parts) => Effect.Effect<void, Violation>
+}
+
+export interface Maintenance {
+  readonly tasks: ReadonlyArray<Task>
+  /** Replaces the workload of the run. */
+  readonly workload?: Workload | undefined
+  readonly start: (session: Session) => Maintainer
+}
