@@ -139,6 +139,14 @@ describe("a leader that keeps the number of voters", () => {
     assert.deepInclude(cluster.leaderState("n1").configuration.latest, { learners: ["n4", "n5"], outgoing: [] })
   })
 
+  it("does not take a joiner for silent while it waits for the leader's answer", () => {
+    const cluster = keeping([])
+    cluster.add("n4")
+    cluster.reconfigure("n1", add("n4"))
+    cluster.run(2 * replaceAfterMs, ({ message }) => message._tag !== "RequestReadIndexResponse")
+    assert.deepEqual(configurationOf(cluster).joining, ["n4"])
+  })
+
   it("lets an operator promote a spare beyond the number", () => {
     const cluster = keeping(["n4"])
     ask(cluster, promote("n4"))
