@@ -5,6 +5,7 @@
  */
 import { type Configuration, members } from "../../domain/Configuration.ts"
 import type { Term } from "../../domain/Entry.ts"
+import { isJoinAsk } from "../../domain/Joining.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
 import { isLeader } from "../../domain/NodeState.ts"
 import { votersText } from "./Majorities.ts"
@@ -30,9 +31,12 @@ export class AutomaticChanges {
     for (const peer of heardMs.keys()) if (!role.progress.has(peer)) heardMs.delete(peer)
     for (const peer of role.progress.keys()) if (!heardMs.has(peer)) heardMs.set(peer, nowMs)
     if (event._tag !== "Received" || event.message.term !== term) return
-    // A server that only asks for votes doesn't hear this leader, so it is of no use as a member.
-    const { _tag } = event.message
-    if (_tag === "AppendEntriesResponse" || _tag === "RequestReadIndex") heardMs.set(event.from, nowMs)
+    // Only answers count, because a server that doesn't hear this leader is of no use as a member. A
+    // learner that has no data yet answers with its request (rule M8).
+    const { from, message } = event
+    const isJoiner = message._tag === "RequestReadIndex" && isJoinAsk(message.ask)
+      && after.configuration.latest.learners.includes(from)
+    if (message._tag === "AppendEntriesResponse" || isJoiner) heardMs.set(from, nowMs)
   }
 
   /** Checks a configuration that a leader appends without a request, after one that isn't joint. */
