@@ -31,8 +31,8 @@ export class AutomaticChanges {
     for (const peer of heardMs.keys()) if (!role.progress.has(peer)) heardMs.delete(peer)
     for (const peer of role.progress.keys()) if (!heardMs.has(peer)) heardMs.set(peer, nowMs)
     if (event._tag !== "Received" || event.message.term !== term) return
-    // Only answers count, because a server that doesn't hear this leader is of no use as a member. A
-    // learner that has no data yet answers with its request (rule M8).
+    // Only answers count, because a server that doesn't hear this leader is of no use as a member.
+    // A learner that has no data yet answers with its request (rule M8).
     const { from, message } = event
     const isJoiner = message._tag === "RequestReadIndex" && isJoinAsk(message.ask)
       && after.configuration.latest.learners.includes(from)

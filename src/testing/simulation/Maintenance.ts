@@ -4,12 +4,13 @@
  * machine, so the runs of users have none.
  */
 import type * as Effect from "effect/Effect"
+import type * as Layer from "effect/Layer"
+import type { StateMachine } from "../../services/StateMachine.ts"
 import type { Observed } from "../rules/Observed.ts"
 import type { Violation } from "../rules/Violation.ts"
 import type { Options, TestCluster } from "../TestCluster.ts"
 import type { Injector } from "./Faults.ts"
 import type { Operator } from "./Operator.ts"
-import type { Session, Workload } from "./Workload.ts"
 
 export interface Task {
   /** The number by which it is kept or left out, like a fault. */
@@ -42,7 +43,7 @@ export interface Maintainer {
 
 export interface Maintenance {
   readonly tasks: ReadonlyArray<Task>
-  /** Replaces the workload of the run. */
-  readonly workload?: Workload | undefined
-  readonly start: (session: Session) => Maintainer
+  /** Replaces the workload of the run with `KeyValueWorkload`, which works at every level. */
+  readonly usesSingleKeys: boolean
+  readonly start: (stateMachine: Layer.Layer<StateMachine>) => Maintainer
 }

@@ -26,6 +26,7 @@ import { Deployment } from "./Deployment.ts"
 import * as FailureDrill from "./FailureDrill.ts"
 import { Injector } from "./Faults.ts"
 import { recordFaults } from "./FaultTexts.ts"
+import * as KeyValueWorkload from "./KeyValueWorkload.ts"
 import { becomeWhole, patienceMs, recover, type Recovered, type Running } from "./LivenessCheck.ts"
 import type { Maintainer } from "./Maintenance.ts"
 import { Operator } from "./Operator.ts"
@@ -256,7 +257,7 @@ const makeRunning = Effect.fnUntraced(function*(
   const { earlierStateMachine: earlier, stateMachine } = session
   const deployment = earlier === undefined ? undefined : new Deployment(earlier, stateMachine)
   const program = deployment?.stateMachine ?? stateMachine
-  const maintainer = plan.maintenance?.start({ ...session, stateMachine: program })
+  const maintainer = plan.maintenance?.start(program)
   const cluster = yield* TestCluster.make({
     size: plan.size,
     spares: plan.operator?.spares ?? 0,
@@ -315,7 +316,10 @@ export const run = (plan: Plan, workload: Workload, options: Options = {}): Repo
   const recorder = options.record === true ? new Recorder(() => simulator.nowMs, recorded) : undefined
   let lastNs = 0
   const nowNs = () => lastNs = Math.max(lastNs + 1, Math.round(simulator.nowMs * 1e6))
-  const session = (plan.maintenance?.workload ?? workload).start({ draws: draws.fork(), nowNs })
+  const session = (plan.maintenance?.usesSingleKeys ? KeyValueWorkload.workload : workload).start({
+    draws: draws.fork(),
+    nowNs
+  })
   let running: Running | undefined
 
   const program = Effect.gen(function*() {

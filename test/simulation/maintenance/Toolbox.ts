@@ -52,7 +52,7 @@ export class Toolbox {
     return this.parts.cluster.figure3.committedConfiguration ?? Configuration.unknown
   }
 
-  /** Asks the leader for a change, up to 20 times during the faults. Returns true if it was made. */
+  /** Asks the leader for a change, repeatedly during the faults. Returns true if it was made. */
   change(change: Configuration.Change, draws: Draws): Effect.Effect<boolean> {
     const { cluster, injector, operator, tell } = this.parts
     return Effect.gen({ self: this }, function*() {

@@ -3,13 +3,13 @@
  * so the faults and the other actions of a seed stay the same.
  */
 import * as Effect from "effect/Effect"
+import type * as Layer from "effect/Layer"
 import * as Settings from "../../../src/domain/Settings.ts"
+import type { StateMachine } from "../../../src/services/StateMachine.ts"
 import { levelMax } from "../../../src/support/Features.ts"
 import { Draws } from "../../../src/testing/Draws.ts"
-import * as KeyValueWorkload from "../../../src/testing/simulation/KeyValueWorkload.ts"
 import type { Maintainer, Task } from "../../../src/testing/simulation/Maintenance.ts"
 import * as Swarm from "../../../src/testing/simulation/Swarm.ts"
-import type { Session } from "../../../src/testing/simulation/Workload.ts"
 import { Addresses } from "./Addresses.ts"
 import { Deaths } from "./Deaths.ts"
 import { Rejoins } from "./Rejoins.ts"
@@ -31,12 +31,17 @@ export const allThemes = Object.keys(kindsOf) as ReadonlyArray<Theme>
 
 export const isTheme = (name: string): name is Theme => Object.hasOwn(kindsOf, name)
 
-const maintainerOf = (plan: Swarm.Plan, themes: ReadonlyArray<Theme>, outcomes: Outcomes, session: Session) => {
+const maintainerOf = (
+  plan: Swarm.Plan,
+  themes: ReadonlyArray<Theme>,
+  outcomes: Outcomes,
+  program: Layer.Layer<StateMachine>
+) => {
   const rejoins = new Rejoins(outcomes)
   const addresses = new Addresses(outcomes)
   const deaths = new Deaths(outcomes)
   const releases = themes.includes("releases")
-    ? new Releases(outcomes, session.stateMachine, new Draws(plan.seed).below(levelMax))
+    ? new Releases(outcomes, program, new Draws(plan.seed).below(levelMax))
     : undefined
 
   const begin = (tools: Toolbox, { kind, luck, number }: Task): Effect.Effect<void> => {
@@ -112,10 +117,10 @@ const extended = (usual: Swarm.Plan, themes: ReadonlyArray<Theme>, outcomes: Out
   const tasks = drawTasks(usual, themes, draws)
   const plan = themes.includes("deaths") ? keepingVoters(usual, draws) : usual
   // The other workloads need commands that an earlier release lacks.
-  const workload = themes.includes("releases") ? KeyValueWorkload.workload : undefined
+  const usesSingleKeys = themes.includes("releases")
   return {
     ...plan,
-    maintenance: { tasks, workload, start: (session) => maintainerOf(plan, themes, outcomes, session) }
+    maintenance: { tasks, usesSingleKeys, start: (program) => maintainerOf(plan, themes, outcomes, program) }
   }
 }
 

@@ -14,7 +14,7 @@ const last = Configuration.make({ voters: ["n1", "n2", "n3"], learners: ["spare"
 
 const answer = { _tag: "AppendEntriesResponse", term: 1, round: 0, result: { _tag: "Matched", matchIndex: 0 } } as const
 
-/** Returns what is wrong if `n1` makes the changes after `replaceAfterMs`. It has heard only `n2`. */
+/** Returns what is wrong if `n1` makes the changes after `replaceAfterMs`. It hears only `n2`. */
 const problemOf = (changes: Record<string, "Promote" | "Remove" | "Demote">, keepVoters = 3): string => {
   const settings = keepVoters === 0 ? {} : { keepVoters, replaceAfterMs }
   const leader = becomeLeader(node({ term: 1, configuration: last, settings }), Turn.make(0))
