@@ -7,12 +7,12 @@ import * as Current from "../../src/index.ts"
 import * as Titan from "../cli/titan.ts"
 import { describeWith } from "../tools/describeWith.ts"
 import { first, second } from "./counters.ts"
-import { build, current, latest } from "./releases.ts"
+import { build, current, withoutAdditions } from "./releases.ts"
 import { tillOf } from "./tillServer.ts"
 import { eventually, isReady } from "./VersionedCluster.ts"
 import { temporaryDirectory } from "./withCluster.ts"
 
-const releasedPath = join(latest.directory, "dist/index.js")
+const releasedPath = join(withoutAdditions.directory, "dist/index.js")
 const currentPath = join(current.directory, "dist/index.js")
 
 const connect = Effect.fnUntraced(function*(titan: typeof Current, endpoints: ReadonlyArray<string>) {
@@ -53,7 +53,7 @@ describeWith(["the git history"], "a deployment that adds a command and a field 
     "applies or refuses each call of both releases' clients, and leaves equal states",
     () =>
       Effect.gen(function*() {
-        yield* build(latest)
+        yield* build(withoutAdditions)
         const released: typeof Current = yield* Effect.promise(() => import(releasedPath))
         const { deploy, lead, servers, urls } = yield* startCluster("counterServer.ts")
         const ofRelease = yield* connect(released, urls)
@@ -101,7 +101,7 @@ describeWith(["the git history"], "a deployment that adds idempotency keys and a
     "refuses keys and lets the consumer wait, until the last server of 0.5.0 is upgraded",
     () =>
       Effect.gen(function*() {
-        yield* build(latest)
+        yield* build(withoutAdditions)
         const { deploy, lead, servers, urls } = yield* startCluster("tillServer.ts")
         const services = yield* Layer.build(Current.RaftClientHttp.layer({ endpoints: urls, deadlineMs: 30_000 }))
         const clientOf = (Till: ReturnType<typeof tillOf>) =>

@@ -46,7 +46,9 @@ export const withPages: Release = releaseAt("0.2.0 with pages", 4, "bccb7410af82
 
 const withOwnMachines: Release = releaseAt("0.3.0", 5, "6b8c60bd8e3a51a974b7c3802865c99fd1dfd62f")
 
-export const latest: Release = releaseAt("0.5.0", 7, "4718d31121271f273c124ecb0aeb0690fa887835")
+export const withoutAdditions: Release = releaseAt("0.5.0", 7, "4718d31121271f273c124ecb0aeb0690fa887835")
+
+export const latest: Release = releaseAt("0.6.0", 8, "ec6a407c82d8b9403f83c5f63f76f84f7b0da0d1")
 
 /** All releases, oldest first. */
 export const releases: ReadonlyArray<Release> = [
@@ -57,6 +59,7 @@ export const releases: ReadonlyArray<Release> = [
   withPages,
   withOwnMachines,
   releaseAt("0.4.0", 6, "54282f861ee530cd954456485898e1b14bda2402"),
+  withoutAdditions,
   latest
 ]
 
