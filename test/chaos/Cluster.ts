@@ -10,7 +10,7 @@
  * Servers try every address that they know of each other. So the addresses in the configuration
  * must lead nowhere once the proxies are in use. A server therefore listens on another host, for
  * clients and proxies. Its configured address is a forwarding port, a door, that is open only while
- * some server does not know the proxies.
+ * some server does not know the proxies. A server moves by getting another door.
  */
 import * as Effect from "effect/Effect"
 import { mkdirSync } from "node:fs"
@@ -23,6 +23,7 @@ import { type Ended, host, type Line, type Process, Server } from "./Server.ts"
 
 export interface Member {
   readonly id: string
+  readonly url: string | null
   readonly role: "voter" | "joining" | "learner" | "leaving"
 }
 
@@ -37,6 +38,7 @@ export interface Status {
   readonly snapshotIndex: number
   readonly configurationIndex: number
   readonly members: ReadonlyArray<Member>
+  readonly peers?: ReadonlyArray<{ readonly id: string; readonly contactAgeMs: number | null }>
 }
 
 export interface Options {
@@ -127,19 +129,27 @@ export class Cluster {
   readonly network: Network
   /** All servers that may ever exist; those not started yet have incarnation 0. */
   readonly servers: ReadonlyArray<Server>
+  /** The addresses with which the cluster began, by id. */
+  readonly firstAddresses: ReadonlyMap<string, string>
+  /** A port for a door that no server has. A server that moves leaves its own here. */
+  sparePort: number
+  /** The server that the others reach only through its door, while it moves. */
+  moving: Server | undefined
   readonly #doors = new Map<string, Link>()
 
   /** The factor by which election timeouts are longer than planned. */
   timeoutsTimes = 1
 
-  private constructor(options: Options, network: Network, servers: ReadonlyArray<Server>) {
+  private constructor(options: Options, network: Network, servers: ReadonlyArray<Server>, sparePort: number) {
     this.options = options
     this.network = network
     this.servers = servers
+    this.firstAddresses = new Map(servers.slice(0, options.size).map(({ address, id }) => [id, address]))
+    this.sparePort = sparePort
   }
 
   static async make(options: Options): Promise<Cluster> {
-    const first = await Effect.runPromise(freePorts(options.sizeMax))
+    const first = await Effect.runPromise(freePorts(options.sizeMax + 1))
     const servers = Array.from({ length: options.sizeMax }, (_, i) => {
       const id = `n${i + 1}`
       const controlDir = join(options.root, "control", id)
@@ -158,7 +168,7 @@ export class Cluster {
       }, { line: options.onLine, end: options.onEnd })
     })
     const network = await Network.open(servers.map(({ id, settings: { port } }) => ({ id, port, host })))
-    return new Cluster(options, network, servers)
+    return new Cluster(options, network, servers, first + options.sizeMax)
   }
 
   server(id: string): Server {
@@ -178,10 +188,9 @@ export class Cluster {
    */
   async bootstrap(limitMs: number): Promise<void> {
     const founders = this.servers.slice(0, this.options.size)
-    const peers = founders.flatMap(({ address, id }) => ["--peer", `${id}=${address}`])
     await this.openDoors(founders)
     for (const server of founders) {
-      server.args = [...this.#argsOf(server), ...peers]
+      server.args = this.argsWithList(server, this.firstAddresses)
       server.start()
     }
     const startMs = performance.now()
@@ -215,6 +224,11 @@ export class Cluster {
     return [...this.#argsOf(server), ...peers]
   }
 
+  /** Returns the command line of a server with a fixed list of addresses, by id. */
+  argsWithList(server: Server, addresses: ReadonlyMap<string, string>): ReadonlyArray<string> {
+    return [...this.#argsOf(server), ...[...addresses].flatMap(([id, address]) => ["--peer", `${id}=${address}`])]
+  }
+
   /** Returns the command line of a new server that asks to be added. */
   argsToJoin(server: Server): ReadonlyArray<string> {
     const others = this.present.filter((other) => other !== server)
@@ -224,20 +238,34 @@ export class Cluster {
 
   /** Opens the forwarding port at each server's configured address. */
   async openDoors(servers: ReadonlyArray<Server> = this.present): Promise<void> {
-    for (const { id, settings: { port } } of servers) {
+    for (const { doorPort, id, settings: { port } } of servers) {
       if (this.#doors.has(id)) continue
       const door = new Link(port, host)
       this.#doors.set(id, door)
-      await door.open(port)
+      await door.open(doorPort)
     }
   }
 
-  /** Closes the forwarding ports, unless a server is still joining. */
+  /** Closes the forwarding ports, unless a server still needs them. */
   async closeDoors(): Promise<void> {
-    if (this.present.some(({ args }) => args.includes("--join"))) return
-    const doors = [...this.#doors.values()]
-    this.#doors.clear()
-    for (const door of doors) await door.close()
+    if (this.present.some(({ needsDoors }) => needsDoors)) return
+    await this.#close(this.servers.filter((server) => server !== this.moving))
+  }
+
+  async #close(servers: ReadonlyArray<Server>): Promise<void> {
+    const doors = servers.flatMap(({ id }) => this.#doors.get(id) ?? [])
+    for (const { id } of servers) this.#doors.delete(id)
+    await Promise.all(doors.map((door) => door.close()))
+  }
+
+  /** Closes the doors of these servers, and opens them at other ports. */
+  async moveDoors(ports: ReadonlyMap<Server, number>): Promise<void> {
+    for (const [server, port] of ports) {
+      server.doorPort = port
+      this.network.assign(port, server.id)
+    }
+    await this.#close([...ports.keys()])
+    await this.openDoors([...ports.keys()])
   }
 
   /** Waits until all of `servers` follow one leader and have committed entries. */

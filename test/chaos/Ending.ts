@@ -4,6 +4,7 @@
  */
 import { createHash } from "node:crypto"
 import { existsSync } from "node:fs"
+import { basename } from "node:path"
 import { Draws } from "../../src/testing/Draws.ts"
 import { askOnce } from "./Ask.ts"
 import type { Changes } from "./Changes.ts"
@@ -23,6 +24,9 @@ import { callerOf, type World } from "./World.ts"
  * busy machine.
  */
 export const recoveryMsMax = 180_000
+
+/** Limit on the time until servers that have all caught up are connected to each other. */
+const connectMsMax = 30_000
 
 /**
  * Returns whether every server has applied the same log to its end. Call it once clients have
@@ -138,7 +142,22 @@ const compareContents = async (members: ReadonlyArray<Server>, recording: Record
   return first?.appliedIndex ?? 0
 }
 
-/** Stops all servers and compares the logs and votes on their disks. */
+/** Returns the members that have no connection to a server whose id has had another disk. */
+const refusals = async (members: ReadonlyArray<Server>): Promise<ReadonlyArray<string>> => {
+  const returned = members.filter(({ lostDisks }) => lostDisks.length > 0)
+  const found = await Promise.all(members.map(async (server) => {
+    const { peers = [] } = await statusOf(server) ?? {}
+    return returned
+      .filter((other) => other !== server && peers.find(({ id }) => id === other.id)?.contactAgeMs !== 0)
+      .map(({ id }) => `Returns: ${server.id} has no connection to the new disk of ${id}`)
+  }))
+  return found.flat()
+}
+
+/**
+ * Stops all servers and compares the logs and votes on their disks. A lost disk counts as a server
+ * of its own, because its successor has made none of its promises.
+ */
 const compareLogs = async (
   cluster: Cluster,
   members: ReadonlyArray<Server>,
@@ -154,15 +173,18 @@ const compareLogs = async (
   const logs: Array<Logs.ServerLog> = []
   let votes = 0
   for (const server of cluster.servers) {
-    const { id, settings: { dataDir } } = server
-    if (!existsSync(dataDir)) continue
-    try {
-      const promised = await Votes.read(dataDir)
-      votes += promised.length
-      for (const finding of Votes.kept(id, promised)) recording.violate(finding)
-      logs.push(await Logs.read(id, dataDir, members.includes(server) ? appliedIndex : 0))
-    } catch (error) {
-      recording.violate(`Logs: the log of ${id} cannot be read back: ${error instanceof Error ? error.message : error}`)
+    const { id, lostDisks, settings: { dataDir } } = server
+    for (const directory of [...lostDisks, dataDir].filter((one) => existsSync(one))) {
+      const name = basename(directory)
+      const applied = directory === dataDir && members.includes(server) ? appliedIndex : 0
+      try {
+        const promised = await Votes.read(directory)
+        votes += promised.length
+        for (const finding of Votes.kept(name, promised)) recording.violate(finding)
+        logs.push({ ...await Logs.read(id, directory, applied), id: name })
+      } catch (error) {
+        recording.violate(`Logs: ${name} cannot be read back: ${error instanceof Error ? error.message : error}`)
+      }
     }
   }
   for (const finding of Logs.matching(logs)) recording.violate(finding)
@@ -181,6 +203,9 @@ export const check = async (world: World, members: ReadonlyArray<Server>, change
   await readBack(world)
   if (!(await until(() => areEqual(members), recoveryMsMax))) {
     recording.violate("Recovery: not all have the same log in the end")
+  }
+  if (!(await until(async () => (await refusals(members)).length === 0, connectMsMax))) {
+    for (const finding of await refusals(members)) recording.violate(finding)
   }
   const appliedIndex = await compareContents(members, recording)
   const { entries, votes } = await compareLogs(cluster, members, appliedIndex, recording)

@@ -19,6 +19,8 @@ export interface Context {
   readonly cluster: Cluster
   readonly draws: Draws
   readonly violate: (text: string) => void
+  /** Counts a step of a procedure for the report, and notes it in the timeline. */
+  readonly step: (name: string, server: Server) => void
 }
 
 /** Returns `undefined` if no server is available for the fault. */

@@ -5,7 +5,7 @@
  */
 import { askOnce, bodyOf, Caller, type Reply, type Request } from "./Ask.ts"
 import { type Cluster, sleep, statusOf, until } from "./Cluster.ts"
-import type { Begin, Context } from "./Faults.ts"
+import type { Begin, Begun, Context } from "./Faults.ts"
 import type { Kind } from "./Plan.ts"
 import type { Server } from "./Server.ts"
 
@@ -14,7 +14,12 @@ const votersMax = 7
 const joinMsMax = 20_000
 
 /** Sends a request to the leader and follows redirects to it. */
-const ask = ({ cluster, draws }: Context, path: string, method: Request["method"], body?: unknown): Promise<Reply> => {
+export const ask = (
+  { cluster, draws }: Context,
+  path: string,
+  method: Request["method"],
+  body?: unknown
+): Promise<Reply> => {
   const up = () => cluster.present.filter(({ isUp }) => isUp).map(({ url }) => url)
   const resolve = (location: string) => {
     const id = cluster.network.serverAt(location)
@@ -31,16 +36,30 @@ const ask = ({ cluster, draws }: Context, path: string, method: Request["method"
 
 const said = (reply: Reply): string => reply._tag === "Answered" ? `${reply.status}` : `${reply._tag} ${reply.why}`
 
-const isDone = (reply: Reply): boolean => reply._tag === "Answered" && reply.status === 200
+export const isDone = (reply: Reply): boolean => reply._tag === "Answered" && reply.status === 200
 
 const nothing = async (): Promise<void> => {}
 
-/** Returns the voters and learners according to the leader; empty lists if there is no leader. */
-const membersOf = async ({ cluster }: Context) => {
+/**
+ * Returns the voters and learners according to the leader; empty lists if there is no leader. They
+ * lack the servers that are being changed, because the cluster may be about to lose those.
+ */
+export const membersOf = async ({ cluster }: Context) => {
   const { leader, statuses } = await cluster.look()
-  const members = statuses.find(({ id }) => id === leader?.id)?.members ?? []
-  const withRole = (role: string) => members.filter((one) => one.role === role).map(({ id }) => id)
-  return { leader, voters: withRole("voter"), learners: withRole("learner"), members }
+  const { commitIndex = 0, members = [] } = statuses.find(({ id }) => id === leader?.id) ?? {}
+  const withRole = (role: string) =>
+    members.filter((one) => one.role === role && !cluster.server(one.id).isChanging).map(({ id }) => id)
+  return { leader, voters: withRole("voter"), learners: withRole("learner"), members, commitIndex }
+}
+
+/** Keeps other changes away from the server until `work` has ended. */
+export const changing = async <A>(server: Server, work: () => Promise<A>): Promise<A> => {
+  server.isChanging = true
+  try {
+    return await work()
+  } finally {
+    server.isChanging = false
+  }
 }
 
 /**
@@ -54,6 +73,7 @@ export const settleIn = async (cluster: Cluster, server: Server, limitMs: number
   }
   if (!(await until(isIn, limitMs))) return false
   server.args = cluster.argsWithView(server)
+  server.needsDoors = false
   await server.stop("SIGTERM")
   await cluster.closeDoors()
   server.start()
@@ -61,11 +81,12 @@ export const settleIn = async (cluster: Cluster, server: Server, limitMs: number
 }
 
 /** Starts the next unused server and lets it join. */
-const join = async ({ cluster }: Context, ...more: ReadonlyArray<string>): Promise<Server | undefined> => {
+export const join = async (cluster: Cluster, ...more: ReadonlyArray<string>): Promise<Server | undefined> => {
   const server = cluster.servers.find(({ incarnation, isRetired }) => incarnation === 0 && !isRetired)
   if (server === undefined) return undefined
   server.isTaken = true
   server.args = [...cluster.argsToJoin(server), ...more]
+  server.needsDoors = true
   server.start()
   // A joining server knows only the configured addresses of the others.
   await cluster.openDoors()
@@ -83,7 +104,7 @@ const retire = async (server: Server): Promise<void> => {
 const add: Begin = async (context) => {
   const { voters } = await membersOf(context)
   if (voters.length >= votersMax) return undefined
-  const server = await join(context)
+  const server = await join(context.cluster)
   return server === undefined ? undefined : { what: `${server.id}: ${joined(server)}`, end: nothing }
 }
 
@@ -93,20 +114,19 @@ const remove: Begin = async (context) => {
   const removable = voters.length > votersMin ? [...voters, ...learners] : learners
   if (removable.length === 0) return undefined
   const server = cluster.server(draws.pick(removable))
-  const reply = await ask(context, `/v1/members/${server.id}`, "DELETE")
-  if (isDone(reply)) {
-    await sleep(draws.between(0, 2000))
-    await retire(server)
-  }
-  return { what: `${server.id}: ${said(reply)}`, end: nothing }
+  return changing(server, async () => {
+    const reply = await ask(context, `/v1/members/${server.id}`, "DELETE")
+    if (isDone(reply)) {
+      await sleep(draws.between(0, 2000))
+      await retire(server)
+    }
+    return { what: `${server.id}: ${said(reply)}`, end: nothing }
+  })
 }
 
 /** Replaces a voter by a new server in one joint-consensus change. */
-const replace: Begin = async (context) => {
-  const { voters } = await membersOf(context)
-  if (voters.length < votersMin) return undefined
-  const old = context.cluster.server(context.draws.pick(voters))
-  const server = await join(context, "--learner")
+const replaceVoter = async (context: Context, old: Server): Promise<Begun | undefined> => {
+  const server = await join(context.cluster, "--learner")
   if (server === undefined) return undefined
   const changes = [{ change: "promote", id: server.id }, { change: "remove", id: old.id }]
   let reply: Reply | undefined
@@ -119,11 +139,18 @@ const replace: Begin = async (context) => {
   return { what: `${old.id} by ${server.id}: ${reply === undefined ? "never asked" : said(reply)}`, end: nothing }
 }
 
+const replace: Begin = async (context) => {
+  const { voters } = await membersOf(context)
+  if (voters.length < votersMin) return undefined
+  const old = context.cluster.server(context.draws.pick(voters))
+  return changing(old, () => replaceVoter(context, old))
+}
+
 const demoteAndPromote: Begin = async (context) => {
   const { voters } = await membersOf(context)
   if (voters.length <= votersMin) return undefined
   const id = context.draws.pick(voters)
-  const reply = await ask(context, `/v1/members/${id}/demote`, "POST")
+  const reply = await changing(context.cluster.server(id), () => ask(context, `/v1/members/${id}/demote`, "POST"))
   return {
     what: `${id}: ${said(reply)}`,
     end: async () => {
@@ -194,12 +221,12 @@ export const settle = async (
       continue
     }
     const isMember = ({ id }: Server) => status.members.some((one) => one.id === id)
-    const joining = cluster.present.filter((server) => server.args.includes("--join"))
+    const joining = cluster.present.filter(({ needsDoors }) => needsDoors)
     for (const server of joining) {
       if (!server.isRunning) server.start()
       if (await settleIn(cluster, server, 2000)) server.isTaken = false
     }
-    const unsettled = joining.filter((server) => server.args.includes("--join"))
+    const unsettled = joining.filter(({ needsDoors }) => needsDoors)
     const isChanging = status.members.some(({ role }) => role === "leaving" || role === "joining")
     problem = `${unsettled.map(({ id }) => `${id} has not joined`).join(", ")}${
       isChanging ? " a change is under way" : ""

@@ -4,13 +4,21 @@
 import { Draws } from "../../src/testing/Draws.ts"
 import { type Cluster, sleep, until } from "./Cluster.ts"
 import { type Begin, type Context, faults } from "./Faults.ts"
+import { lostDisks } from "./LostDisks.ts"
 import { members } from "./Members.ts"
+import { moves } from "./Moves.ts"
 import { type Fault, type Kind, type Plan, togetherMax, traits } from "./Plan.ts"
 import type { Recording } from "./Recording.ts"
 import type { Timeline } from "./Timeline.ts"
 import { restartVoter } from "./VoterRestart.ts"
 
-const begins: Readonly<Record<Kind, Begin>> = { ...faults, ...members, "restart of a voter": restartVoter }
+const begins: Readonly<Record<Kind, Begin>> = {
+  ...faults,
+  ...members,
+  ...lostDisks,
+  ...moves,
+  "restart of a voter": restartVoter
+}
 
 const servingMsMax = 15_000
 const quietMsMax = 3000
@@ -18,6 +26,8 @@ const quietMsMax = 3000
 export class Nemesis {
   /** The number of faults of each kind that hit a server. */
   readonly counts = new Map<Kind, number>()
+  /** The number of times that each step of a procedure was taken. */
+  readonly steps = new Map<string, number>()
   readonly #cluster: Cluster
   readonly #recording: Recording
   readonly #timeline: Timeline
@@ -86,7 +96,11 @@ export class Nemesis {
     const context: Context = {
       cluster: this.#cluster,
       draws: new Draws(seed),
-      violate: (text) => this.#recording.violate(text)
+      violate: (text) => this.#recording.violate(text),
+      step: (name, { id }) => {
+        this.steps.set(name, (this.steps.get(name) ?? 0) + 1)
+        this.#timeline.note("step", { number, kind, name, id })
+      }
     }
     try {
       const begun = await begins[kind](context)

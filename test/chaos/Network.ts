@@ -88,6 +88,11 @@ export class Network {
     return this.#servers.get(URL.parse(url)?.port ?? "")
   }
 
+  /** Notes that the address with this port now belongs to the server `id`. */
+  assign(port: number, id: string): void {
+    this.#servers.set(String(port), id)
+  }
+
   /** Adds conditions to those in force; returns a function that removes them. */
   impose(conditions: Conditions): () => void {
     this.#imposed.add(conditions)

@@ -33,6 +33,11 @@ export const kinds = [
   "full disk",
   "failing sync",
   "short writes",
+  "empty return by join",
+  "empty return by list",
+  "delete the file disks",
+  "move a server",
+  "move all servers",
   "restart of a voter"
 ] as const
 export type Kind = (typeof kinds)[number]
@@ -44,6 +49,8 @@ interface Trait {
   readonly lasts: readonly [number, number]
   /** True if no other fault may run at the same time. */
   readonly isAlone?: true
+  /** True for a procedure of several steps. It could fill a short run, which so leaves it out. */
+  readonly isLong?: true
 }
 
 export const traits: Readonly<Record<Kind, Trait>> = {
@@ -73,6 +80,11 @@ export const traits: Readonly<Record<Kind, Trait>> = {
   "full disk": { weight: 7, lasts: [1500, 6000] },
   "failing sync": { weight: 4, lasts: [200, 2000] },
   "short writes": { weight: 4, lasts: [1000, 8000] },
+  "empty return by join": { weight: 4, lasts: [0, 0], isLong: true },
+  "empty return by list": { weight: 4, lasts: [0, 0], isLong: true },
+  "delete the file disks": { weight: 3, lasts: [0, 0], isLong: true },
+  "move a server": { weight: 4, lasts: [0, 0], isLong: true },
+  "move all servers": { weight: 2, lasts: [0, 0], isAlone: true, isLong: true },
   // A script for long election timeouts (`VoterRestart.ts`), used only in its own profile.
   "restart of a voter": { weight: 0, lasts: [0, 0], isAlone: true }
 }
@@ -113,6 +125,9 @@ export interface Options {
 /** Limit on the number of simultaneous faults. */
 export const togetherMax = 3
 
+/** Shorter runs draw long procedures only if their profile names them. */
+const longRunMs = 60_000
+
 const weighted = (draws: Draws, weights: ReadonlyArray<readonly [Kind, number]>): Kind => {
   let left = draws.unit() * weights.reduce((sum, [, weight]) => sum + weight, 0)
   for (const [kind, weight] of weights) {
@@ -124,7 +139,8 @@ const weighted = (draws: Draws, weights: ReadonlyArray<readonly [Kind, number]>)
 
 const faultsOf = (draws: Draws, options: Options): ReadonlyArray<Fault> => {
   const { faultyMs, gapMs = [300, 3500], weights } = options
-  const chosen = kinds.map((kind) => [kind, weights === undefined ? traits[kind].weight : weights[kind] ?? 0] as const)
+  const usual = ({ isLong, weight }: Trait): number => isLong === true && faultyMs < longRunMs ? 0 : weight
+  const chosen = kinds.map((kind) => [kind, weights === undefined ? usual(traits[kind]) : weights[kind] ?? 0] as const)
   const faults: Array<Fault> = []
   /** The end times of the running faults. */
   let ends: ReadonlyArray<number> = []

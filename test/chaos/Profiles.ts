@@ -7,6 +7,8 @@ export interface Profile {
   /** Kinds with their weights; by default all, with the weights of `Plan.ts`. */
   readonly weights?: Partial<Record<Kind, number>>
   readonly gapMs?: readonly [number, number]
+  /** True if the cluster begins with one server, which the others join before the faults. */
+  readonly isGrown?: true
   /** Timeout of clients over plain HTTP; 2000 by default. */
   readonly clientTimeoutMs?: number
   /** Settings that replace those drawn from the seed. */
@@ -41,6 +43,29 @@ export const profiles = {
     weights: { "full disk": 1 },
     gapMs: [1000, 3000],
     fixed: { electionTimeoutMs: [500, 1000], segmentBytes: 64 << 10 }
+  },
+  /** Lost disks and new addresses, between some other faults. */
+  operators: {
+    weights: {
+      "empty return by join": 4,
+      "empty return by list": 4,
+      "delete the file disks": 2,
+      "move a server": 3,
+      "move all servers": 1,
+      "kill": 2,
+      "partition": 1,
+      "isolate the leader": 1,
+      "transfer leadership": 1,
+      "replace a member": 1
+    },
+    gapMs: [1000, 3000]
+  },
+  /** Lost disks in a cluster whose only snapshot has one voter, which could lead alone. */
+  grown: {
+    weights: { "empty return by join": 1 },
+    gapMs: [1000, 2000],
+    isGrown: true,
+    fixed: { electionTimeoutMs: [500, 1000], snapshotEntries: 100_000 }
   },
   /** Voters that die right after their vote. */
   votes: {

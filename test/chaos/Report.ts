@@ -46,6 +46,8 @@ export interface Summary {
   readonly reasons: Readonly<Record<string, number>>
   readonly faults: number
   readonly faultsByKind: Readonly<Record<string, number>>
+  /** The steps of the operators' procedures, such as kills during a catch-up. */
+  readonly steps: Readonly<Record<string, number>>
   /** Number of log segments created, by all servers and by the server with the most. */
   readonly segments: { readonly begun: number; readonly mostOfOne: number }
   /** Number of requests refused because the leader's disk was full. */
@@ -140,6 +142,7 @@ export const summarize = (run: {
     reasons: Object.fromEntries([...recording.reasons].toSorted((a, b) => b[1] - a[1])),
     faults: [...nemesis.counts.values()].reduce((sum, count) => sum + count, 0),
     faultsByKind: Object.fromEntries([...nemesis.counts].toSorted()),
+    steps: Object.fromEntries([...nemesis.steps].toSorted()),
     segments: { begun: segments.begun, mostOfOne: segments.mostOfOne },
     diskFull: diskFullOf(recording),
     longestGapMs: Math.round(recording.longestGapMs),
@@ -192,12 +195,14 @@ export const format = (summary: Summary): string => {
     rowOf("all", operations)
   ]
   const faultRows = [["fault", "times"], ...Object.entries(faultsByKind).map(([kind, count]) => [kind, `${count}`])]
+  const stepRows = Object.entries(summary.steps).map(([name, count]) => [name, `${count}`])
   const gap = `${(summary.longestGapMs / 1000).toFixed(1)} s, until ${(summary.longestGapAtMs / 1000).toFixed(0)} s`
   return [
     "",
     table(operationRows),
     "",
     table(faultRows),
+    ...(stepRows.length === 0 ? [] : ["", table([["step", "times"], ...stepRows])]),
     "",
     `longest time without a successful write: ${gap}`,
     `files of the log begun: ${grouped(summary.segments.begun)}, by one server at most ${

@@ -13,6 +13,7 @@ import * as Counters from "./Counters.ts"
 import * as Ending from "./Ending.ts"
 import * as Leases from "./Leases.ts"
 import * as Lists from "./Lists.ts"
+import * as Members from "./Members.ts"
 import { Nemesis } from "./Nemesis.ts"
 import { Picture } from "./Picture.ts"
 import * as Plan from "./Plan.ts"
@@ -217,7 +218,7 @@ export const run = async (options: Options): Promise<Report.Summary> => {
   const root = join(options.keep, `seed-${options.seed}-${new Date().toISOString().replaceAll(/[:.]/g, "-")}`)
   mkdirSync(root, { recursive: true })
   const sizeMax = sizeMaxOf(options)
-  const { clientTimeoutMs = timeoutMsDefault, fixed = {}, ...drawn } = options.profile
+  const { clientTimeoutMs = timeoutMsDefault, fixed = {}, isGrown = false, ...drawn } = options.profile
   const plan = {
     ...Plan.plan({ seed: options.seed, faultyMs: options.faultyMs, servers: sizeMax, ...drawn }),
     ...fixed
@@ -230,7 +231,7 @@ export const run = async (options: Options): Promise<Report.Summary> => {
   const cluster = await Cluster.make({
     root,
     main: options.main,
-    size: options.nodes,
+    size: isGrown ? 1 : options.nodes,
     sizeMax,
     nodeOptions: faultyDisk("").nodeOptions,
     argsOf: argsOf(plan),
@@ -259,6 +260,7 @@ export const run = async (options: Options): Promise<Report.Summary> => {
   try {
     options.print(Report.heading(plan, options, root))
     await cluster.bootstrap(startMsMax)
+    while (cluster.present.length < options.nodes) await Members.join(cluster)
     if (cluster.timeoutsTimes > 1) {
       options.print(`the machine is busy, so election timeouts are ${cluster.timeoutsTimes} times longer`)
     }

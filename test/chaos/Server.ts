@@ -32,6 +32,8 @@ export interface Process {
   readonly id: string
   /** Returns true if the faulty disk has given this very process an error. */
   readonly gotDiskError: () => boolean
+  /** After the loss of a disk: an index that was committed before the server was removed. */
+  readonly removedAfter?: number | undefined
 }
 
 export interface Ended extends Process {
@@ -40,6 +42,8 @@ export interface Ended extends Process {
   readonly signal: NodeJS.Signals | null
   /** True if the harness stopped the process. */
   readonly isWanted: boolean
+  /** True if the process has started on a new disk under a used id, which the others may refuse. */
+  readonly mayBeRefused?: boolean
   /** The last lines of output. */
   readonly said: ReadonlyArray<string>
 }
@@ -53,12 +57,20 @@ export class Server {
   readonly settings: Settings
   /** The URL for clients. */
   readonly url: string
-  /** The URL in the cluster's configuration. */
-  readonly address: string
+  /** The port of the address in the cluster's configuration. */
+  doorPort: number
+  /** The data directories that this id has lost, oldest first. */
+  readonly lostDisks: Array<string> = []
+  /** After the loss of a disk: an index that was committed before the server was removed. */
+  removedAfter: number | undefined
   /** The arguments of `serve` for the next start. */
   args: ReadonlyArray<string> = []
   /** True if a fault has reserved this process. */
   isTaken = false
+  /** True while an operator changes the server's role, disk or address. */
+  isChanging = false
+  /** True while the server's arguments lack its proxies, so that it needs the others' doors. */
+  needsDoors = false
   /** True if the server has left the cluster for good. */
   isRetired = false
   /**
@@ -68,6 +80,8 @@ export class Server {
   isReady = false
   /** Number of times that the server became leader. */
   leaderships = 0
+  /** Number of snapshots that the server has received. */
+  snapshotsReceived = 0
   /** Number of starts. */
   incarnation = 0
   isPaused = false
@@ -90,7 +104,7 @@ export class Server {
   ) {
     this.settings = settings
     this.url = `http://${host}:${settings.port}`
-    this.address = `http://127.0.0.1:${settings.port}`
+    this.doorPort = settings.port
     this.#log = createWriteStream(settings.logFile, { flags: "a" })
     this.#onLine = on.line
     this.#onEnd = on.end
@@ -98,6 +112,11 @@ export class Server {
 
   get id(): string {
     return this.settings.id
+  }
+
+  /** The URL in the cluster's configuration. */
+  get address(): string {
+    return `http://127.0.0.1:${this.doorPort}`
   }
 
   /** True if the server's log shows an open connection to this peer. */
@@ -131,7 +150,8 @@ export class Server {
     this.#child = child
     const mark = errorMark(controlDir, child.pid ?? 0)
     let gotDiskError = (): boolean => existsSync(mark)
-    const source: Process = { id: this.id, gotDiskError: () => gotDiskError() }
+    const source: Process = { id: this.id, gotDiskError: () => gotDiskError(), removedAfter: this.removedAfter }
+    const mayBeRefused = this.needsDoors && this.lostDisks.length > 0
     this.process = source
     const last: Array<string> = []
     for (const stream of [child.stdout, child.stderr]) {
@@ -151,7 +171,7 @@ export class Server {
       const isMarked = existsSync(mark)
       gotDiskError = () => isMarked
       rmSync(mark, { force: true })
-      this.#onEnd(this, { ...source, incarnation, code, signal, isWanted: asked.toEnd, said: last })
+      this.#onEnd(this, { ...source, incarnation, code, signal, isWanted: asked.toEnd, mayBeRefused, said: last })
     })
   }
 
@@ -165,6 +185,7 @@ export class Server {
     if (line.message === "connected to a peer") this.#connected.add(String(peer))
     if (line.message === "lost the connection to a peer") this.#connected.delete(String(peer))
     if (line.message === "leads the cluster") this.leaderships++
+    if (line.message === "received a snapshot") this.snapshotsReceived++
     this.#onLine(source, line, text)
   }
 

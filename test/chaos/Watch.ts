@@ -15,6 +15,9 @@ const injected = /ENOSPC|EIO/
 /** Errors that follow a failed disk, but don't name it. */
 const consequences = /the node has stopped|no room for a snapshot/
 
+/** Output of a server that exits because its id has had another disk. */
+const refusedDisk = /with another disk|is already a voter of this cluster, but/
+
 /** Output that always shows a defect. */
 const defects = /\bdefect\b|unhandled|uncaught|(?:Type|Range|Reference|Assertion)Error|FATAL ERROR|Invariant/i
 
@@ -30,8 +33,13 @@ export class Watch {
   }
 
   onLine(server: Process, { annotations, level, message }: Line, text: string): void {
-    const { term } = annotations
+    const { index, term } = annotations
     if (message === "leads the cluster" && typeof term === "number") this.sawLeader(server.id, term)
+    if (message === "received a snapshot" && Number(index) <= (server.removedAfter ?? -1)) {
+      this.#recording.violate(
+        `Returns: the new disk of ${server.id} got the snapshot at ${Number(index)}, which lacks its removal`
+      )
+    }
     const isNode = level === "ERROR" || level === "FATAL"
     const isAboutDisk = storageFailure.test(text) || (isNode && consequences.test(text))
     if (defects.test(text) || (isNode && !(isAboutDisk && server.gotDiskError()))) {
@@ -51,12 +59,16 @@ export class Watch {
     this.#timeline.note("leads", { id, term })
   }
 
-  onEnd({ code, gotDiskError, id, incarnation, isWanted, said, signal }: Ended): void {
+  onEnd({ code, gotDiskError, id, incarnation, isWanted, mayBeRefused, said, signal }: Ended): void {
     this.#timeline.note("ended", { id, incarnation, code, signal, isWanted })
     if (isWanted) return
     const text = said.join("\n")
     if (code === 1 && injected.test(text) && !defects.test(text) && gotDiskError()) {
       this.#timeline.note("stopped on its disk", { id, said: said.at(-1) })
+      return
+    }
+    if (code === 1 && mayBeRefused === true && refusedDisk.test(text) && !defects.test(text)) {
+      this.#timeline.note("was refused", { id, said: said.at(-1) })
       return
     }
     this.#recording.violate(

@@ -281,6 +281,32 @@ describe("the watch", () => {
     assert.lengthOf(recording.violations, 5)
   })
 
+  it("excuses the exit of a refused server only while it returns with a new disk", () => {
+    const recording = new Recording()
+    const watch = new Watch(recording, timeline)
+    const refused = ended(false, 1, "titan: n2 knows n1 with another disk")
+    watch.onEnd({ ...refused, mayBeRefused: true })
+    assert.deepStrictEqual(recording.violations, [])
+    watch.onEnd(refused)
+    watch.onEnd({ ...ended(false, 1, "titan: n1 has forgotten entries"), mayBeRefused: true })
+    assert.lengthOf(recording.violations, 2)
+  })
+
+  it("reports a new disk that gets a snapshot from before its removal", () => {
+    const recording = new Recording()
+    const watch = new Watch(recording, timeline)
+    const receive = (index: number, removedAfter?: number) => {
+      const received = { ...line("INFO", "received a snapshot"), annotations: { index } }
+      watch.onLine({ ...source(false), removedAfter }, received, "")
+    }
+    receive(5)
+    receive(8, 7)
+    receive(7, 7)
+    assert.deepStrictEqual(recording.violations, [
+      "Returns: the new disk of n1 got the snapshot at 7, which lacks its removal"
+    ])
+  })
+
   it("reports errors about a full disk only if no disk fault was injected", () => {
     const recording = new Recording()
     const watch = new Watch(recording, timeline)

@@ -55,6 +55,15 @@ describe("a plan", () => {
     }
   })
 
+  it("has long procedures in a short run only if they are given", () => {
+    const longOf = (more: Partial<Parameters<typeof plan>[0]>) =>
+      seeds.flatMap((seed) => plan({ ...options, seed, faultyMs: 20_000, ...more }).faults)
+        .filter(({ kind }) => traits[kind].isLong)
+    assert.isEmpty(longOf({}))
+    assert.isNotEmpty(longOf({ faultyMs: 60_000 }))
+    assert.isNotEmpty(longOf({ weights: { "move a server": 1 } }))
+  })
+
   it("draws only from the given kinds", () => {
     const { faults } = plan({ ...options, seed: 1, weights: { "kill": 1, "pause": 2 } })
     assert.deepStrictEqual(new Set(faults.map(({ kind }) => kind)), new Set(["kill", "pause"]))
