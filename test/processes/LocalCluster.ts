@@ -71,6 +71,7 @@ export interface Status {
   readonly lastLogIndex: number
   readonly prevLogIndex: number
   readonly snapshotIndex: number
+  readonly members: ReadonlyArray<{ readonly id: string; readonly role: string }>
   readonly followers: ReadonlyArray<{ readonly id: string; readonly matchIndex: number }>
   readonly sending: ReadonlyArray<{ readonly to: string; readonly offset: number; readonly sizeBytes: number }>
   readonly peers?: ReadonlyArray<{ readonly id: string; readonly contactAgeMs: number | null }>

@@ -26,7 +26,7 @@ interface Server {
   readonly status?: { readonly role: string; readonly commitIndex: number; readonly level?: number }
 }
 
-const flagsOf = (
+export const flagsOf = (
   urls: ReadonlyArray<string>
 ) => ["--timeout-ms", "30000", ...urls.flatMap((url) => ["--endpoint", url])]
 
@@ -69,6 +69,15 @@ const stateIn = Effect.fnUntraced(
   Effect.orDie
 )
 
+/** Compares the snapshots of servers byte by byte. No client may write meanwhile. */
+export const assertSameState = (urls: ReadonlyArray<string>, directories: ReadonlyArray<string>) => {
+  const states = Effect.andThen(titan("snapshot", "take", ...flagsOf(urls)), Effect.forEach(directories, stateIn))
+  return Effect.map(
+    eventually(states, (all) => all.every(({ index }) => index === all[0]?.index)),
+    (all) => assert.deepStrictEqual(all, all.map(() => all[0]))
+  )
+}
+
 /** Starts the servers 0, 1 and 2, which are killed when the scope closes. */
 export const make = Effect.fnUntraced(
   function*(versions: readonly [Version, Version, Version], flags: ReadonlyArray<string> = []) {
@@ -106,7 +115,6 @@ export const make = Effect.fnUntraced(
     const leader = Effect.map(survey(urls), (all) => all.findIndex((status) => status?.role === "Leader"))
     const takeSnapshots = (...at: ReadonlyArray<number>) =>
       titan("snapshot", "take", ...flagsOf(urls.filter((_, i) => at.includes(i))))
-    const states = Effect.andThen(takeSnapshots(0, 1, 2), Effect.forEach(urls, (_, i) => stateIn(directoryOf(i))))
     return {
       urls,
       peers,
@@ -126,11 +134,7 @@ export const make = Effect.fnUntraced(
           Effect.andThen(Titan.runHere(["transfer-leader", `n${i + 1}`, ...flagsOf(urls)]), leader),
           (found) => found === i
         ),
-      /** Compares the snapshots of all servers byte by byte. No client may write meanwhile. */
-      assertSameState: Effect.map(
-        eventually(states, (all) => all.every(({ index }) => index === all[0]?.index)),
-        (all) => assert.deepStrictEqual(all, all.map(() => all[0]))
-      )
+      assertSameState: assertSameState(urls, urls.map((_, i) => directoryOf(i)))
     }
   }
 )
