@@ -1,6 +1,6 @@
 /**
- * The manual's procedures for lost data: a voter loses its disk, is removed, and returns empty under
- * its id; or the operator deletes the file `disks`.
+ * The manual's procedures for lost data: a voter loses its disk, is removed, and returns empty
+ * under its id; or the operator deletes the file `disks`.
  *
  * The operator repeats each command until it succeeds, and a supervisor restarts the server. So a
  * procedure that doesn't end is a violation, whatever other faults it has met.
