@@ -118,6 +118,13 @@ export interface KnownDisks {
   readonly isAdmitted: boolean
   /** The first disk that was seen for each other member. */
   readonly disks: ReadonlyMap<NodeId, DiskId>
+  /**
+   * For members that were added, possibly including this server: the log index before which no disk
+   * of that id counts. If a storage drops this field, its server learns it again from the others.
+   *
+   * @since 0.7.0
+   */
+  readonly since?: ReadonlyMap<NodeId, LogIndex>
 }
 
 /**

@@ -10,8 +10,8 @@
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
-import type { Configuration } from "../domain/Configuration.ts"
-import type { EntryId, Term } from "../domain/Entry.ts"
+import type { Configuration, InForce } from "../domain/Configuration.ts"
+import type { EntryId, LogIndex, Term } from "../domain/Entry.ts"
 import type { Event } from "../domain/Event.ts"
 import type { Message } from "../domain/Message.ts"
 import type { NodeId } from "../domain/NodeId.ts"
@@ -145,6 +145,22 @@ export interface Contact {
 }
 
 /**
+ * The state of a node, as far as its transport needs it to judge other servers' knowledge of the
+ * members.
+ *
+ * @category models
+ * @since 0.7.0
+ */
+export interface NodeView {
+  readonly configurations: InForce
+  /** The last index that the latest snapshot covers, or 0 without a snapshot. */
+  readonly snapshotIndex: LogIndex
+  readonly commitIndex: LogIndex
+  readonly lastIndex: LogIndex
+  readonly leaderId: NodeId | undefined
+}
+
+/**
  * Sends messages to the other nodes and receives theirs.
  *
  * **Example** (Losing one message in a hundred)
@@ -216,6 +232,15 @@ export class Transport extends Context.Service<Transport, {
    * Without this method, only this leader ignores the server.
    */
   readonly refuseDisk?: (id: NodeId) => Effect.Effect<void>
+  /** Called before the first `reconfigure`, with a function that reads the node's state. */
+  readonly useView?: (view: () => NodeView) => void
+  /** Returns the members with which the last call ended in a refusal, by either side. */
+  readonly refusedPeers?: () => ReadonlyArray<NodeId>
+  /**
+   * Returns a server that has proved that the cluster has removed this one, whose own log still
+   * lists it as a member.
+   */
+  readonly removedBy?: () => NodeId | undefined
   /** Returns whether `Begins` is still to come. Absent if it never comes. */
   readonly isNew?: () => boolean
   /** Returns whether this server has found a cluster, and waits until a member adds it. */

@@ -70,5 +70,93 @@ export const canaries: ReadonlyArray<Canary> = [
     caughtBy: "tests",
     tests: ["test/layers/client-protocol/RaftClientHttpReads.test.ts"],
     property: /a read's consistency reaches the node/
+  },
+  {
+    id: "WD1",
+    rule: "connection",
+    bug: "a disk replaces a known one although it has not joined later",
+    file: "src/layers/peer/membership/PeerDisks.ts",
+    find: "if (index <= (since.get(one) ?? 0)) continue",
+    replace: "if (index < (since.get(one) ?? 0)) continue",
+    caughtBy: "tests",
+    tests: ["test/layers/peer/membership/DiskReports.test.ts"],
+    property: /refuses a disk that has not joined later/
+  },
+  {
+    id: "WD2",
+    rule: "connection",
+    bug: "a server of another cluster with the same id replaces a known disk",
+    file: "src/layers/peer/membership/PeerDisks.ts",
+    find: "const isRelated = this.haveMet(id, diskId, report.disks, own)",
+    replace: "const isRelated = true",
+    caughtBy: "tests",
+    tests: ["test/layers/peer/membership/DiskReports.test.ts"],
+    property: /has met none of the same disks/
+  },
+  {
+    id: "WD3",
+    rule: "connection",
+    bug: "a server that was down spreads a former disk",
+    file: "src/layers/peer/membership/PeerDisks.ts",
+    find: " && sinceOf(report, one) >= this.sinceOf(one)",
+    replace: "",
+    caughtBy: "tests",
+    tests: ["test/layers/peer/membership/DiskReports.test.ts"],
+    property: /learn it again from a report/
+  },
+  {
+    id: "WD4",
+    rule: "connection",
+    bug: "the report of an old addition makes a server forget a member's disk",
+    file: "src/layers/peer/membership/PeerDisks.ts",
+    find: " && configurationIndex > index",
+    replace: " && false",
+    caughtBy: "tests",
+    tests: ["test/layers/peer/membership/DiskReports.test.ts"],
+    property: /its own log has passed/
+  },
+  {
+    id: "WD5",
+    rule: "connection",
+    bug: "a later index lifts a tombstone",
+    file: "src/layers/peer/membership/PeerDisks.ts",
+    find: "else if (met !== tombstoneOf(its)) disks",
+    replace: "else disks",
+    caughtBy: "tests",
+    tests: ["test/layers/peer/membership/DiskReports.test.ts"],
+    property: /keeps the tombstone/
+  },
+  {
+    id: "WD6",
+    rule: "connection",
+    bug: "a voter that has lost its disk claims to have joined",
+    file: "src/layers/peer/membership/DiskReports.ts",
+    find: "!Configuration.isVoter(after.along[0].configuration, id)",
+    replace: "true",
+    caughtBy: "tests",
+    tests: ["test/layers/peer/membership/DiskReports.test.ts"],
+    property: /votes in its first snapshot/
+  },
+  {
+    id: "WD7",
+    rule: "connection",
+    bug: "a follower that is behind stops a server that waits to be added",
+    file: "src/layers/peer/membership/OwnDisk.ts",
+    find: " && !isDecisive",
+    replace: " && false",
+    caughtBy: "tests",
+    tests: ["test/layers/peer/membership/DiskReports.test.ts"],
+    property: /stops only for the leader/
+  },
+  {
+    id: "WD8",
+    rule: "connection",
+    bug: "a server that was just added believes a lagging member that it was removed",
+    file: "src/layers/peer/membership/Removal.ts",
+    find: "index > latestIndex && ",
+    replace: "",
+    caughtBy: "tests",
+    tests: ["test/layers/peer/membership/Removal.test.ts"],
+    property: /lags behind its addition/
   }
 ]

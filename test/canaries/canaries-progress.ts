@@ -322,8 +322,8 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "L11",
     bug: "only the leader refuses a disk that has forgotten entries",
     file: "src/layers/peer/membership/PeerDisks.ts",
-    find: " || its === tombstoneOf(met)",
-    replace: "",
+    find: "(met !== undefined && its === tombstoneOf(met))",
+    replace: "false",
     caughtBy: "tests",
     tests: [disks],
     property: /has heard of it/

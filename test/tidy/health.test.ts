@@ -60,6 +60,8 @@ const clusters: Readonly<Record<Name, ClusterView>> = {
     { ...up("n3"), silentMs: 9000 }
   ]),
   cutOff: withThird({ ...up("n3"), silentMs: 9000 }),
+  refuseEachOther: seeing({ problem: "Unwanted", reason: "n1 knows n3 with another disk" }),
+  removed: withThird({ ...up("n3", { removedBy: "n1" }), member: null }),
   notStoring: withLeader({ notStoring: [{ id: "n3", ms: 2000 }] }),
   oldLeader: withThird(up("n3", { role: "Leader" })),
   notReady: withLeader({ notReady: "n1 is loading its state" }),

@@ -6,8 +6,9 @@ import * as Result from "effect/Result"
 import * as Configuration from "../../domain/Configuration.ts"
 import { lostDataAdvice } from "../../layers/peer/LostData.ts"
 import * as ClusterHealth from "../../server/health/ClusterHealth.ts"
+import { findPairs, type Pair, spareDespite } from "../../server/health/RefusedPairs.ts"
 import { RaftClient } from "../../services/RaftClient.ts"
-import type { ServerStatus } from "../../services/status/ServerStatus.ts"
+import type { FaultTolerance, ServerStatus } from "../../services/status/ServerStatus.ts"
 import * as Client from "../Client.ts"
 import * as PlainFlag from "../text/PlainFlag.ts"
 import * as Table from "../text/Table.ts"
@@ -17,8 +18,27 @@ import * as Replace from "./Replace.ts"
 
 const idArgument = Argument.String("ID").pipe(Argument.withDescription("Id of a server, such as n4"))
 
-const membersJson = (status: ServerStatus) => {
-  const { mayFail, quorum } = ClusterChanges.countVoters(status)
+/** Returns the voters that the leader hears, but that refuse each other. */
+const refusingVoters = (
+  { voters }: FaultTolerance,
+  leader: ServerStatus,
+  followers: ReadonlyArray<ServerStatus>
+): ReadonlyArray<Pair> => findPairs([leader, ...followers], voters.filter((id) => ClusterChanges.isUp(leader, id)))
+
+const despiteRefusals = (
+  counted: FaultTolerance,
+  leader: ServerStatus,
+  followers: ReadonlyArray<ServerStatus> = []
+): FaultTolerance => ({
+  ...counted,
+  mayFail: spareDespite(refusingVoters(counted, leader, followers), counted.mayFail)
+})
+
+const toleranceOf = (leader: ServerStatus, followers?: ReadonlyArray<ServerStatus>): FaultTolerance =>
+  despiteRefusals(ClusterChanges.countVoters(leader), leader, followers)
+
+const membersJson = (status: ServerStatus, followers?: ReadonlyArray<ServerStatus>) => {
+  const { mayFail, quorum } = toleranceOf(status, followers)
   const members = status.members.map((member) => ({
     ...member,
     behind: ClusterHealth.behind(status, member.id) ?? null
@@ -28,7 +48,7 @@ const membersJson = (status: ServerStatus) => {
 
 const roles = { voter: "voter", joining: "learner, to vote", learner: "learner", leaving: "voter, leaving" } as const
 
-const table = (status: ServerStatus): string =>
+const table = (status: ServerStatus, followers: ReadonlyArray<ServerStatus>): string =>
   [
     Table.format([
       ["ID", "ROLE", "URL", "BEHIND", "HEARD"],
@@ -40,13 +60,33 @@ const table = (status: ServerStatus): string =>
         ClusterChanges.formatContactAge(status, id)
       ])
     ]),
-    ClusterChanges.inWords(ClusterChanges.countVoters(status))
+    ClusterChanges.inWords(toleranceOf(status, followers)),
+    ...refusingVoters(ClusterChanges.countVoters(status), status, followers)
+      .map(([a, b]) => `${a} and ${b} refuse each other: titan status says what to do`)
   ].join("\n")
+
+/**
+ * Returns the statuses of the followers that answer quickly, because a server of an earlier version
+ * doesn't tell its leader of refusals.
+ */
+const askFollowers = Effect.fnUntraced(function*(flags: Client.Flags, leader: ServerStatus) {
+  const urls = leader.members.flatMap(({ id, role, url }) =>
+    id === leader.id || role !== "voter" || url === null || !ClusterChanges.isUp(leader, id) ? [] : [url]
+  )
+  if (urls.length < 2) return []
+  const quickly = { ...flags, timeoutMs: Math.min(flags.timeoutMs, 1000) }
+  const answers = yield* Client.atMembers(quickly, urls, Effect.flatMap(RaftClient, (client) => client.status))
+  return answers.flatMap((one) => one._tag === "Up" && one.status.clusterId === leader.clusterId ? [one.status] : [])
+}, Effect.orElseSucceed((): ReadonlyArray<ServerStatus> => []))
 
 const list = Command.make("list", Client.flags, (flags) =>
   Client.withClient(
     flags,
-    Effect.flatMap(ClusterChanges.leader(flags), (status) => Client.print(flags, membersJson(status), table(status)))
+    Effect.gen(function*() {
+      const leader = yield* ClusterChanges.leader(flags)
+      const followers = yield* askFollowers(flags, leader)
+      yield* Client.print(flags, membersJson(leader, followers), table(leader, followers))
+    })
   )).pipe(Command.withDescription("List the members with their roles, URLs and how many entries they are behind"))
 
 interface Flags extends Client.Flags {
@@ -78,7 +118,9 @@ const changeMember = (flags: Flags, asked: Configuration.Change, what: string) =
         ? `${asked.id} is not a member; the members are ${
           Configuration.members(configuration).join(" ")
         }. Nothing was changed`
-        : `${what}; ${ClusterChanges.inWords(stands)}`
+        : `${what}; ${
+          ClusterChanges.inWords(Result.isSuccess(found) ? despiteRefusals(stands, found.success) : stands)
+        }`
       yield* Client.print(flags, json, text)
     })
   )
@@ -120,7 +162,7 @@ const reportAdded = (flags: Flags, id: string, learner: boolean, server: ServerS
       ? `, but the leader does not hear from it: start it with its data directory. ${lostDataAdvice(id)}`
       : ""
     const text = hasSettled
-      ? `${id} is a ${role}; ${ClusterChanges.inWords(ClusterChanges.countVoters(status))}${silence}`
+      ? `${id} is a ${role}; ${ClusterChanges.inWords(toleranceOf(status))}${silence}`
       : `${id} was added and ${describeProgress(status, id)}${
         learner ? "" : ". It becomes a voter by itself once it has caught up"
       }`

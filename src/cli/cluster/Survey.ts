@@ -3,7 +3,7 @@
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
-import { type ClusterAnswers, decidingStatus, type Found } from "../../server/health/ClusterHealth.ts"
+import { type ClusterAnswers, decidingStatus, type Found, isRemoved } from "../../server/health/ClusterHealth.ts"
 import { type Explanation, explanation } from "../../services/errors/Obstacle.ts"
 import { type EndpointStatus, RaftClient } from "../../services/RaftClient.ts"
 import type { Member, ServerStatus } from "../../services/status/ServerStatus.ts"
@@ -15,8 +15,12 @@ export interface Survey extends ClusterAnswers {
   readonly endpoints: ReadonlyArray<EndpointStatus>
 }
 
-const answers = (endpoints: ReadonlyArray<EndpointStatus>): ReadonlyArray<ServerStatus> =>
+const allAnswers = (endpoints: ReadonlyArray<EndpointStatus>): ReadonlyArray<ServerStatus> =>
   endpoints.flatMap((endpoint) => endpoint._tag === "Up" ? [endpoint.status] : [])
+
+/** A removed server doesn't answer for a member, even if that has its id. */
+const answers = (endpoints: ReadonlyArray<EndpointStatus>): ReadonlyArray<ServerStatus> =>
+  allAnswers(endpoints).filter((status) => !isRemoved(status))
 
 /** A later term replaces a leader only within its cluster. A restored server has another one. */
 const leaderAmong = (endpoints: ReadonlyArray<EndpointStatus>): ServerStatus | undefined =>
@@ -37,9 +41,9 @@ const urlOrigin = (url: string): string => URL.parse(url)?.origin ?? url
 const notYetAsked = (endpoints: ReadonlyArray<EndpointStatus>): ReadonlyArray<string> => {
   const asked = new Set(endpoints.map(({ url }) => urlOrigin(url)))
   const known = new Set(answers(endpoints).map(({ id }) => id))
-  return membersIn(endpoints).flatMap(({ id, url }) =>
-    url === null || known.has(id) || asked.has(urlOrigin(url)) ? [] : [url]
-  )
+  // The former members of a removed server lead to the present ones.
+  const members = known.size > 0 ? membersIn(endpoints) : decidingStatus(allAnswers(endpoints))?.members ?? []
+  return members.flatMap(({ id, url }) => url === null || known.has(id) || asked.has(urlOrigin(url)) ? [] : [url])
 }
 
 const explainSilence = (endpoints: ReadonlyArray<EndpointStatus>, url: string | null): Explanation => {
@@ -59,15 +63,16 @@ export const makeSurvey = (endpoints: ReadonlyArray<EndpointStatus>, areNamed: b
   const members = membersIn(endpoints)
   const up = endpoints.flatMap((endpoint) => endpoint._tag === "Up" ? [endpoint] : [])
   const ofMembers = members.map(({ id, role, url }): Found => {
-    const found = up.find(({ status }) => status.id === id)
+    const found = up.find(({ status }) => status.id === id && !isRemoved(status))
     return found === undefined
       ? { id, url: url ?? undefined, member: role, answer: explainSilence(endpoints, url) }
       : { id, url: found.url, member: role, answer: { status: found.status } }
   })
   const seen = new Set(members.map(({ id }) => id))
   const others = up.flatMap(({ status, url }): ReadonlyArray<Found> => {
-    if (seen.has(status.id)) return []
-    seen.add(status.id)
+    const name = isRemoved(status) ? `${status.id} (removed)` : status.id
+    if (seen.has(name)) return []
+    seen.add(name)
     return [{ id: status.id, url, member: undefined, answer: { status } }]
   })
   const places = new Set(members.flatMap(({ url }) => url === null ? [] : [urlOrigin(url)]))

@@ -4,6 +4,7 @@
  */
 import * as Cause from "effect/Cause"
 import type { NodeId } from "../../domain/NodeId.ts"
+import { isPassingRefusal } from "../../services/errors/ReleasedTexts.ts"
 import type { Contact, ContactProblem } from "../../services/Transport.ts"
 import type { ClockReading } from "./connections/PeerConnection.ts"
 import * as PeerRpc from "./connections/PeerRpc.ts"
@@ -111,6 +112,12 @@ export class ContactStatus {
       version: undefined,
       etcdUrl: before?.etcdUrl
     })
+  }
+
+  /** Returns true if the last call to `peer` ended in a refusal that doesn't pass by itself. */
+  isRefused(peer: NodeId): boolean {
+    const { problem, reason = "" } = this.#known.get(peer) ?? {}
+    return problem === "Unwanted" && !isPassingRefusal(reason)
   }
 
   forget(peer: NodeId): void {

@@ -14,6 +14,7 @@
  * | `ConnectionAttempt.ts` | runs one connection from start to end |
  * | `MessageSender.ts` | sends the queued messages over an open connection |
  * | `AddressChecks.ts` | finds wrong and outdated addresses |
+ * | `MembershipCheck.ts` | asks whether a server without a leader is still a member |
  *
  * **Who may talk to this server.** Any server of the cluster that still has the disk with which it
  * was first met (`PeerDisks.ts`). A server with a new disk takes part once the others have admitted
@@ -38,7 +39,7 @@ import * as Durations from "../../services/options/Durations.ts"
 import * as KnownOptions from "../../services/options/KnownOptions.ts"
 import type { Storage } from "../../services/Storage.ts"
 import { monotonicMs } from "../../services/time/MonotonicClock.ts"
-import { type Contact, Transport } from "../../services/Transport.ts"
+import { type Contact, type NodeView, Transport } from "../../services/Transport.ts"
 import type { PeerTls } from "../http/Tls.ts"
 import type * as PeerConnection from "./connections/PeerConnection.ts"
 import { DiskRefused, PeerInbox } from "./connections/PeerInbox.ts"
@@ -47,6 +48,7 @@ import * as PeerRegistry from "./membership/PeerRegistry.ts"
 import * as Delivery from "./messages/Delivery.ts"
 import { PeerTraffic } from "./messages/PeerTraffic.ts"
 import { movedMembers, warnOfLocalAddresses } from "./outbound/AddressChecks.ts"
+import * as MembershipCheck from "./outbound/MembershipCheck.ts"
 import * as Outboxes from "./outbound/Outboxes.ts"
 import { absentVoterMsDefault, defaults, limitsFor, type PeerLimits } from "./PeerLimits.ts"
 import type { TransportState } from "./TransportState.ts"
@@ -91,6 +93,27 @@ const contactOf = ({ addresses, contacts, processes, reportedDisks }: TransportS
   ...processes.recentCopy(peer)
 })
 
+const inboxOf = (state: TransportState, onCall: (peer: NodeId) => Effect.Effect<unknown>): PeerInbox["Service"] => ({
+  id: state.id,
+  clusterId: state.clusterId,
+  isCertified: state.tls !== undefined,
+  isStranger: (one) => state.addresses.isStranger(one),
+  isMember: (one) => state.addresses.isMember(one),
+  isRefusedBy: (one) => state.refusedBy.has(one),
+  servers: () => state.addresses.listed(),
+  urlOf: (one) => state.addresses.of(one),
+  greet: (hello, diskId) => Effect.tap(state.greet(hello, diskId), () => onCall(hello.from)),
+  refuseOwnId: state.refuseOwnId,
+  beforeHearing: state.beforeHearing,
+  heard: (from, messages, bytes) => state.traffic.received(from, messages, bytes),
+  deliver: (event) => {
+    if (event._tag === "Received" && state.isAdmitted(event.from)) state.deliver(event)
+  },
+  diskRefused: state.diskRefused,
+  standing: state.standing,
+  otherCluster: state.otherCluster
+})
+
 const make = Effect.fnUntraced(function*(options: Options, connect: PeerConnection.Connect) {
   const { id, urls } = options
   yield* warnOfLocalAddresses(options)
@@ -105,7 +128,10 @@ const make = Effect.fnUntraced(function*(options: Options, connect: PeerConnecti
     for (const { retryNow } of outboxes.values()) retryNow.openUnsafe()
   }
   const { absentVoterMs = absentVoterMsDefault, etcdUrl } = options
-  const registry = yield* PeerRegistry.make({ id, urls, absentVoterMs, etcdUrl, onAdmitted, onBeginning })
+  let viewOfNode: (() => NodeView) | undefined
+  const useView = (given: () => NodeView): void => void (viewOfNode = given)
+  const view = (): NodeView | undefined => viewOfNode?.()
+  const registry = yield* PeerRegistry.make({ id, urls, absentVoterMs, etcdUrl, view, onAdmitted, onBeginning })
   const { processes } = registry
   const state: TransportState = {
     ...registry,
@@ -124,6 +150,8 @@ const make = Effect.fnUntraced(function*(options: Options, connect: PeerConnecti
   const reconfigure: Transport["Service"]["reconfigure"] = Effect.fnUntraced(function*(next, committed, stayed, empty) {
     yield* state.reconfigure(next, committed ?? next, stayed, empty)
     onAddresses()
+    // A refusal may have depended on the former members.
+    for (const peer of state.refusedBy) outboxes.get(peer)?.retryNow.openUnsafe()
     // Calls every member now, even if there is nothing to send, so that the servers know each
     // other's disks. Otherwise they could not notice later that one was lost.
     yield* Effect.forEach(state.addresses.peers(), open, { discard: true })
@@ -136,30 +164,12 @@ const make = Effect.fnUntraced(function*(options: Options, connect: PeerConnecti
   const contacts = Effect.sync(() => state.addresses.peers().map((peer) => contactOf(state, peer)))
   const traffic = () => state.traffic.among(state.addresses.peers())
   const moved = (): ReadonlyMap<NodeId, string> => movedMembers(state, urls, outboxes)
-  const { isNew, isWaiting } = state
+  const refusedPeers = () => state.addresses.peers().filter((peer) => state.contacts.isRefused(peer))
+  const { isNew, isWaiting, removedBy } = state
+  yield* Effect.forkIn(MembershipCheck.run(state, outboxes), scope)
   const service = { configure, send, inbound, reconfigure, isNew, isWaiting, moved, ...levels, contacts, traffic }
-  return Context.make(Transport, { ...service, refuseDisk, useGrace, sendsAs: id }).pipe(
-    Context.add(PeerInbox, {
-      id,
-      clusterId: state.clusterId,
-      isCertified: options.tls !== undefined,
-      isStranger: (one) => state.addresses.isStranger(one),
-      isMember: (one) => state.addresses.isMember(one),
-      isRefusedBy: (one) => state.refusedBy.has(one),
-      servers: () => state.addresses.listed(),
-      urlOf: (one) => state.addresses.of(one),
-      greet: (hello, diskId) => Effect.tap(state.greet(hello, diskId), () => onCall(hello.from)),
-      refuseOwnId: state.refuseOwnId,
-      beforeHearing: state.beforeHearing,
-      heard: (from, messages, bytes) => state.traffic.received(from, messages, bytes),
-      deliver: (event) => {
-        if (event._tag === "Received" && state.isAdmitted(event.from)) state.deliver(event)
-      },
-      diskRefused: state.diskRefused,
-      standing: state.standing,
-      otherCluster: state.otherCluster
-    })
-  )
+  return Context.make(Transport, { ...service, refuseDisk, refusedPeers, removedBy, useGrace, useView, sendsAs: id })
+    .pipe(Context.add(PeerInbox, inboxOf(state, onCall)))
 })
 
 /**

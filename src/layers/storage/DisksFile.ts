@@ -4,8 +4,10 @@
  *
  * ```
  * file = magic "TITANDSK" · version u32 = 1 · CRC u32 of the file's other bytes · length u32 · JSON, UTF-8   (integers are big-endian)
- * JSON = { "clusterId", "nodeId", "diskId", "isAdmitted": true, "disks": [["n2", "0f…"], …] }
+ * JSON = { "clusterId", "nodeId", "diskId", "isAdmitted": true, "disks": [["n2", "0f…"], …], "since": [["n2", 57], …] }
  * ```
+ *
+ * `since` is optional, and versions before 0.7.0 ignore it.
  *
  * The first three fields say to which log the file belongs, like the header of a segment. Magic,
  * version and CRC are at the same place in every version, so that an unknown version can be told
@@ -39,13 +41,15 @@ const Json = Schema.fromJsonString(Schema.Struct({
   nodeId: Schema.String,
   diskId: Schema.String,
   isAdmitted: Schema.Boolean,
-  disks: Schema.Array(Schema.Tuple([Schema.String, Schema.String]))
+  disks: Schema.Array(Schema.Tuple([Schema.String, Schema.String])),
+  since: Schema.optionalKey(Schema.Array(Schema.Tuple([Schema.String, Schema.Int])))
 }))
 const encodeJson = Schema.encodeSync(Json)
 const decodeJson = Schema.decodeUnknownSync(Json)
 
-const encode = ({ clusterId, diskId, nodeId }: Identity, { disks, isAdmitted }: KnownDisks): Buffer => {
-  const json = Buffer.from(encodeJson({ clusterId, nodeId, diskId, isAdmitted, disks: [...disks] }))
+const encode = ({ clusterId, diskId, nodeId }: Identity, { disks, isAdmitted, since }: KnownDisks): Buffer => {
+  const added = since !== undefined && since.size > 0 && { since: [...since] }
+  const json = Buffer.from(encodeJson({ clusterId, nodeId, diskId, isAdmitted, disks: [...disks], ...added }))
   const bytes = Buffer.alloc(fixedBytes + json.length)
   bytes.write(magic, 0, "latin1")
   bytes.writeUInt32BE(version, 8)
@@ -95,9 +99,9 @@ export const read = Effect.fnUntraced(function*(directory: string, identity: Ide
   const bytes = yield* WholeFile.read(directory, name, bytesMax)
   if (bytes === undefined) return noKnownDisks
   const path = Path.join(directory, name)
-  const { disks, isAdmitted, ...owner } = yield* decode(path, bytes)
+  const { disks, isAdmitted, since, ...owner } = yield* decode(path, bytes)
   if (owner.clusterId === identity?.clusterId && owner.nodeId === identity.nodeId && owner.diskId === identity.diskId) {
-    return { isAdmitted, disks: new Map(disks) } satisfies KnownDisks
+    return { isAdmitted, disks: new Map(disks), ...(since && { since: new Map(since) }) } satisfies KnownDisks
   }
   return yield* new StorageError({
     reason: "Foreign",

@@ -8,6 +8,7 @@ import { absentVoterMsDefault } from "../../layers/peer/PeerLimits.ts"
 import type { RaftNode, Status } from "../../services/RaftNode.ts"
 import * as Readiness from "../../services/status/Readiness.ts"
 import type { UrlOf } from "../../services/status/ServerStatus.ts"
+import { removedText } from "../../services/text/RemovedServers.ts"
 import { listed } from "../../services/text/Wording.ts"
 import { type Name, SettingNames } from "../settings/SettingNames.ts"
 
@@ -24,6 +25,7 @@ const describeNeeded = ({ outgoing, voters }: Configuration.Configuration): stri
     .join(", and ")
 
 const describe = (status: Status, urlOf: UrlOf, name: Name): string => {
+  if (status.removedBy !== undefined) return removedText(status.id)
   const { configuration, configurationIndex, lastLogIndex, peers } = status
   const withUrl = (id: NodeId): string => {
     const url = urlOf(id)

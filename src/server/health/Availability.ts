@@ -11,14 +11,17 @@ import {
   answeredStatuses,
   type ClusterAnswers,
   countUp,
+  currentStatuses,
   failuresTolerated,
   findConfiguration,
   findContactAge,
   findNotStoring,
   type Found,
+  isRemoved,
   isUp
 } from "./ClusterHealth.ts"
 import { type Finding, finding, type Name, type Problem, problems } from "./Problems.ts"
+import { findPairs } from "./RefusedPairs.ts"
 
 const failureOf = ({ answer }: Found): Explanation | undefined => "reason" in answer ? answer : undefined
 
@@ -34,7 +37,7 @@ const findBroken = (statuses: ReadonlyArray<ServerStatus>): ReadonlyArray<string
   })
 
 export const leadership = (answers: ClusterAnswers): ReadonlyArray<Finding> => {
-  const statuses = answeredStatuses(answers)
+  const statuses = currentStatuses(answers)
   if (statuses.length === 0 || answers.servers.some((one) => failureOf(one)?.obstacle === "Pending")) return []
   const all = findConfiguration(answers).configuration.voters.length
   if (all === 0) return [finding("notAdded", [])]
@@ -78,6 +81,7 @@ const causes: ReadonlyArray<readonly [Name, (failure: Explanation, found: Found,
   ]
 
 const causeOf = (answers: ClusterAnswers, found: Found): Name | undefined => {
+  if (isRemoved(answeredStatus(found))) return undefined
   if (answers.leader?.followers.some(({ hasForgotten, id }) => hasForgotten && id === found.id)) return "forgotten"
   const failure = failureOf(found)
   if (failure === undefined) return found.member !== undefined && !isUp(answers, found) ? "cutOff" : undefined
@@ -108,6 +112,34 @@ export const notStoring = (answers: ClusterAnswers): ReadonlyArray<Finding> => {
   if (waits.length === 0) return []
   const values = { for: forTime(Math.min(...waits.map(({ ms }) => ms))), outlook: describeOutlook(answers, found) }
   return [finding("notStoring", waits.map(({ id }) => id), values)]
+}
+
+/** Finds the servers that have returned after the cluster has removed them. */
+export const removals = (answers: ClusterAnswers): ReadonlyArray<Finding> =>
+  answeredStatuses(answers).filter(isRemoved).map(({ id }) => finding("removed", [id]))
+
+/**
+ * Finds the members that run and refuse each other. A server that is still joining doesn't count,
+ * because members that lack the entry which adds it refuse it for a moment.
+ */
+export const refusals = (answers: ClusterAnswers): ReadonlyArray<Finding> => {
+  const statuses = currentStatuses(answers)
+  const running = answers.servers.filter((one) =>
+    one.member !== undefined && one.member !== "joining" && (answeredStatus(one) !== undefined || isUp(answers, one))
+  )
+  const pairs = findPairs(statuses, running.flatMap(({ id }) => id ?? []))
+  if (pairs.length === 0) return []
+  const [reason] = pairs.flatMap((pair) =>
+    statuses.filter(({ id }) => pair.includes(id)).flatMap(({ peers = [] }) =>
+      peers.flatMap(({ id, problem, reason }) => problem === "Unwanted" && pair.includes(id) ? reason ?? [] : [])
+    )
+  )
+  const ids = [...new Set(pairs.flat())]
+  return [finding("refuseEachOther", ids, {
+    pairs: pairs.map(([a, b], i) => i === 0 ? `${a} and ${b} refuse each other` : `so do ${a} and ${b}`).join(", and "),
+    outlook: describeOutlook(answers, running.filter(({ id }) => ids.includes(id ?? ""))),
+    reason: reason ?? "see their logs"
+  })]
 }
 
 /** Finds the servers that don't answer the asker or the leader. */

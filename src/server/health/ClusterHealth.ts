@@ -7,6 +7,7 @@ import { isStoreFull, whenStoreFull } from "../../services/status/Limit.ts"
 import { stalledText } from "../../services/status/Readiness.ts"
 import type { Member, ServerStatus } from "../../services/status/ServerStatus.ts"
 import { measureLag } from "./FollowerLag.ts"
+import { findPairs, spareDespite } from "./RefusedPairs.ts"
 
 /** The answers and problems of one server. */
 export interface Found {
@@ -46,6 +47,13 @@ export const answeredStatus = ({ answer }: Found): ServerStatus | undefined =>
 
 export const answeredStatuses = ({ servers }: ClusterAnswers): ReadonlyArray<ServerStatus> =>
   servers.flatMap((one) => answeredStatus(one) ?? [])
+
+/** Returns true if the cluster has removed a server in its absence, so its view is outdated. */
+export const isRemoved = (status: ServerStatus | undefined): boolean => status?.removedBy !== undefined
+
+/** Leaves out removed servers, whose ids may belong to other servers by now. */
+export const currentStatuses = (answers: ClusterAnswers): ReadonlyArray<ServerStatus> =>
+  answeredStatuses(answers).filter((status) => !isRemoved(status))
 
 /** Returns how many entries of the leader's log a server lacks. */
 export const memberLag = ({ leader }: ClusterAnswers, { id }: Found): number | undefined =>
@@ -121,7 +129,7 @@ export const findNotStoring = (answers: ClusterAnswers): ReadonlyArray<Found> =>
  * leader may not answer, or run an earlier version.
  */
 const takesPart = (answers: ClusterAnswers, one: Found): boolean =>
-  isUp(answers, one) && isStoring(answers.leader, one.id) &&
+  isUp(answers, one) && isStoring(answers.leader, one.id) && !isRemoved(answeredStatus(one)) &&
   !(isFull(one) && answeredStatus(one)?.failedCheck === "log")
 
 /** Returns how many voters are up, and can store entries. */
@@ -140,8 +148,9 @@ export const failuresTolerated = (survey: ClusterAnswers): number => {
   const left = (ids: ReadonlyArray<string>): number => {
     const spare = ids.filter((id) => up.has(id)).length - majority(ids.length)
     // A server without room in its memory can't stand in for another, but it still votes.
-    const full = survey.leader?.withoutMemory?.filter((id) => ids.includes(id) && up.has(id)).length ?? 0
-    return Math.min(spare, Math.max(0, spare - full))
+    const able = ids.filter((id) => up.has(id) && survey.leader?.withoutMemory?.includes(id) !== true)
+    const pairs = findPairs(currentStatuses(survey), able)
+    return Math.min(spare, Math.max(0, spareDespite(pairs, able.length - majority(ids.length))))
   }
   return outgoing.length === 0 ? left(voters) : Math.min(left(voters), left(outgoing))
 }
@@ -174,4 +183,4 @@ export const decidingStatus = (
 ): ServerStatus | undefined => leader ?? statuses.toSorted((a, b) => b.configurationIndex - a.configurationIndex)[0]
 
 export const findConfiguration = (answers: ClusterAnswers): Pick<ServerStatus, "configuration"> =>
-  decidingStatus(answeredStatuses(answers), answers.leader) ?? nobody
+  decidingStatus(currentStatuses(answers), answers.leader) ?? nobody

@@ -332,14 +332,16 @@ const level = (leader: ServerStatus): Findings => [
 /** Returns all problems of a cluster, the most serious one first. */
 export const judge = (answers: Answers): Findings => {
   const { leader, servers } = answers
-  const statuses = ClusterHealth.answeredStatuses(answers)
+  const statuses = ClusterHealth.currentStatuses(answers)
   const timed = statuses.filter(({ electionTimeoutMsMin }) => electionTimeoutMsMin !== undefined)
   const trip = slowestRoundTrip(answers)
   return [
+    ...Availability.removals(answers),
     ...Availability.leadership(answers),
     ...fullDisks(answers, statuses),
     ...stalledCommits(statuses),
     ...differences("clusters", statuses, ({ clusterId }) => clusterId),
+    ...Availability.refusals(answers),
     ...Availability.silence(answers),
     ...Availability.notStoring(answers),
     ...(leader === undefined ? [] : oldLeaders(statuses, leader)),

@@ -18,6 +18,7 @@ import * as BackupProblems from "./BackupProblems.ts"
 import * as ChangeProblems from "./ChangeProblems.ts"
 import * as ConsumerProblems from "./ConsumerProblems.ts"
 import { lagEntriesWarn } from "./FollowerLag.ts"
+import * as RefusalProblems from "./RefusalProblems.ts"
 import * as UnfitProblems from "./UnfitProblems.ts"
 import * as VersionProblems from "./VersionProblems.ts"
 
@@ -202,6 +203,7 @@ export const problems = {
     text: "{servers} {have} forgotten acknowledged entries, and may not come back{outlook}",
     advice: "start a server with a new id and --join, and then run titan member replace {old} NEW=URL"
   },
+  ...RefusalProblems.problems,
   notStoring: {
     ...warn("servers", "behind"),
     text: "{servers} {have} kept entries waiting{for}{outlook}",

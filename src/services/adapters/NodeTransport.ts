@@ -2,7 +2,7 @@
  * Adapts a program's `Transport` for its node: fills in defaults, and separates notes from Raft.
  */
 import * as Effect from "effect/Effect"
-import { constFalse, constVoid } from "effect/Function"
+import { constFalse, constUndefined, constVoid } from "effect/Function"
 import type * as Scope from "effect/Scope"
 import type { NodeId } from "../../domain/NodeId.ts"
 import { bound } from "../composition/BoundService.ts"
@@ -71,6 +71,9 @@ export const adapt = (given: Service): NodeTransport => {
     useGrace: transport.useGrace?.bind(transport) ?? constVoid,
     useLevels: transport.useLevels?.bind(transport) ?? constVoid,
     refuseDisk: transport.refuseDisk?.bind(transport) ?? (() => Effect.void),
+    useView: transport.useView?.bind(transport) ?? constVoid,
+    refusedPeers: transport.refusedPeers?.bind(transport) ?? (() => []),
+    removedBy: transport.removedBy?.bind(transport) ?? constUndefined,
     isNew: transport.isNew?.bind(transport) ?? constFalse,
     isWaiting: transport.isWaiting?.bind(transport),
     traffic: transport.traffic?.bind(transport) ?? (() => []),

@@ -15,6 +15,12 @@ export const phrases = {
 export const peerReason = (message: string): "SameClusterId" | undefined =>
   message.includes(phrases.sameClusterId) ? "SameClusterId" : undefined
 
+/** Never change this phrase either, because a status has only the text of a refusal. */
+export const stillJoining = "is still joining its cluster"
+
+/** Returns true if a peer's refusal ends by itself, because the peer has only just joined. */
+export const isPassingRefusal = (message: string): boolean => message.includes(stillJoining)
+
 /** Returns the problem that has interrupted a subscription, if the message advises a new one. */
 export const interruptionIn = (message: string): string | undefined => {
   const end = message.indexOf(phrases.subscribe)

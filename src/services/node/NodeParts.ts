@@ -13,6 +13,7 @@ import { FeatureLevels } from "./cluster/FeatureLevels.ts"
 import { HandOvers } from "./cluster/HandOvers.ts"
 import { Leadership, runMachineWork } from "./cluster/Leadership.ts"
 import * as NewServer from "./cluster/NewServer.ts"
+import * as Refusals from "./cluster/Refusals.ts"
 import { UpgradeHold } from "./cluster/UpgradeHold.ts"
 import { Comparisons } from "./comparisons/Comparisons.ts"
 import { PacedWrites } from "./Fairness.ts"
@@ -197,6 +198,7 @@ export const list = (parts: NodeParts, { propose }: NodeRequests): ReadonlyArray
     parts.comparisons,
     parts.newServer,
     WaitingJoins.make(parts, parts.compactor),
+    Refusals.make(parts),
     refusingNewCluster(parts.machine),
     parts.memory,
     { loops: [runMachineWork(parts.machine, parts.leadership, { propose, clusterId, now, clockDriftPercentMax })] },

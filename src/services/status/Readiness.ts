@@ -10,6 +10,7 @@
  */
 import * as Configuration from "../../domain/Configuration.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
+import { removedText } from "../text/RemovedServers.ts"
 import { duration, listed } from "../text/Wording.ts"
 import type { ContactProblem } from "../Transport.ts"
 import { hasLasted } from "./LeaderlessClock.ts"
@@ -99,7 +100,7 @@ export const describeLeaderless = (status: Status, nameOf?: (id: NodeId) => stri
 
 /**
  * Returns a sentence for a server that others refuse, or "". A server that was down when it was
- * removed doesn't know it. The others then refuse it.
+ * removed doesn't learn it from servers of earlier versions, which may refuse it.
  */
 export const refusalAdvice = ({ id, lastLogIndex, peers }: Status): string => {
   if (!peers.some(({ problem }) => problem === "Unwanted")) return ""
@@ -111,6 +112,7 @@ export const refusalAdvice = ({ id, lastLogIndex, peers }: Status): string => {
 
 const leader = (status: Status): Check => {
   const { electionTimeoutMsMax, id, leaderId, leaderless, role, term } = status
+  if (status.removedBy !== undefined) return check("leader", "no leader contacts a server that was removed", "")
   if (leaderId !== undefined) {
     return check("leader", undefined, `${leaderId === id ? "this server" : leaderId} leads in term ${term}`)
   }
@@ -121,12 +123,12 @@ const leader = (status: Status): Check => {
   return check("leader", `${found}; ${id} is a ${role.toLowerCase()} in term ${term}${refusalAdvice(status)}`, "")
 }
 
-const membership = ({ configuration, id }: Status): Check => {
+const membership = ({ configuration, id, removedBy }: Status): Check => {
   const problem = Configuration.isUnknown(configuration)
     ? `${id} is waiting to be added to its cluster`
-    : Configuration.isMember(configuration, id)
+    : Configuration.isMember(configuration, id) && removedBy === undefined
     ? undefined
-    : `${id} was removed from its cluster. Stop it; to use this machine again, start a server with a new id, an empty data directory and --join`
+    : removedText(id)
   return check("member", problem, `${id} is a ${Configuration.isVoter(configuration, id) ? "voter" : "learner"}`)
 }
 

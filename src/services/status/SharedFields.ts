@@ -182,6 +182,10 @@ export const sharedFields = {
   timeline: Schema.optionalKey(Schema.String),
   /** The ends of the members' disk ids, by which clients know a cluster and its survivors. */
   diskMarks: Schema.optionalKey(Schema.Array(Schema.String)),
+  /** On a leader: the followers that report a refused call to another member, `peer`. */
+  refusals: Schema.optionalKey(Schema.Array(Schema.Struct({ id: Schema.String, peer: Schema.String }))),
+  /** Present if the cluster has removed this server in its absence: the server that has told it. */
+  removedBy: Schema.optionalKey(Schema.String),
   /** The voters whose memory has no room for growth, if there are any. */
   withoutMemory: Schema.optionalKey(Schema.Array(Schema.String)),
   /** The state machines beside the store that report their status, such as SQL databases. */

@@ -50,6 +50,12 @@ const refused = Effect.fnUntraced(function*(directory: string, nodeId?: string) 
 })
 
 describe("the file of known disks", () => {
+  it.live("keeps the indices from which disks count", () =>
+    Effect.gen(function*() {
+      const known = { ...knowing("n2"), since: new Map([["n1", 2 ** 45], ["n3", 57]]) }
+      assert.deepStrictEqual(yield* knownIn(yield* remembering(known)), known)
+    }))
+
   it.live("has the old or the new contents after a crash at any point, and the new ones once acknowledged", () =>
     Effect.gen(function*() {
       const directory = yield* remembering(knowing("n2"))

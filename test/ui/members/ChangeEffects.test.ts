@@ -26,6 +26,7 @@ const describeChange = (before: Voters, after: Voters) => describeVoters({ befor
 
 describe("Effects", () => {
   it("says that members can't change without a leader, instead of how many may fail", () => {
+    assert.include(describeQuorum(5, true, [["n4", "n5"]]), "some refuse each other, so 1 may fail")
     assert.strictEqual(describeQuorum(3, true), "2 of 3 voters must run, so 1 may fail.")
     assert.strictEqual(
       describeQuorum(3, false),

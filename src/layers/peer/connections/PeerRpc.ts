@@ -71,16 +71,26 @@ export class Refused extends Schema.TaggedError<Refused>()("Refused", {
    * Present if another process has the caller's disk, or if that disk has forgotten entries. True
    * if the caller is the copy.
    */
-  isCopy: Schema.optionalKey(Schema.Boolean)
+  isCopy: Schema.optionalKey(Schema.Boolean),
+  /** If the caller's disk is refused: the index from which the known one counts. */
+  since: Schema.optionalKey(Schema.Int),
+  /** If the caller's disk is refused: true if the called server leads. */
+  isLeader: Schema.optionalKey(Schema.Boolean)
 }) {}
 
 const Disks = Schema.Array(Schema.Tuple([Schema.String, Schema.String]))
+
+/** The log index from which the disk of each id counts, the sender's too (`DiskReports.ts`). */
+const Since = Schema.Array(Schema.Tuple([Schema.String, Schema.Int]))
 
 /** The answer to an accepted caller. */
 export const Welcome = Schema.Struct({
   /** The disk of the called server. */
   diskId: Schema.optionalKey(Schema.String),
   disks: Schema.optionalKey(Disks),
+  since: Schema.optionalKey(Since),
+  /** The called server's commit index, if the caller is no member there or later (`Removal.ts`). */
+  absentAt: Schema.optionalKey(Schema.Int),
   /** Absent if the called server knows no configuration yet. */
   isMember: Schema.optionalKey(Schema.Boolean),
   standing: Schema.optionalKey(MemberState),
@@ -117,6 +127,9 @@ export class Hello extends Rpc.make("Hello", {
     diskId: Schema.optionalKey(Schema.String),
     /** The disk that the caller has met under the name of each server. */
     disks: Schema.optionalKey(Disks),
+    since: Schema.optionalKey(Since),
+    /** True if the caller leads. */
+    isLeader: Schema.optionalKey(Schema.Boolean),
     /** The standing of the caller. */
     standing: Schema.optionalKey(MemberState),
     /** The feature level that the caller supports; absent for 0. */

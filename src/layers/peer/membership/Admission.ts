@@ -56,15 +56,17 @@ export class Admission {
     if (hasAdmitted) this.#admittedBy.set(peer, true)
   }
 
-  /**
-   * Returns true if enough answers have arrived to take part. Members without an address are not
-   * waited for.
-   */
+  /** Returns true if every other member was called, except those without an address. */
+  hasCalledAll(canBeCalled: (id: NodeId) => boolean): boolean {
+    return Configuration.members(this.#configuration).every((id) =>
+      id === this.#id || this.#called.has(id) || !canBeCalled(id)
+    )
+  }
+
+  /** Returns true if enough answers have arrived to take part. */
   isDue(canBeCalled: (id: NodeId) => boolean): boolean {
     return this.#gate === "asking" && tally(this.#configuration, this.#admittedBy) === "won" &&
-      Configuration.members(this.#configuration).every((id) =>
-        id === this.#id || this.#called.has(id) || !canBeCalled(id)
-      )
+      this.hasCalledAll(canBeCalled)
   }
 
   open(): void {

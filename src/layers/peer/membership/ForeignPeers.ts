@@ -1,10 +1,12 @@
 /** Recognizes servers of another cluster that has the same id, by the disks that they have met. */
 import type { NodeId } from "../../../domain/NodeId.ts"
+import { stillJoining } from "../../../services/errors/ReleasedTexts.ts"
 import type { DiskId, Identity } from "../../../services/Storage.ts"
 import * as ClusterMismatch from "../ClusterMismatch.ts"
 import type * as PeerRpc from "../connections/PeerRpc.ts"
 import type { Addresses } from "./Addresses.ts"
-import { type PeerDisks, validDisks } from "./PeerDisks.ts"
+import { validDisks } from "./DiskReports.ts"
+import type { PeerDisks } from "./PeerDisks.ts"
 
 /** This server's knowledge of its cluster. */
 interface Known {
@@ -49,7 +51,7 @@ export const foreignProblem = (
   if (own !== "Member" || isVoter || mayBeNew || isKnown) return undefined
   // A server that is catching up has met nobody yet, which proves nothing about `peer`.
   if (known.disks.known.size === 0 && !configuration.voters.includes(known.id)) {
-    return `${known.id} is still joining its cluster, and does not know ${peer} yet. This passes by itself once ${known.id} has caught up with the leader`
+    return `${known.id} ${stillJoining}, and does not know ${peer} yet. This passes by itself once ${known.id} has caught up with the leader`
   }
   const { clusterId } = known.identity
   if (standing === "Member") return ClusterMismatch.sameId(peer, voters, { clusterId, id: known.id })

@@ -16,14 +16,17 @@
  * spreads with the reports about disks.
  *
  * Only members are remembered, because the promises of other servers do not count. A server that
- * leaves the configuration for good is forgotten, and may be added again.
+ * leaves the configuration for good is forgotten, and may be added again. `DiskReports.ts` explains
+ * how a server that has missed this learns of the new disk.
  */
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Semaphore from "effect/Semaphore"
-import { isNodeId, type NodeId } from "../../../domain/NodeId.ts"
-import { type DiskId, isDiskId, type KnownDisks, type Storage, type StorageError } from "../../../services/Storage.ts"
+import type { LogIndex } from "../../../domain/Entry.ts"
+import type { NodeId } from "../../../domain/NodeId.ts"
+import type { DiskId, KnownDisks, Storage, StorageError } from "../../../services/Storage.ts"
 import { forgottenEntriesText } from "../../../services/text/ForgottenEntries.ts"
+import { type Report, sinceOf } from "./DiskReports.ts"
 
 /** A server has another disk than before. `message` says what that means and what to do. */
 export class OtherDisk extends Data.TaggedError("OtherDisk")<{
@@ -51,12 +54,18 @@ const lostDiskText = (id: NodeId, by: NodeId): string =>
   `come back under the same id. Run titan member replace ${id} NEW=URL, with a new server under a new id that runs with --join; or, where its old data is in another ` +
   `directory, start it with that (--data-dir). But if another server runs as ${id}, leave that one as it is, and give the second one an id of its own`
 
-/** An upper bound on the servers of a cluster. */
-const reportedDisksMax = 1024
+/** The circumstances in which a server has reported its disks. */
+export interface Source {
+  readonly id: NodeId
+  readonly diskId: DiskId
+  /** This server's own disk. */
+  readonly own: DiskId
+  /** The index of this server's latest configuration. */
+  readonly configurationIndex: LogIndex
+}
 
-/** Returns the valid entries of another server's report about disks. */
-export const validDisks = (disks: ReadonlyArray<readonly [NodeId, DiskId]> = []): ReadonlyMap<NodeId, DiskId> =>
-  new Map(disks.slice(0, reportedDisksMax).filter(([id, diskId]) => isNodeId(id) && isDiskId(diskId)))
+const isSameMap = <V>(a: ReadonlyMap<NodeId, V>, b: ReadonlyMap<NodeId, V>): boolean =>
+  a.size === b.size && [...a].every(([id, value]) => b.get(id) === value)
 
 export class PeerDisks {
   readonly #id: NodeId
@@ -66,6 +75,8 @@ export class PeerDisks {
   readonly #isNew: () => boolean
   readonly #tentative = new Set<NodeId>()
   #known: KnownDisks
+  /** The index of this server's first snapshot, which counts before it is written. */
+  #joinedAt = 0
 
   constructor(
     id: NodeId,
@@ -89,6 +100,16 @@ export class PeerDisks {
     return this.#known.disks
   }
 
+  /** The index from which the disk of each id counts, this server's too. */
+  get since(): ReadonlyMap<NodeId, LogIndex> {
+    const since = new Map(this.#known.since)
+    return this.#joinedAt > (since.get(this.#id) ?? 0) ? since.set(this.#id, this.#joinedAt) : since
+  }
+
+  sinceOf(id: NodeId): LogIndex {
+    return this.since.get(id) ?? 0
+  }
+
   /** Returns true if another disk may still replace the known one of `id`. */
   isTentative(id: NodeId): boolean {
     return this.#isNew() && this.#tentative.has(id)
@@ -110,6 +131,37 @@ export class PeerDisks {
   }
 
   /**
+   * Adopts the parts of a report that count from a later index than this server's knowledge. They
+   * replace a known disk only if both servers belong to one cluster, because the indices of another
+   * cluster with the same id mean nothing here.
+   */
+  update(report: Report, { configurationIndex, diskId, id, own }: Source): Effect.Effect<void, StorageError> {
+    return this.#oneByOne(() => {
+      const isRelated = this.haveMet(id, diskId, report.disks, own)
+      const disks = new Map(this.known)
+      const since = new Map(this.since)
+      for (const [one, index] of report.since) {
+        if (index <= (since.get(one) ?? 0)) continue
+        const its = one === id ? diskId : report.disks.get(one)
+        const met = disks.get(one)
+        if (one === this.#id) {
+          if (its === own) since.set(one, index)
+          continue
+        }
+        if (!this.#isMember(one) || !(isRelated || (met === undefined && this.#isMember(id)))) continue
+        // If this log has the addition, the known disk may be the new one.
+        if (its === undefined && met !== undefined && configurationIndex > index) continue
+        since.set(one, index)
+        if (its === undefined) disks.delete(one)
+        else if (met !== tombstoneOf(its)) disks.set(one, its)
+      }
+      if (!isSameMap(disks, this.known)) return this.#remember({ ...this.#known, disks, since })
+      // A server with a full disk must go on accepting the servers that it knows.
+      return isSameMap(since, this.since) ? Effect.void : Effect.ignore(this.#assume({ ...this.#known, since }))
+    })
+  }
+
+  /**
    * Remembers that `id` has this disk, if it is a member, and its report about members that are not
    * known yet or have forgotten entries. Returns once this is durable. Fails if `id` is known with
    * another disk. `isNewCaller`: `id` has called this server, and is new.
@@ -117,7 +169,7 @@ export class PeerDisks {
   meet(
     id: NodeId,
     diskId: DiskId,
-    others: ReadonlyMap<NodeId, DiskId> = new Map(),
+    report: Report = { disks: new Map(), since: new Map() },
     isNewCaller = false
   ): Effect.Effect<void, OtherDisk | StorageError> {
     return this.#oneByOne((): Effect.Effect<void, OtherDisk | StorageError> => {
@@ -131,12 +183,13 @@ export class PeerDisks {
         disks.set(id, diskId)
         if (isNewCaller) this.#tentative.add(id)
       }
-      for (const [one, its] of others) {
+      for (const [one, its] of report.disks) {
         const met = disks.get(one)
-        const isNews = met === undefined || its === tombstoneOf(met)
+        const isNews = (met === undefined && sinceOf(report, one) >= this.sinceOf(one)) ||
+          (met !== undefined && its === tombstoneOf(met))
         if (one !== this.#id && this.#isMember(one) && isNews) disks.set(one, its)
       }
-      const isSame = [...disks].every(([one, its]) => this.known.get(one) === its)
+      const isSame = isSameMap(disks, this.known)
       const confirm = isNewCaller ? Effect.void : Effect.sync(() => void this.#tentative.delete(id))
       return Effect.andThen(isSame ? Effect.void : this.#remember({ ...this.#known, disks }), confirm)
     })
@@ -160,18 +213,38 @@ export class PeerDisks {
     this.#oneByOne(() => this.isAdmitted ? Effect.void : this.#remember({ ...this.#known, isAdmitted: true }))
   )
 
+  /** Records that this server's disk counts from `index`, at once and even if the write fails. */
+  join(index: LogIndex): Effect.Effect<void, StorageError> {
+    this.#joinedAt = index
+    return this.#oneByOne(() => this.#remember({ ...this.#known, since: this.since }))
+  }
+
   /**
-   * Forgets the disks of all servers except those for which `isKept` returns true. If the write
-   * fails, they are known again after a restart, unless the names are gone from the configuration
-   * for good by then.
+   * Forgets the disks of all servers except those for which `isKept` returns true, and the former
+   * disks of the `added` ones. If the write fails, they are known again after a restart, unless the
+   * names are gone from the configuration for good by then.
    */
-  forget(isKept: (id: NodeId) => boolean): Effect.Effect<void, StorageError> {
+  forget(
+    isKept: (id: NodeId) => boolean,
+    added: ReadonlyMap<NodeId, LogIndex> = new Map()
+  ): Effect.Effect<void, StorageError> {
     return this.#oneByOne(() => {
       const disks = new Map([...this.known].filter(([id]) => isKept(id)))
-      if (disks.size === this.known.size) return Effect.void
-      this.#known = { ...this.#known, disks }
-      return this.#remember(this.#known)
+      const since = new Map([...this.since].filter(([id]) => id === this.#id || isKept(id)))
+      for (const [id, index] of added) {
+        if (id === this.#id || !this.#isMember(id) || index <= (since.get(id) ?? 0)) continue
+        disks.delete(id)
+        since.set(id, index)
+      }
+      const isSame = disks.size === this.known.size && isSameMap(since, this.since)
+      return isSame ? Effect.void : this.#assume({ ...this.#known, disks, since })
     })
+  }
+
+  /** Updates the memory at once, and then writes. */
+  #assume(next: KnownDisks): Effect.Effect<void, StorageError> {
+    this.#known = next
+    return this.#remember(next)
   }
 
   #oneByOne<A, E>(change: () => Effect.Effect<A, E>): Effect.Effect<A, E> {

@@ -5,26 +5,30 @@
  * (`ClusterDiscovery.ts`).
  */
 import * as Clock from "effect/Clock"
-import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
-import * as Exit from "effect/Exit"
 import * as Schedule from "effect/Schedule"
 import type * as Scope from "effect/Scope"
 import { addressProblem } from "../../../domain/Address.ts"
 import * as Configuration from "../../../domain/Configuration.ts"
 import type { NodeId } from "../../../domain/NodeId.ts"
 import { version } from "../../../services/status/ServerStatus.ts"
-import { type DiskId, type Identity, isDiskId, Storage, type StorageError } from "../../../services/Storage.ts"
+import { type DiskId, type Identity, isDiskId, Storage } from "../../../services/Storage.ts"
+import type { NodeView } from "../../../services/Transport.ts"
 import { DiskRefused, type OtherCluster, PeerInbox } from "../connections/PeerInbox.ts"
 import * as PeerRpc from "../connections/PeerRpc.ts"
 import { Addresses } from "./Addresses.ts"
 import { Admission } from "./Admission.ts"
 import { ClusterDiscovery, type EmptyLog } from "./ClusterDiscovery.ts"
+import { type Report, reportIn, sinceOf } from "./DiskReports.ts"
 import * as DuplicateId from "./DuplicateId.ts"
+import { withFailureLog } from "./FailedWrites.ts"
 import { foreignProblem } from "./ForeignPeers.ts"
-import { OtherDisk, otherDisk, PeerDisks, validDisks } from "./PeerDisks.ts"
+import { MemberChanges } from "./MemberChanges.ts"
+import { type Objection, OwnDisk } from "./OwnDisk.ts"
+import { OtherDisk, otherDisk, PeerDisks } from "./PeerDisks.ts"
 import { PeerLevels } from "./PeerLevels.ts"
 import { PeerProcesses } from "./PeerProcesses.ts"
+import { absenceOf, Removal } from "./Removal.ts"
 
 export interface PeerRegistry {
   readonly id: NodeId
@@ -39,6 +43,9 @@ export interface PeerRegistry {
   readonly isNew: () => boolean
   /** Returns true if this server has found a cluster that has to add it. */
   readonly isWaiting: () => boolean
+  readonly view: Options["view"]
+  /** Returns the server that has proved that the cluster has removed this one. */
+  readonly removedBy: () => NodeId | undefined
   /** Returns the introduction for a call to `to`. */
   readonly helloTo: (to: NodeId) => PeerRpc.Greeting
   /** Handles the welcome of `peer`, which was called. Returns once messages may be sent to it. */
@@ -74,6 +81,8 @@ interface Options {
   readonly absentVoterMs: number
   /** The URL at which this server serves clients of etcd, if it does. */
   readonly etcdUrl: string | undefined
+  /** Returns the state of the node, or `undefined` if the transport has no node. */
+  readonly view: () => NodeView | undefined
   /** Called when this server starts to take part. */
   readonly onAdmitted: () => void
   /**
@@ -97,31 +106,8 @@ interface Known extends Options {
   readonly admission: Admission
   readonly discovery: ClusterDiscovery
   readonly scope: Scope.Scope
-  readonly refused: Deferred.Deferred<never, DiskRefused>
-}
-
-/** Logs the first failed write of the known disks, and the first success after it. */
-const withFailureLog = (id: NodeId, { rememberDisks }: Pick<Storage["Service"], "rememberDisks">) => {
-  let isFailing = false
-  const failed = ({ message }: StorageError) =>
-    Effect.suspend(() => {
-      if (isFailing) return Effect.void
-      isFailing = true
-      const text =
-        "this server cannot write down the disks of the other servers: until it can, it refuses servers that it does not know, and takes no part if it is new; "
-        + "it tries again by itself"
-      return Effect.annotateLogs(Effect.logError(text), { node: id, problem: message })
-    })
-  const succeeded = Effect.suspend(() => {
-    if (!isFailing) return Effect.void
-    isFailing = false
-    return Effect.annotateLogs(Effect.logInfo("this server can write down the disks of the other servers again"), {
-      node: id
-    })
-  })
-  const said: Storage["Service"]["rememberDisks"] = (known) =>
-    rememberDisks(known).pipe(Effect.tapError(failed), Effect.tap(succeeded))
-  return { rememberDisks: said }
+  readonly ownDisk: OwnDisk
+  readonly removal: Removal
 }
 
 /** Starts to take part as soon as the admission is durable, however long that takes. */
@@ -143,6 +129,7 @@ const admit = (known: Known): Effect.Effect<unknown> =>
 const decide = (known: Known): Effect.Effect<unknown> =>
   Effect.suspend(() => {
     const mayBegin = known.discovery.decide()
+    known.ownDisk.reconsider()
     return mayBegin && known.admission.isDue((one) => known.addresses.of(one) !== undefined)
       ? admit(known)
       : Effect.void
@@ -160,18 +147,21 @@ const onCalled = (known: Known, peer: NodeId, hasAdmitted: boolean): Effect.Effe
 const isReportTrusted = ({ addresses }: Known, peer: NodeId): boolean =>
   Configuration.isUnknown(addresses.configuration) || addresses.isMember(peer)
 
-const stop = ({ admission, refused }: Known, error: DiskRefused): void => {
-  admission.shut()
-  Deferred.doneUnsafe(refused, Exit.fail(error))
+/** Handles a refusal by `peer`, which knows another disk or process under this server's name. */
+const onOwnDiskRefused = (known: Known, peer: NodeId, objection: Objection): void => {
+  if (isReportTrusted(known, peer)) known.ownDisk.onObjection(objection)
 }
 
-/**
- * Handles a refusal by `peer`, which knows another disk or process under this server's name. A copy
- * stops in every life, because it could take part as soon as the original restarts.
- */
-const onOwnDiskRefused = (known: Known, peer: NodeId, message: string, isCopy?: boolean): void => {
-  if (!(isCopy ?? known.admission.isFirstLife) || !isReportTrusted(known, peer)) return
-  stop(known, new DiskRefused({ message, ...(isCopy === true ? { isCopy } : {}) }))
+/** Returns the field that tells another server whether this one leads. */
+const leadership = ({ id, view }: Known): { readonly isLeader?: boolean } => {
+  const node = view()
+  return node === undefined ? {} : { isLeader: node.leaderId === id }
+}
+
+/** Returns the fields of `Hello` and its answer that report the known disks. */
+const ownReport = ({ addresses, disks, id, reportedDisks }: Known): Pick<PeerRpc.Welcome, "disks" | "since"> => {
+  const since = [...disks.since].filter(([one]) => one === id || addresses.isMember(one))
+  return { disks: reportedDisks(), ...(since.length === 0 ? {} : { since }) }
 }
 
 /**
@@ -184,7 +174,7 @@ const refuseOwnId = (known: Known): PeerRegistry["refuseOwnId"] => (hello) => {
     return refuse("Target", `this is ${known.id}, not "${hello.to}": ${known.id} itself listens at that address`)
   }
   const message = DuplicateId.ownIdAt(hello, isSameProcess)
-  if (isSameProcess) stop(known, new DiskRefused({ message }))
+  if (isSameProcess) known.ownDisk.stop(new DiskRefused({ message }))
   return refuse("Target", message)
 }
 
@@ -194,16 +184,20 @@ const remember = (
   peer: NodeId,
   diskId: DiskId,
   whose: "CallerDisk" | "CalledDisk",
-  others?: ReadonlyMap<NodeId, DiskId>,
+  report: Report = reportIn({}),
   isNewCaller = false
-): Effect.Effect<void, PeerRpc.Refused> =>
-  Effect.mapError(
-    known.disks.meet(peer, diskId, isReportTrusted(known, peer) ? others : undefined, isNewCaller),
-    (error) =>
+): Effect.Effect<void, PeerRpc.Refused> => {
+  const { disks, identity, view } = known
+  const configurationIndex = view()?.configurations.latestIndex ?? 0
+  return disks.update(report, { id: peer, diskId, own: identity.diskId, configurationIndex }).pipe(
+    Effect.andThen(disks.meet(peer, diskId, isReportTrusted(known, peer) ? report : undefined, isNewCaller)),
+    Effect.mapError((error) =>
       error instanceof OtherDisk
         ? new PeerRpc.Refused({ reason: whose, message: error.message, ...(error.isCopy ? { isCopy: true } : {}) })
         : refuse("NotRemembered", `${known.id} could not write down which disk ${peer} has: ${error.message}`)
+    )
   )
+}
 
 /** Returns "Member" if this server knows its cluster and can answer for it. */
 const findMemberState = ({ addresses, discovery }: Pick<Known, "addresses" | "discovery">): PeerRpc.MemberState =>
@@ -218,28 +212,46 @@ const rememberCaller = Effect.fnUntraced(function*(known: Known, hello: PeerRpc.
     known.processes.metCopy(from, copy)
     return yield* refusal
   }
-  yield* Effect.mapError(
-    remember(known, from, diskId, "CallerDisk", validDisks(hello.disks), hello.standing === "New"),
-    (refusal) => other !== undefined && refusal.reason === "CallerDisk" ? DuplicateId.takenId(from, other.url) : refusal
-  )
+  const report = reportIn(hello)
+  yield* Effect.mapError(remember(known, from, diskId, "CallerDisk", report, hello.standing === "New"), (refusal) => {
+    if (refusal.reason !== "CallerDisk") return refusal
+    const { isCopy, message } = other === undefined ? refusal : DuplicateId.takenId(from, other.url)
+    const isRelated = known.disks.haveMet(from, diskId, report.disks, known.identity.diskId)
+    const since = isRelated ? known.disks.sinceOf(from) : 0
+    return new PeerRpc.Refused({
+      reason: "CallerDisk",
+      message,
+      ...(isCopy && { isCopy }),
+      since,
+      ...leadership(known)
+    })
+  })
 })
+
+/** Refuses a caller that knows another disk under this server's name, except a former one. */
+const checkOwnDisk = (known: Known, hello: PeerRpc.Greeting): PeerRpc.Refused | undefined => {
+  const { disks, id, identity: { diskId } } = known
+  const report = reportIn(hello)
+  const reported = report.disks.get(id) ?? diskId
+  if (reported === diskId) return undefined
+  const { isCopy, message } = otherDisk(id, diskId, hello.from, reported)
+  const since = sinceOf(report, id)
+  if (isCopy === undefined && since < disks.sinceOf(id)) return undefined
+  onOwnDiskRefused(known, hello.from, { message, isCopy, since, isLeader: hello.isLeader })
+  return refuse("CalledDisk", message)
+}
 
 const greet = (known: Known): PeerRegistry["greet"] =>
   Effect.fnUntraced(function*(hello, diskId) {
-    const { addresses, id, identity, levels } = known
+    const { addresses, identity, levels } = known
     const { from } = hello
-    const others = validDisks(hello.disks)
     const problem = foreignProblem(known, findMemberState(known), from, diskId, hello)
     // Refuses before the peer's disk is remembered. Otherwise the next call would come from a known
     // disk.
     if (problem !== undefined && addresses.isMember(from)) return yield* refuse("ClusterId", problem)
     yield* rememberCaller(known, hello, diskId)
-    const reported = others.get(id) ?? identity.diskId
-    if (reported !== identity.diskId) {
-      const { isCopy, message } = otherDisk(id, identity.diskId, from, reported)
-      onOwnDiskRefused(known, from, message, isCopy)
-      return yield* refuse("CalledDisk", message)
-    }
+    const ownProblem = checkOwnDisk(known, hello)
+    if (ownProblem !== undefined) return yield* ownProblem
     if (problem !== undefined) return yield* refuse("ClusterId", problem)
     const tooLow = levels.refusalOf(from, hello.level)
     if (tooLow !== undefined && addresses.isMember(from)) return yield* tooLow
@@ -249,7 +261,7 @@ const greet = (known: Known): PeerRegistry["greet"] =>
     const said = {
       diskId: identity.diskId,
       processId: known.processes.own,
-      disks: known.reportedDisks(),
+      ...ownReport(known),
       standing,
       ...levels.welcome,
       version,
@@ -257,16 +269,18 @@ const greet = (known: Known): PeerRegistry["greet"] =>
     }
     return Configuration.isUnknown(configuration) || standing === "Waiting"
       ? said
-      : { ...said, isMember: addresses.isMember(from), voters: configuration.voters }
+      : { ...said, isMember: addresses.isMember(from), voters: configuration.voters, ...absenceOf(from, known.view()) }
   })
 
 const onWelcome = (known: Known): PeerRegistry["onWelcome"] =>
   Effect.fnUntraced(function*(peer, welcome) {
-    const { diskId = "", disks } = welcome
+    const { diskId = "" } = welcome
     if (!isDiskId(diskId)) return yield* refuse("Malformed", `${peer} did not say which disk it has`)
     const foreign = foreignProblem(known, findMemberState(known), peer, diskId, welcome, welcome.voters)
     if (foreign !== undefined) return yield* refuse("ClusterId", foreign)
-    yield* remember(known, peer, diskId, "CalledDisk", validDisks(disks))
+    yield* remember(known, peer, diskId, "CalledDisk", reportIn(welcome))
+    if (welcome.standing === "Member") known.ownDisk.accepted()
+    yield* known.removal.record(peer, welcome.absentAt)
     const tooLow = known.levels.problemWith(peer, welcome.level)
     if (tooLow !== undefined) return yield* tooLow
     const problem = known.discovery.record(peer, welcome, known.addresses.own())
@@ -277,52 +291,25 @@ const onWelcome = (known: Known): PeerRegistry["onWelcome"] =>
 const onFailure = (known: Known): PeerRegistry["onFailure"] => (peer, refusal) =>
   Effect.suspend(() => {
     known.processes.called(peer)
-    if (refusal?.reason === "CallerDisk") onOwnDiskRefused(known, peer, refusal.message, refusal.isCopy)
+    if (refusal?.reason === "CallerDisk") onOwnDiskRefused(known, peer, refusal)
     if (refusal?.reason === "ClusterId") known.discovery.recordOtherCluster(peer, refusal)
-    return onCalled(known, peer, false)
+    // A later disk of this id shows that this one was removed.
+    return Effect.andThen(known.removal.record(peer, refusal?.since), onCalled(known, peer, false))
   })
-
-/**
- * Successive configurations: the previous one, the one now in force, and the latest committed one.
- */
-interface Changed {
-  readonly before: Configuration.Configuration
-  readonly next: Configuration.Configuration
-  readonly committed: Configuration.Configuration
-  /** Members that were not removed in between, according to the log. */
-  readonly stayed: ReadonlyArray<NodeId>
-}
-
-/**
- * Returns true if a name still stands for the same server: it was not removed for good, nor removed
- * and added again (the removal was committed first). A member that stayed may have moved. If the
- * log does not show the changes in between, a different address means that the name was removed and
- * added again.
- */
-const isSameServer = (one: NodeId, { before, committed, next, stayed }: Changed): boolean => {
-  if (stayed.includes(one)) return true
-  const address = before.addresses.get(one)
-  const latest = next.addresses.get(one)
-  if (address !== undefined && latest !== undefined && address !== latest) return false
-  const wasThere = Configuration.isUnknown(before) || Configuration.isMember(before, one)
-  return Configuration.isMember(committed, one) || (wasThere && Configuration.isMember(next, one))
-}
-
-const forgetRemoved = (known: Known, changed: Changed) =>
-  Effect.ignore(known.disks.forget((one) => isSameServer(one, changed)))
 
 const reconfigure = (known: Known): PeerRegistry["reconfigure"] => {
   const { addresses, admission, discovery } = known
+  const changes = new MemberChanges(known.id, known.disks)
   let hasBegun = false
   return Effect.fnUntraced(function*(next, committed, stayed = [], empty = undefined) {
     // Keeps the list until the cluster is known, because it has the addresses of the servers that
     // may add this one.
-    if (discovery.standing !== undefined && Configuration.isUnknown(next)) return
+    if (discovery.standing !== undefined && Configuration.isUnknown(next)) return changes.skip(known.view())
     const { configuration: before } = addresses
     addresses.reconfigure(next)
     // Not awaited, because the node's turns must go on while its disk is slow. Disks that are met
     // later are written later.
-    yield* Effect.forkIn(forgetRemoved(known, { before, next, committed, stayed }), known.scope, {
+    yield* Effect.forkIn(changes.record({ before, next, committed, stayed }, known.view()), known.scope, {
       startImmediately: true
     })
     if (hasBegun) {
@@ -339,7 +326,7 @@ const reconfigure = (known: Known): PeerRegistry["reconfigure"] => {
 }
 
 const helloTo = (known: Known): PeerRegistry["helloTo"] => (to) => {
-  const { addresses, id, identity, levels, reportedDisks } = known
+  const { addresses, id, identity, levels } = known
   const own = addresses.own()
   // Leaves out an address such as 0.0.0.0, with which others would call their own machine.
   const url = own === undefined || addressProblem(own) !== undefined ? undefined : own
@@ -351,7 +338,8 @@ const helloTo = (known: Known): PeerRegistry["helloTo"] => (to) => {
     ...(url === undefined ? {} : { url }),
     diskId: identity.diskId,
     processId: known.processes.own,
-    disks: reportedDisks(),
+    ...ownReport(known),
+    ...leadership(known),
     standing: findMemberState(known),
     ...levels.announced
   }
@@ -366,6 +354,14 @@ export const make = Effect.fnUntraced(function*(options: Options) {
   const isMember = (one: NodeId): boolean => addresses.isMember(one)
   const isNew = (): boolean => discovery.standing === "New"
   const disks = new PeerDisks(id, storage.knownDisks, withFailureLog(id, storage), isMember, isNew)
+  const admission = new Admission(id, disks.isAdmitted)
+  const ownDisk = new OwnDisk({
+    admission,
+    standing: () => findMemberState({ addresses, discovery }),
+    since: () => disks.sinceOf(id),
+    hasLeader: () => options.view()?.leaderId !== undefined,
+    hasAskedAll: () => admission.hasCalledAll((one) => addresses.of(one) !== undefined)
+  })
   const known: Known = {
     ...options,
     reportedDisks: () => [...disks.known].filter(([one]) => isMember(one) && !disks.isTentative(one)),
@@ -373,11 +369,12 @@ export const make = Effect.fnUntraced(function*(options: Options) {
     addresses,
     levels,
     disks,
-    admission: new Admission(id, disks.isAdmitted),
+    admission,
     discovery,
     processes: new PeerProcesses(addresses, yield* Clock.Clock),
     scope: yield* Effect.scope,
-    refused: Deferred.makeUnsafe()
+    ownDisk,
+    removal: new Removal(id, options.view)
   }
   return {
     id,
@@ -389,6 +386,8 @@ export const make = Effect.fnUntraced(function*(options: Options) {
     isAdmitted: (peer) => known.discovery.mayTalkTo(peer) ?? known.admission.isOpen,
     isNew: () => known.discovery.standing !== undefined,
     isWaiting: () => known.discovery.standing === "Waiting",
+    view: options.view,
+    removedBy: () => known.removal.provedBy(),
     helloTo: helloTo(known),
     onWelcome: onWelcome(known),
     onFailure: onFailure(known),
@@ -401,7 +400,7 @@ export const make = Effect.fnUntraced(function*(options: Options) {
     },
     reconfigure: reconfigure(known),
     refuseDisk: (peer) => Effect.ignore(Effect.retry(disks.refuse(peer), Schedule.spaced(retryMs))),
-    diskRefused: Deferred.await(known.refused),
+    diskRefused: ownDisk.refused,
     standing: () => findMemberState(known),
     otherCluster: known.discovery.otherCluster
   } satisfies PeerRegistry

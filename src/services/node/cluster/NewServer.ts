@@ -12,6 +12,7 @@ import * as NodeState from "../../../domain/NodeState.ts"
 import * as Snapshot from "../../../domain/Snapshot.ts"
 import type { NodeTransport } from "../../adapters/NodeTransport.ts"
 import type { Recovered, Storage, StorageError } from "../../Storage.ts"
+import type { NodeView } from "../../Transport.ts"
 
 /** Returns whether this server has neither voted nor stored anything. */
 export const isPristine = ({ entries, hardState, prev, snapshot }: Recovered): boolean =>
@@ -64,17 +65,27 @@ export const make = Effect.fnUntraced(function*(
   } satisfies NewServer
 })
 
+const viewOf = (state: NodeState.NodeState): NodeView => ({
+  configurations: state.configuration,
+  snapshotIndex: state.snapshot.last.index,
+  commitIndex: state.commitIndex,
+  lastIndex: state.log.lastIndex,
+  leaderId: NodeState.knownLeader(state)
+})
+
 /**
  * Tells the transport who the members are. A new server may first have to find out which cluster it
  * belongs to.
  */
 export const introduce = Effect.fnUntraced(function*(
   storage: Pick<Storage["Service"], "begin">,
-  transport: Pick<NodeTransport, "isNew" | "reconfigure">,
-  state: NodeState.NodeState,
+  transport: Pick<NodeTransport, "isNew" | "reconfigure" | "useView">,
+  current: () => NodeState.NodeState,
   first: Configuration.Configuration,
   offer: (event: Event) => void
 ): Effect.fn.Return<void, StorageError> {
+  transport.useView(() => viewOf(current()))
+  const state = current()
   const { latest } = state.configuration
   const empty = state.log.lastIndex === 0 && !Configuration.isUnknown(latest)
     ? { hasWaited: Configuration.isUnknown(first) }

@@ -1,5 +1,6 @@
 /** Says in plain sentences what a change does, and whether it is safe. */
 import { majority } from "../../../domain/Quorum.ts"
+import { type Pair, spareDespite } from "../../../server/health/RefusedPairs.ts"
 import { listed } from "../../../services/text/Wording.ts"
 import type { MemberChange, Preview, Voters } from "./MemberChange.ts"
 
@@ -12,6 +13,8 @@ export interface Situation {
   readonly silent: ReadonlySet<string>
   /** The members that answer, but don't store entries. */
   readonly notStoring: ReadonlySet<string>
+  /** The voters that answer, but refuse each other. */
+  readonly refusing?: ReadonlyArray<Pair>
 }
 
 const numberWords = ["none", "1"]
@@ -46,11 +49,13 @@ export interface Verdict {
 }
 
 /** Judges how many servers may still fail after a change, without those that are down already. */
-export const judge = ({ after, before }: Preview, { notStoring, silent }: Situation): Verdict => {
+export const judge = ({ after, before }: Preview, { notStoring, refusing = [], silent }: Situation): Verdict => {
   const isDown = (id: string): boolean => silent.has(id) || notStoring.has(id)
   const down = after.voters.filter((id) => isDown(id) && before.voters.includes(id))
-  const spare = after.mayFail - down.length
-  const spareBefore = before.mayFail - before.voters.filter(isDown).length
+  const among = ({ voters }: Voters) =>
+    refusing.filter((pair) => pair.every((id) => voters.includes(id) && !isDown(id)))
+  const spare = spareDespite(among(after), after.mayFail - down.length)
+  const spareBefore = spareDespite(among(before), before.mayFail - before.voters.filter(isDown).length)
   const failure = down.length === 0 ? "one failure" : "one more failure"
   const verb = down.every((id) => silent.has(id)) ? "answer" : "store entries"
   const why = down.length === 0 ? "" : `${listed(down)} ${down.length === 1 ? "does" : "do"} not ${verb} now. `
@@ -121,11 +126,14 @@ export const doneText = (change: MemberChange): string => {
 }
 
 /** Example: "2 of 3 voters must run, so 1 may fail." */
-export const describeQuorum = (voters: number, hasLeader: boolean): string => {
+export const describeQuorum = (voters: number, hasLeader: boolean, refusing: ReadonlyArray<Pair> = []): string => {
   const needed = majority(voters)
   if (!hasLeader) {
     return `No server leads, so members can't be added or removed. ${needed} of ${voters} voters must run.`
   }
   if (voters === 1) return "The only voter must always run. With three, one may fail."
-  return `${needed} of ${voters} voters must run, so ${voters === needed ? "none" : voters - needed} may fail.`
+  const but = refusing.length === 0 ? "" : " and some refuse each other,"
+  return `${needed} of ${voters} voters must run,${but} so ${
+    inWords(spareDespite(refusing, voters - needed))
+  } may fail.`
 }

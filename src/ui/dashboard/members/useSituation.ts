@@ -1,5 +1,6 @@
 /** The members of the cluster as the page sees them now. */
 import * as ClusterHealth from "../../../server/health/ClusterHealth.ts"
+import { findPairs } from "../../../server/health/RefusedPairs.ts"
 import { databasesIn } from "../../../services/status/MachineStatus.ts"
 import type { Member, ServerStatus } from "../../../services/status/ServerStatus.ts"
 import { answering, toAnswers, toFound } from "../overview/Answers.ts"
@@ -32,6 +33,10 @@ export const useSituation = (): Members | undefined => {
     viewedFrom: view.viewedFrom,
     notStoring: new Set(
       members.map(({ id }) => id).filter((id) => isUp(id) && !ClusterHealth.isStoring(answers.leader, id))
+    ),
+    refusing: findPairs(
+      ClusterHealth.currentStatuses(answers),
+      members.filter(({ id, role }) => role === "voter" && isUp(id)).map(({ id }) => id)
     ),
     silent: new Set(members.map(({ id }) => id).filter((id) => id !== view.leader && !isUp(id)))
   }

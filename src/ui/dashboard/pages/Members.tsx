@@ -23,7 +23,9 @@ export const Members = (): VNode => {
     <section class="panel members" aria-labelledby="members-title">
       <div class="top">
         <h2 id="members-title">Members</h2>
-        {voters === 0 ? null : <span class="muted">{describeQuorum(voters, situation.leader !== null)}</span>}
+        {voters === 0
+          ? null
+          : <span class="muted">{describeQuorum(voters, situation.leader !== null, situation.refusing)}</span>}
         <button type="button" class="primary" onClick={() => choose("add")}>Add a server…</button>
       </div>
       <p role="status" class={result === "" ? "" : "notice ok"}>{result}</p>

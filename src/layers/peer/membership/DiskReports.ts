@@ -1,0 +1,56 @@
+/**
+ * Decides whose knowledge counts when two servers know different disks under one id.
+ *
+ * An id may be removed, and added again with another disk. A server that was down meanwhile still
+ * knows the former disk. So each id has a log index, `since`: no disk that had the id before that
+ * index counts any more. The higher index wins. It rises only in two ways, and a disk that was lost
+ * without a removal has neither:
+ *
+ * - A log shows that the id is added. The index is that of the configuration before, which is
+ *   committed and lacks the id.
+ * - A server that waited to be added installs its first snapshot, in which it does not vote. That
+ *   snapshot covers the removal of its former self (rule M8), and the index is the snapshot's.
+ */
+import * as Configuration from "../../../domain/Configuration.ts"
+import type { LogIndex } from "../../../domain/Entry.ts"
+import { isNodeId, type NodeId } from "../../../domain/NodeId.ts"
+import { type DiskId, isDiskId } from "../../../services/Storage.ts"
+import type * as PeerRpc from "../connections/PeerRpc.ts"
+
+/** The disks that a server knows, and the index from which each counts. An absent index is 0. */
+export interface Report {
+  readonly disks: ReadonlyMap<NodeId, DiskId>
+  readonly since: ReadonlyMap<NodeId, LogIndex>
+}
+
+export const sinceOf = ({ since }: Report, id: NodeId): LogIndex => since.get(id) ?? 0
+
+/** An upper bound on the servers of a cluster. */
+const reportedDisksMax = 1024
+
+/** Returns the valid entries of another server's report about disks. */
+export const validDisks = (disks: ReadonlyArray<readonly [NodeId, DiskId]> = []): ReadonlyMap<NodeId, DiskId> =>
+  new Map(disks.slice(0, reportedDisksMax).filter(([id, diskId]) => isNodeId(id) && isDiskId(diskId)))
+
+export const reportIn = ({ disks, since = [] }: Pick<PeerRpc.Welcome, "disks" | "since">): Report => ({
+  disks: validDisks(disks),
+  since: new Map(since.slice(0, reportedDisksMax).filter(([id, index]) => isNodeId(id) && index > 0))
+})
+
+/** Returns the ids that were added by the entries that only `after` has, each with its `since`. */
+export const additions = (before: Configuration.InForce, after: Configuration.InForce): ReadonlyMap<NodeId, LogIndex> =>
+  new Map(after.along.flatMap((one, i) => {
+    const previous = after.along[i - 1]
+    if (previous === undefined || before.along.includes(one)) return []
+    return Configuration.members(one.configuration)
+      .filter((id) => !Configuration.isMember(previous.configuration, id))
+      .map((id) => [id, previous.index] as const)
+  }))
+
+/**
+ * Returns true if `id` has waited to be added, and now has its first snapshot. A server that votes
+ * in that snapshot was not added, because an added server begins as a learner.
+ */
+export const hasJoined = (id: NodeId, before: Configuration.InForce, after: Configuration.InForce): boolean =>
+  Configuration.isUnknown(before.latest) && !Configuration.isUnknown(after.latest) &&
+  !Configuration.isVoter(after.along[0].configuration, id)

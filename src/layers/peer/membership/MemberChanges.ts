@@ -1,0 +1,68 @@
+/** Updates the known disks when this server's log changes the members. */
+import * as Effect from "effect/Effect"
+import * as Configuration from "../../../domain/Configuration.ts"
+import type { NodeId } from "../../../domain/NodeId.ts"
+import type { NodeView } from "../../../services/Transport.ts"
+import { additions, hasJoined } from "./DiskReports.ts"
+import type { PeerDisks } from "./PeerDisks.ts"
+
+/**
+ * Successive configurations: the previous one, the one now in force, and the latest committed one.
+ */
+interface Changed {
+  readonly before: Configuration.Configuration
+  readonly next: Configuration.Configuration
+  readonly committed: Configuration.Configuration
+  /** Members that were not removed in between, according to the log. */
+  readonly stayed: ReadonlyArray<NodeId>
+}
+
+/**
+ * Returns true if a name still stands for the same server: it was not removed for good, nor removed
+ * and added again (the removal was committed first). A member that stayed may have moved. If the
+ * log does not show the changes in between, a different address means that the name was removed and
+ * added again.
+ */
+const isSameServer = (one: NodeId, { before, committed, next, stayed }: Changed): boolean => {
+  if (stayed.includes(one)) return true
+  const address = before.addresses.get(one)
+  const latest = next.addresses.get(one)
+  if (address !== undefined && latest !== undefined && address !== latest) return false
+  const wasThere = Configuration.isUnknown(before) || Configuration.isMember(before, one)
+  return Configuration.isMember(committed, one) || (wasThere && Configuration.isMember(next, one))
+}
+
+export class MemberChanges {
+  readonly #id: NodeId
+  readonly #disks: PeerDisks
+  /** The node's configurations at the previous change. */
+  #seen: Configuration.InForce | undefined
+
+  constructor(id: NodeId, disks: PeerDisks) {
+    this.#id = id
+    this.#disks = disks
+  }
+
+  /** Records a change that leaves the transport's members as they are. */
+  skip(view: NodeView | undefined): void {
+    this.#seen = view?.configurations
+  }
+
+  /** Records a change. Returns the writes that follow from it. */
+  record(changed: Changed, view: NodeView | undefined): Effect.Effect<void> {
+    const disks = this.#disks
+    const before = this.#seen ?? view?.configurations
+    this.#seen = view?.configurations
+    if (view === undefined || before === undefined) {
+      return Effect.ignore(disks.forget((one) => isSameServer(one, changed)))
+    }
+    const { configurations, snapshotIndex } = view
+    // A server that catches up may know the new disk before its log removes the former one.
+    const isKept = (one: NodeId): boolean =>
+      isSameServer(one, changed) || disks.sinceOf(one) > configurations.latestIndex
+    const joined = snapshotIndex > 0 && hasJoined(this.#id, before, configurations)
+      ? disks.join(snapshotIndex)
+      : Effect.void
+    return Effect.andThen(Effect.ignore(disks.forget(isKept, additions(before, configurations))), Effect.ignore(joined))
+  }
+}

@@ -1,0 +1,85 @@
+/**
+ * Decides whether this server stops when another one knows a different disk under its name.
+ *
+ * A new disk is useless if the former one was lost without a removal, so its server stops. But the
+ * other server may have been down while the name was removed and added again. It must not stop the
+ * rightful member. So a server in its first life goes on in three situations:
+ *
+ * - Its own disk counts from a later index than the one that the other knows (`DiskReports.ts`).
+ * - It waits to be added, and the other does not lead. It has no rights until a leader adds it.
+ * - It is still asking the servers of its list, one of which may tell it to wait.
+ */
+import * as Deferred from "effect/Deferred"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import type { LogIndex } from "../../../domain/Entry.ts"
+import { DiskRefused } from "../connections/PeerInbox.ts"
+import type { MemberState } from "../connections/PeerRpc.ts"
+import type { Admission } from "./Admission.ts"
+
+/** Another server's refusal of this server's disk. */
+export interface Objection {
+  readonly message: string
+  /** Present if the disk has forgotten entries, or if another process has it. */
+  readonly isCopy?: boolean | undefined
+  /** The index from which the disk counts that the other server knows. */
+  readonly since?: LogIndex | undefined
+  /** `undefined` if the other server's program is too old to report it. */
+  readonly isLeader?: boolean | undefined
+}
+
+interface Own {
+  readonly admission: Admission
+  readonly standing: () => MemberState
+  readonly since: () => LogIndex
+  readonly hasLeader: () => boolean
+  /** Returns true if every server of the list has been called. */
+  readonly hasAskedAll: () => boolean
+}
+
+export class OwnDisk {
+  readonly #own: Own
+  readonly #refused = Deferred.makeUnsafe<never, DiskRefused>()
+  /** An objection that waits for the answers of the other servers. */
+  #pending: Objection | undefined
+  #isAccepted = false
+
+  constructor(own: Own) {
+    this.#own = own
+  }
+
+  /** Never succeeds. Fails when this server has to stop. */
+  get refused(): Effect.Effect<never, DiskRefused> {
+    return Deferred.await(this.#refused)
+  }
+
+  stop(error: DiskRefused): void {
+    this.#own.admission.shut()
+    Deferred.doneUnsafe(this.#refused, Exit.fail(error))
+  }
+
+  /** Records that a member of a cluster has answered a call of this disk. */
+  accepted(): void {
+    this.#isAccepted = true
+  }
+
+  /** A copy stops in every life, because it could take part as soon as the original restarts. */
+  onObjection(objection: Objection): void {
+    const { isCopy, isLeader, message, since = 0 } = objection
+    const own = this.#own
+    if (isCopy === true) return this.stop(new DiskRefused({ message, isCopy }))
+    if (isCopy === false || !own.admission.isFirstLife || since < own.since()) return
+    // An earlier version doesn't say whether it leads, so it is believed unless a member disagrees.
+    const isDecisive = isLeader ?? !(this.#isAccepted || own.hasLeader())
+    if (own.standing() === "Waiting" && !isDecisive) return
+    if (own.standing() === "New" && isLeader !== true && !own.hasAskedAll()) this.#pending = objection
+    else this.stop(new DiskRefused({ message }))
+  }
+
+  /** Judges a waiting objection again, because another server has answered. */
+  reconsider(): void {
+    const pending = this.#pending
+    this.#pending = undefined
+    if (pending !== undefined) this.onObjection(pending)
+  }
+}

@@ -1,0 +1,59 @@
+/**
+ * Tells a server that its cluster has removed it while it was down or cut off. Its own log never
+ * will, because no leader sends it entries any more.
+ *
+ * Another server names a committed index at which this server's disk was no member. That proves a
+ * removal only if it is beyond this server's latest configuration. So a server that was just added
+ * doesn't believe a member that lags behind.
+ */
+import * as Effect from "effect/Effect"
+import * as Configuration from "../../../domain/Configuration.ts"
+import type { LogIndex } from "../../../domain/Entry.ts"
+import type { NodeId } from "../../../domain/NodeId.ts"
+import { removedText } from "../../../services/text/RemovedServers.ts"
+import type { NodeView } from "../../../services/Transport.ts"
+
+/** Returns the field of a welcome that tells `caller` that it is no member. */
+export const absenceOf = (caller: NodeId, view: NodeView | undefined): { readonly absentAt?: LogIndex } => {
+  if (view === undefined) return {}
+  const { commitIndex, configurations } = view
+  const committed = Configuration.at(configurations, commitIndex).configuration
+  const mayBeMember = (one: Configuration.Configuration): boolean =>
+    Configuration.isUnknown(one) || Configuration.isMember(one, caller)
+  return mayBeMember(committed) || mayBeMember(configurations.latest) ? {} : { absentAt: commitIndex }
+}
+
+export class Removal {
+  readonly #id: NodeId
+  readonly #view: () => NodeView | undefined
+  #latest: { readonly by: NodeId; readonly index: LogIndex } | undefined
+
+  constructor(id: NodeId, view: () => NodeView | undefined) {
+    this.#id = id
+    this.#view = view
+  }
+
+  /**
+   * Returns the server that has proved the removal. The proof lapses when a leader takes this
+   * server back. A server with an empty log has never been a member.
+   */
+  provedBy(): NodeId | undefined {
+    const view = this.#view()
+    if (view === undefined || view.leaderId !== undefined || view.lastIndex === 0) return undefined
+    const { latest, latestIndex } = view.configurations
+    const { by, index = 0 } = this.#latest ?? {}
+    return index > latestIndex && Configuration.isMember(latest, this.#id) ? by : undefined
+  }
+
+  /** Records that this server's disk was no member at `index`, according to `by`. */
+  record(by: NodeId, index: LogIndex = 0): Effect.Effect<void> {
+    return Effect.suspend(() => {
+      if (index <= (this.#latest?.index ?? 0)) return Effect.void
+      const wasKnown = this.provedBy() !== undefined
+      this.#latest = { by, index }
+      return wasKnown || this.provedBy() === undefined
+        ? Effect.void
+        : Effect.annotateLogs(Effect.logWarning(removedText(this.#id)), { node: this.#id, peer: by, index })
+    })
+  }
+}

@@ -1,0 +1,42 @@
+/** Finds the members that refuse each other, and how many failures the cluster loses by that. */
+import { isPassingRefusal } from "../../services/errors/ReleasedTexts.ts"
+
+interface Peer {
+  readonly id: string
+  readonly problem: string | null | undefined
+  readonly reason: string | null | undefined
+}
+
+const isRefusing = ({ problem, reason }: Peer): boolean => problem === "Unwanted" && !isPassingRefusal(reason ?? "")
+
+/** The fields of a status that tell of refusals. */
+export interface Witness {
+  readonly id: string
+  readonly peers?: ReadonlyArray<Peer> | undefined
+  readonly refusals?: ReadonlyArray<{ readonly id: string; readonly peer: string }> | undefined
+}
+
+export type Pair = readonly [string, string]
+
+/** Returns each pair among `ids` once. One refused direction is enough, because Raft needs both. */
+export const findPairs = (witnesses: ReadonlyArray<Witness>, ids: ReadonlyArray<string>): ReadonlyArray<Pair> => {
+  const calls = witnesses.flatMap(({ id, peers = [], refusals = [] }) => [
+    ...refusals,
+    ...peers.flatMap((peer) => isRefusing(peer) ? [{ id, peer: peer.id }] : [])
+  ])
+  const isRefused = (from: string, to: string): boolean => calls.some(({ id, peer }) => id === from && peer === to)
+  return ids.flatMap((a, i) =>
+    ids.slice(i + 1).filter((b) => isRefused(a, b) || isRefused(b, a)).map((b): Pair => [a, b])
+  )
+}
+
+/**
+ * Returns how many of `spare` failures remain. Only voters that all accept each other are sure to
+ * elect a leader: a third server that reaches both sides may lack entries. So one server of each
+ * pair counts as failed.
+ */
+export const spareDespite = (pairs: ReadonlyArray<Pair>, spare: number): number => {
+  const [first] = pairs
+  if (first === undefined || spare <= 0) return spare
+  return Math.max(...first.map((id) => spareDespite(pairs.filter((pair) => !pair.includes(id)), spare - 1)))
+}
