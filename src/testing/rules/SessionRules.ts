@@ -147,6 +147,12 @@ export class SessionRules {
     this.#executed.set(name, index)
   }
 
+  /** A recovered log moves to `index`, which ends the sessions opened after `keptIndex`. */
+  moved(index: LogIndex, keptIndex: LogIndex): void {
+    const last = this.#tableAt(index)
+    this.#tables.push({ index, table: { ...last, sessions: last.sessions.filter(({ id }) => id <= keptIndex) } })
+  }
+
   /** Returns true if a state machine must execute the session's command at `index`. */
   isExecuted(index: LogIndex): boolean {
     return this.#fates.get(index) === "Executed"
