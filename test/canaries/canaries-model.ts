@@ -1,6 +1,6 @@
 /**
  * Canaries that the model checker must catch as well: bugs in the safety of the core that show
- * within one of its small bounds.
+ * early in one of its bounds.
  */
 import type { Canary } from "./canaries.ts"
 
@@ -64,6 +64,14 @@ const within: ReadonlyArray<readonly [id: string, bound: string, property: RegEx
   ["M6e", "removals", /^a removed server neither leads nor stands/],
   ["M7a", "transfers", /^a successor is told to stand by its leader, and has its log/],
   ["M7f", "transfers", /^nothing is proposed while leadership is handed over/],
+  ["M8a", "returns", /^Leader Completeness/],
+  ["M8b", "returns-deposed", /^(?:State Machine Safety|no honest server is accused)/],
+  ["M8c", "returns", /^Leader Completeness/],
+  ["M8d", "returns", /^Leader Completeness/],
+  ["M8e", "returns-deposed", /^State Machine Safety/],
+  ["M8f", "returns-deposed", /^State Machine Safety/],
+  ["M8h", "lost-disks-twice", /^a commit is on the disks of a majority \(rule L6\)/],
+  ["M8l", "lost-disks-five", /^Leader Completeness/],
   ["R2f", "crashes", /^a read sees everything committed before it \(rules R1, R2\)/],
   ["U1a", "beginnings", /^a snapshot covers only committed entries/],
   ["U1b", "beginnings", /^a snapshot covers only committed entries/],

@@ -54,6 +54,7 @@ class Acting {
   private jobs: ReadonlyArray<Job>
   private applied: LogCode
   private lives: Server["lives"]
+  private hasReturned: boolean
   private readonly sent: Array<Packet> = []
   private readonly cuts: Array<Cut> = []
   private readonly inbox: Array<Event> = []
@@ -68,13 +69,14 @@ class Acting {
     this.jobs = server.jobs
     this.applied = server.applied
     this.lives = server.lives
+    this.hasReturned = server.hasReturned
   }
 
   run(action: Action): Outcome {
     this.begin(action)
     for (let event = this.inbox.shift(); event !== undefined; event = this.inbox.shift()) this.take(this.running, event)
-    const { applied, commits, cuts, disk, id, jobs, lives, seen, sent, state } = this
-    return { server: { id, state, disk, jobs, applied, lives }, sent, cuts, commits, seen }
+    const { applied, commits, cuts, disk, hasReturned, id, jobs, lives, seen, sent, state } = this
+    return { server: { id, state, disk, jobs, applied, lives, hasReturned }, sent, cuts, commits, seen }
   }
 
   private begin(action: Action): void {
@@ -107,7 +109,9 @@ class Acting {
 
   private start(how: Start): void {
     const { hasLives, numbering, settings, start, tally } = this.rules
-    this.disk = Disk.recovered(tally, this.disk, how === "damaged")
+    this.disk = how === "empty" ? Disk.empty : Disk.recovered(tally, this.disk, how === "damaged")
+    this.jobs = []
+    this.hasReturned ||= how === "empty"
     const { configuration, entries, hardState, prev, snapshot } = this.disk
     const [lowest, highest] = this.lives
     const life = how === "lower" ? lowest - 1 : highest + 1

@@ -7,7 +7,7 @@
 import * as Configuration from "../../src/domain/Configuration.ts"
 import type { Entry, LogIndex } from "../../src/domain/Entry.ts"
 import type { NodeId } from "../../src/domain/NodeId.ts"
-import { idOf, numberOf } from "./numbering.ts"
+import { idOf, nodesMax, numberOf } from "./numbering.ts"
 
 /**
  * The lowest bits are the voters, then come the learners, the learners that are joining, and the
@@ -18,7 +18,7 @@ export type Code = number
 /** A set of servers, as bits. */
 export type Servers = number
 
-const bits = 4
+const bits = nodesMax
 const all = (1 << bits) - 1
 
 export const unknown: Code = 0

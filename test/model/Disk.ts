@@ -36,6 +36,9 @@ export const newDisk = (configuration: Configuration.Configuration): Disk => ({
   lost: 0
 })
 
+/** The disk of a server that waits to be added. */
+export const empty: Disk = newDisk(Configuration.unknown)
+
 /** Returns the entries before a log that begins after `prev`. */
 export const contentBefore = (prev: EntryId, snapshot: Snapshot, lost: LogCode): LogCode =>
   snapshot.last.index < prev.index ? lost : snapshot.sizeBytes

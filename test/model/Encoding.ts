@@ -12,7 +12,7 @@ import type { NodeState } from "../../src/domain/NodeState.ts"
 import type { Progress } from "../../src/domain/Progress.ts"
 import type { Ask, Leader, Role, Votes } from "../../src/domain/Role.ts"
 import type { Snapshot } from "../../src/domain/Snapshot.ts"
-import { codeOf } from "./Configurations.ts"
+import { type Code, codeOf } from "./Configurations.ts"
 import type { LogCode } from "./LogCode.ts"
 import { numberOf } from "./numbering.ts"
 import { asksOfLife, isPayloadOf, lifeOf, nowMs, type Packet, type Released, type Server } from "./Server.ts"
@@ -21,13 +21,18 @@ type Out = Array<number>
 
 const node = (id: NodeId | undefined): number => id === undefined ? 0 : numberOf(id) + 1
 
+/** Encodes numbers that do not fit into one character. */
+const code = (out: Out, number: LogCode | Code): void => void out.push(number & 0xffff, number >>> 16)
+
 const entries = (out: Out, list: ReadonlyArray<Entry>): void => {
   out.push(list.length)
   for (const entry of list) {
     const { index, payload, term } = entry
     out.push(term, index)
-    if (payload._tag === "Configuration") out.push(3, codeOf(payload.configuration))
-    else out.push(payload._tag === "Noop" ? 0 : isPayloadOf(entry) ? 1 : 2)
+    if (payload._tag === "Configuration") {
+      out.push(3)
+      code(out, codeOf(payload.configuration))
+    } else out.push(payload._tag === "Noop" ? 0 : isPayloadOf(entry) ? 1 : 2)
   }
 }
 
@@ -37,13 +42,10 @@ const hardState = (out: Out, kept: HardState | undefined): void => {
 
 const entryId = (out: Out, { index, term }: EntryId): void => void out.push(term, index)
 
-/** Encodes numbers that do not fit into one character. */
-const code = (out: Out, log: LogCode): void => void out.push(log & 0xffff, log >>> 16)
-
 const snapshot = (out: Out, { configuration, last, sizeBytes }: Snapshot): void => {
   entryId(out, last)
   code(out, sizeBytes)
-  out.push(codeOf(configuration))
+  code(out, codeOf(configuration))
 }
 
 /** The number of a question does not fit into one character. */
@@ -163,7 +165,7 @@ const encodeState = (out: Out, state: NodeState): void => {
   // Only the driver's warning uses `skipping.unreadableIndex`.
   out.push(skipping?.wantedIndex ?? 0, skipping?.snapshots ?? 0)
   entryId(out, log.prev)
-  out.push(codeOf(state.configuration.along[0].configuration))
+  code(out, codeOf(state.configuration.along[0].configuration))
   entries(out, Log.slice(log, { from: Log.firstIndex(log), to: log.lastIndex }))
   askedReads(out, state.askedReads)
   encodeRole(out, state.role)
@@ -237,12 +239,12 @@ const encodeWrite = (out: Out, { entries: appended, hardState: vote, install }: 
   entries(out, appended)
 }
 
-export const keyOfServer = ({ applied, disk, id, jobs, lives, state }: Server): string => {
-  const out: Out = [node(id), ...lives]
+export const keyOfServer = ({ applied, disk, hasReturned, id, jobs, lives, state }: Server): string => {
+  const out: Out = [node(id), ...lives, hasReturned ? 1 : 0]
   hardState(out, disk.hardState)
   snapshot(out, disk.snapshot)
   entryId(out, disk.prev)
-  out.push(codeOf(disk.configuration))
+  code(out, codeOf(disk.configuration))
   entries(out, disk.entries)
   code(out, disk.lost)
   code(out, applied)

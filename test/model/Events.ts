@@ -3,9 +3,10 @@
  * numbers from the first of their kind.
  */
 import type { Change } from "../../src/domain/Configuration.ts"
+import type { LogIndex } from "../../src/domain/Entry.ts"
 import { isLeader } from "../../src/domain/NodeState.ts"
 import { type Wish, wishes } from "./bound.ts"
-import { idOf } from "./numbering.ts"
+import { idOf, nodesMax } from "./numbering.ts"
 import { type Action, bytesAt, type Packet, type Server } from "./Server.ts"
 import type { Permutation } from "./Symmetry.ts"
 
@@ -17,28 +18,31 @@ export const start = 3
 export const startLower = 4
 /** A start without the snapshot, which is damaged. */
 export const startDamaged = 5
+/** The server is replaced by one with the same id and an empty disk, which waits to be added. */
+export const startEmpty = 6
 /** The requested snapshot could not be taken. */
-export const snapshotFailed = 6
+export const snapshotFailed = 7
 /** The successor has not taken over in time. */
-export const transferOver = 7
+export const transferOver = 8
 /** One event for each peer. */
-export const loseFirst = 8
-export const resendFirst = 12
-export const sentFirst = 16
-export const transferFirst = 20
+export const loseFirst = 9
+export const resendFirst = loseFirst + nodesMax
+export const sentFirst = resendFirst + nodesMax
+export const transferFirst = sentFirst + nodesMax
 /** One event for each commit index. */
-export const readFirst = 24
-export const askFirst = 32
+export const readFirst = transferFirst + nodesMax
+export const askFirst = readFirst + 8
 /** One event for each last index of the snapshot. */
-export const snapshotFirst = 40
+export const snapshotFirst = askFirst + 8
 /** One event for each number of writes. */
-export const flushFirst = 48
+export const flushFirst = snapshotFirst + 8
 /** One event for each kind of change and the servers that it concerns. */
-const changeFirst = 64
-const nodesMax = 4
+const changeFirst = flushFirst + 16
 const changesOfWish = nodesMax * nodesMax
-/** One event for each message. */
+/** One event for each message and each way in which it arrives. */
 const deliverFirst = changeFirst + wishes.length * changesOfWish
+/** A message arrives as usual, late, or with an unreadable entry at one of the indices 1 to 6. */
+const ways = 8
 
 /** `other` matters only for changes that concern two servers. */
 export const change = (wish: Wish, node: number, other: number): number =>
@@ -68,23 +72,30 @@ export const changesOf = (event: number): ReadonlyArray<Change> => {
   }
 }
 
-export const deliver = (packet: number, isLate: boolean): number => deliverFirst + 2 * packet + (isLate ? 1 : 0)
+export const deliver = (packet: number, isLate: boolean): number => deliverFirst + ways * packet + (isLate ? 1 : 0)
+
+export const deliverUnreadable = (packet: number, index: LogIndex): number => deliverFirst + ways * packet + 1 + index
 
 export const isDelivery = (event: number): boolean => event >= deliverFirst
 
-export const isStart = (event: number): boolean => event >= start && event <= startDamaged
+export const isStart = (event: number): boolean => event >= start && event <= startEmpty
 
 /** Returns the message that arrives, or -1 if the event is not a delivery. */
-export const packetIn = (event: number): number => isDelivery(event) ? (event - deliverFirst) >> 1 : -1
+export const packetIn = (event: number): number => isDelivery(event) ? Math.floor((event - deliverFirst) / ways) : -1
 
-export const isLate = (event: number): boolean => isDelivery(event) && (event & 1) === 1
+const wayOf = (event: number): number => isDelivery(event) ? (event - deliverFirst) % ways : 0
+
+export const isLate = (event: number): boolean => wayOf(event) === 1
+
+/** Returns the index of the entry that the receiver can't read, if there is one. */
+export const unreadableIn = (event: number): LogIndex | undefined => wayOf(event) > 1 ? wayOf(event) - 1 : undefined
 
 /**
  * Returns the event with the servers renamed. `renamePacket` renames them in the message that
  * arrives.
  */
 export const renamed = (event: number, permutation: Permutation, renamePacket: (packet: number) => number): number => {
-  if (isDelivery(event)) return deliver(renamePacket(packetIn(event)), isLate(event))
+  if (isDelivery(event)) return deliver(renamePacket(packetIn(event)), false) + wayOf(event)
   if (isChange(event)) {
     const pair = (event - changeFirst) % changesOfWish
     const node = Math.floor(pair / nodesMax)
@@ -92,7 +103,7 @@ export const renamed = (event: number, permutation: Permutation, renamePacket: (
     return event - pair + (permutation[node] ?? 0) * nodesMax + (permutation[other] ?? 0)
   }
   if (event < loseFirst || event >= readFirst) return event
-  const first = event - event % nodesMax
+  const first = event - (event - loseFirst) % nodesMax
   return first + (permutation[event - first] ?? 0)
 }
 
@@ -113,11 +124,18 @@ const delivery = ({ from, message }: Packet, isLate: boolean): Action => {
   }
 }
 
+const unreadable = ({ from, message }: Packet, unreadableIndex: LogIndex): Action => {
+  if (message._tag !== "AppendEntries") throw new Error(`${message._tag} has no entries`)
+  return { _tag: "Step", event: { _tag: "Received", from, message, unreadableIndex }, isLate: false }
+}
+
 export const actionOf = (
   { state }: Server,
   event: number,
   packetOf: (packet: number) => Packet
 ): Action => {
+  const unreadableIndex = unreadableIn(event)
+  if (unreadableIndex !== undefined) return unreadable(packetOf(packetIn(event)), unreadableIndex)
   if (isDelivery(event)) return delivery(packetOf(packetIn(event)), isLate(event))
   if (isChange(event)) {
     return { _tag: "Step", event: { _tag: "Reconfigure", requestId: 0, changes: changesOf(event) }, isLate: false }
@@ -149,6 +167,8 @@ export const actionOf = (
       return { _tag: "Start", how: "lower" }
     case startDamaged:
       return { _tag: "Start", how: "damaged" }
+    case startEmpty:
+      return { _tag: "Start", how: "empty" }
     case transferOver:
       return { _tag: "TransferOver" }
     case snapshotFailed:

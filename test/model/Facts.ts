@@ -8,7 +8,15 @@ import type { NodeId } from "../../src/domain/NodeId.ts"
 import { isBeginning, isLeader, knownLeader, type NodeState } from "../../src/domain/NodeState.ts"
 import type { Progress } from "../../src/domain/Progress.ts"
 import type { Snapshot } from "../../src/domain/Snapshot.ts"
-import { type Along, alongOf, type Code, codeOf as codeOfConfiguration, isVoter, latestOf } from "./Configurations.ts"
+import {
+  type Along,
+  alongOf,
+  type Code,
+  codeOf as codeOfConfiguration,
+  isVoter,
+  latestOf,
+  unknown
+} from "./Configurations.ts"
 import { configurationsOf, contentBefore, groupMax, logOf, needsRepair } from "./Disk.ts"
 import { joined, lastOf, lengthOf, type LogCode } from "./LogCode.ts"
 import { numberOf } from "./numbering.ts"
@@ -48,6 +56,8 @@ export interface ServerFacts {
   readonly isWellNamed: boolean
   /** True if a crash came between the installation of a snapshot and the new log. */
   readonly needsRepair: boolean
+  /** True if the server waits to be added, and its disk has no snapshot yet. */
+  readonly isEmpty: boolean
   readonly isTakingSnapshot: boolean
   /** True for a new cluster whose log has not begun (`Clock.ts`). */
   readonly isBeginning: boolean
@@ -194,6 +204,7 @@ export const factsOf = (server: Server): ServerFacts => {
     isWellNamed: isNamed(snapshot) && (state === undefined || isNamed(state.snapshot))
       && lengthOf(applied) === lastApplied,
     needsRepair: needsRepair(disk),
+    isEmpty: latestOf(diskAlong).code === unknown,
     isTakingSnapshot: state?.isTakingSnapshot ?? false,
     isBeginning: state !== undefined && isBeginning(state),
     along,

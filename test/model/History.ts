@@ -5,6 +5,7 @@
  *
  * Each part is one integer with four bits for each entry or term, so that states stay flat.
  */
+import { type Bounds, hasReturns } from "./bound.ts"
 import {
   type Along,
   canDecide,
@@ -19,7 +20,8 @@ import {
 } from "./Configurations.ts"
 import { down, leading, roles, type ServerFacts } from "./Facts.ts"
 import { areMatching, beginning, lengthOf, type LogCode, nibble, shown, startsWith } from "./LogCode.ts"
-import { bitOf, demand, either, type Seen, type Tally } from "./Properties.ts"
+import { demand, either, only, type Seen, type Tally } from "./Properties.ts"
+import { seenInReturn } from "./returnSituations.ts"
 import type { Commit } from "./Server.ts"
 import type { Tables } from "./Tables.ts"
 
@@ -46,13 +48,17 @@ export class History {
   /** The first configuration, and whether it can change. */
   private readonly configuration: Code
   private readonly isFixed: boolean
+  private readonly hasReturns: boolean
+  private readonly emptiesMembers: boolean
 
-  constructor(tables: Tables, options: { nodes: number; tally: Tally; configuration: Code; isFixed: boolean }) {
+  constructor(tables: Tables, bounds: Bounds, options: { tally: Tally; configuration: Code; isFixed: boolean }) {
     this.tables = tables
-    this.nodes = options.nodes
+    this.nodes = bounds.nodes
     this.tally = options.tally
     this.configuration = options.configuration
     this.isFixed = options.isFixed
+    this.hasReturns = hasReturns(bounds)
+    this.emptiesMembers = bounds.emptied === "any servers"
   }
 
   /**
@@ -79,8 +85,28 @@ export class History {
       seen = either(seen, this.splitVote(state))
     }
     if (after.role !== before.role && !this.isFixed) seen = either(seen, this.sawStand(state, node, after))
+    // The term of a server that returns empty goes back to 0, so no term is over for good.
+    if (this.hasReturns) return either(seen, seenInReturn(before, after))
     if (before.lowestTerm !== after.lowestTerm || after.commitIndex > before.commitIndex) this.forget(state)
     return seen
+  }
+
+  /** Returns true if the committed configuration does not have this server. */
+  isRemoved(state: Int32Array, node: number): boolean {
+    const configuration = this.committedConfiguration(state)
+    return configuration !== undefined && !isIn(membersOf(configuration), node)
+  }
+
+  /**
+   * Returns the members that have lost their disks and wait for a snapshot. They count as holders
+   * of every entry, because they help no server that lacks one. The checks apply to them again as
+   * soon as they have a snapshot.
+   */
+  private emptied(state: Int32Array): Servers {
+    if (!this.emptiesMembers) return 0
+    let servers = 0
+    for (let node = 0; node < this.nodes; node++) if (this.facts(state, node).isEmpty) servers |= 1 << node
+    return servers
   }
 
   private facts(state: Int32Array, node: number): ServerFacts {
@@ -132,10 +158,10 @@ export class History {
       const wasLeader = nibble(leaders, nibble(knownIn, i) - 1) - 1
       survived ||= wasLeader >= 0 && this.facts(state, wasLeader).role === 0
     }
-    let seen = survived ? bitOf("a commit survives the crash of its leader") : 0
+    let seen = survived ? only("a commit survives the crash of its leader") : 0
     for (let other = 0; other < this.nodes; other++) {
       if (other === node || this.facts(state, other).role !== leading) continue
-      seen = either(seen, bitOf("two leaders of different terms at once"))
+      seen = either(seen, only("two leaders of different terms at once"))
     }
     return seen
   }
@@ -178,7 +204,7 @@ export class History {
 
   /** Uses the configuration that was in force when the leader decided on the commit. */
   private sawLeaderCommit(state: Int32Array, { configuration, index }: Commit, log: LogCode): void {
-    let holders = 0
+    let holders = this.emptied(state)
     for (let node = 0; node < this.nodes; node++) {
       if (nibble(this.facts(state, node).disk, index - 1) === nibble(log, index - 1)) holders |= 1 << node
     }
@@ -199,7 +225,7 @@ export class History {
   private sawDisks(state: Int32Array): void {
     const committed = state[this.nodes + committedAt] ?? 0
     if (committed === 0) return
-    let holders = 0
+    let holders = this.emptied(state)
     let along: Along | undefined
     for (let node = 0; node < this.nodes; node++) {
       const { disk, diskAlong } = this.facts(state, node)
@@ -239,9 +265,7 @@ export class History {
 
   private sawStand(state: Int32Array, node: number, { role }: ServerFacts): Seen {
     if (role !== standing && role !== asking) return 0
-    const configuration = this.committedConfiguration(state)
-    const isRemoved = configuration !== undefined && !isIn(membersOf(configuration), node)
-    return isRemoved ? bitOf("a server that was removed asks for votes") : 0
+    return this.isRemoved(state, node) ? only("a server that was removed asks for votes") : 0
   }
 
   /**
@@ -273,14 +297,14 @@ export class History {
   /** Returns true if every server has voted and none can win. */
   private splitVote(state: Int32Array): Seen {
     const { diskTerm } = this.facts(state, 0)
-    const votes = [0, 0, 0, 0, 0]
+    const votes: Array<Servers> = []
     for (let node = 0; node < this.nodes; node++) {
       const facts = this.facts(state, node)
       if (facts.diskTerm !== diskTerm || facts.diskVote === 0) return 0
       votes[facts.diskVote] = (votes[facts.diskVote] ?? 0) | (1 << node)
     }
     const isSplit = votes.every((voters) => !canDecide(this.configuration, voters))
-    return isSplit ? bitOf("a term's votes are split") : 0
+    return isSplit ? only("a term's votes are split") : 0
   }
 
   /**

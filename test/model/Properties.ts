@@ -3,6 +3,8 @@
  * *sometimes* property must be reached at least once; otherwise the search proves less than it
  * seems to.
  */
+import { PairMap } from "./PairMap.ts"
+
 export const always = [
   "checkState",
   "checkStep",
@@ -96,32 +98,52 @@ export const sometimes = [
   "the log of a new cluster begins",
   "a log that has begun gets a vote from a later one that has not",
   "a later log that has not begun gets no vote from one that has",
-  "a server whose log has begun counts for a leader whose log has not"
+  "a server whose log has begun counts for a leader whose log has not",
+  "an empty server gets a snapshot in which its former self votes",
+  "an empty server gets the entry that promoted its former self",
+  "a candidate asks an empty server for the vote of its former self",
+  "a deposed leader sends entries to an empty server",
+  "a leader takes a late acknowledgement for that of an empty server",
+  "a server that returned empty is a voter again",
+  "a server that returned empty leads",
+  "a follower waits until an unreadable entry is committed",
+  "a snapshot takes the place of an unreadable entry"
 ] as const
 
 export type Sometimes = (typeof sometimes)[number]
 
-/** A set of sometimes-properties as one number, which has room for 53. */
+/** The number of a set of sometimes-properties. Equal sets have the same number, and 0 is empty. */
 export type Seen = number
 
-const half = 2 ** 32
+/** The positions in `sometimes` that each set has, in ascending order. */
+const sets: Array<ReadonlyArray<number>> = [[]]
+const numbers = new Map<string, Seen>()
+const unions = new PairMap()
 
-const places = new Map(sometimes.map((property, i) => [property, 2 ** i] as const))
+const numberOfSet = (set: ReadonlyArray<number>): Seen => {
+  const key = set.join()
+  const number = numbers.get(key) ?? sets.push(set) - 1
+  numbers.set(key, number)
+  return number
+}
 
-export const bitOf = (property: Sometimes): Seen => places.get(property) ?? 0
+const singles = new Map(sometimes.map((property, i) => [property, numberOfSet([i])] as const))
+
+export const only = (property: Sometimes): Seen => singles.get(property) ?? 0
 
 export const either = (a: Seen, b: Seen): Seen => {
   if (a === 0) return b
   if (b === 0 || a === b) return a
-  return (((a / half) | 0) | ((b / half) | 0)) * half + ((a | b) >>> 0)
+  if (unions.get(a, b) < 0) {
+    const both = new Set([...sets[a] ?? [], ...sets[b] ?? []])
+    unions.set(a, b, numberOfSet([...both].toSorted((x, y) => x - y)))
+  }
+  return unions.get(a, b)
 }
 
 /** Calls `use` with the number of each property in `seen`. */
 export const eachOf = (seen: Seen, use: (i: number) => void): void => {
-  let low = seen | 0
-  for (; low !== 0; low &= low - 1) use(31 - Math.clz32(low & -low))
-  let high = (seen / half) | 0
-  for (; high !== 0; high &= high - 1) use(63 - Math.clz32(high & -high))
+  for (const i of sets[seen] ?? []) use(i)
 }
 
 export interface Finding {

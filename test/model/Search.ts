@@ -7,9 +7,10 @@ import * as Settings from "../../src/domain/Settings.ts"
 import { step } from "../../src/domain/Step.ts"
 import { type Bounds, hasLives } from "./bound.ts"
 import { clock } from "./Clock.ts"
+import { kindsOf } from "./Prelude.ts"
 import { eachOf, emptyTally, type Finding, type Seen, type Sometimes, sometimes, type Tally } from "./Properties.ts"
 import type { Rules } from "./Server.ts"
-import { type Cut, kindsOf, strideOf, Successors } from "./Successors.ts"
+import { type Cut, strideOf, Successors } from "./Successors.ts"
 import { permutations, within } from "./Symmetry.ts"
 import { Tables } from "./Tables.ts"
 import { Tracer } from "./Trace.ts"
@@ -123,13 +124,14 @@ class Search {
       start: options.start ?? NodeState.make,
       numbering: bounds.begins === "new, by the clock" ? clock : countingFromOne,
       waitsForDisk: bounds.disks === "waited for",
-      isFixed: bounds.changes === 0,
+      isFixed: bounds.changes === 0 && bounds.prelude.length === 0,
       hasLives: hasLives(bounds),
       invariants: options.invariants ?? true,
       tally: this.tally
     }
     const all = within(permutations(bounds.nodes), kindsOf(bounds))
-    const used = options.symmetry === false ? all.slice(0, 1) : all
+    // A prelude gives each server a part of its own, so renaming would cost time and save no states.
+    const used = options.symmetry === false || bounds.prelude.length > 0 ? all.slice(0, 1) : all
     this.successors = new Successors(bounds, new Tables({ rules, torn: bounds.torn, permutations: used }), rules)
   }
 

@@ -48,6 +48,8 @@ export interface Server {
   readonly applied: LogCode
   /** The lowest and the highest number of the server's lives. */
   readonly lives: readonly [number, number]
+  /** True if the server has replaced a former one with the same id. */
+  readonly hasReturned: boolean
 }
 
 /**
@@ -68,10 +70,10 @@ export interface Packet {
 }
 
 /**
- * A server starts: as usual, in a life with a lower number than all before it, or without its
- * damaged snapshot.
+ * A server starts: as usual, in a life with a lower number than all before it, without its
+ * damaged snapshot, or with an empty disk in place of a former server that may have been running.
  */
-export type Start = "as usual" | "lower" | "damaged"
+export type Start = "as usual" | "lower" | "damaged" | "empty"
 
 export type Action =
   /**
@@ -243,6 +245,8 @@ export const askOf = (drawn: number): number => {
   return life * asksOfLife
 }
 
+export const joinAskIn = (life: number): number => joinAskMin + life
+
 export const lifeOf = (ask: number): number => isJoinAsk(ask) ? ask - joinAskMin : Math.floor(ask / asksOfLife)
 
 /** The payload of a proposal at this position of the log, so that a wrong one shows. */
@@ -256,11 +260,12 @@ export const isPayloadOf = ({ index, payload, term }: Entry): boolean =>
 export const writesOf = (jobs: ReadonlyArray<Job>): ReadonlyArray<Write> => jobs.map(({ write }) => write)
 
 /** Returns a server that is down. Only its disk is left. */
-export const wreck = ({ id, lives }: Server, disk: Disk): Server => ({
+export const wreck = ({ hasReturned, id, lives }: Server, disk: Disk): Server => ({
   id,
   state: undefined,
   disk,
   jobs: [],
   applied: 0,
-  lives
+  lives,
+  hasReturned
 })

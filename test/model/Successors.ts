@@ -4,36 +4,19 @@
  *
  * A message that never arrives is as good as lost, so `drops` only make room for other messages.
  */
-import * as Configuration from "../../src/domain/Configuration.ts"
-import { type Bounds, type Budget, budgets } from "./bound.ts"
+import { type Bounds, type Budget, budgets, hasReturns } from "./bound.ts"
 import { Canonical } from "./Canonical.ts"
-import { type Code, codeOf, configurationOf, unknown } from "./Configurations.ts"
-import { newDisk } from "./Disk.ts"
 import * as Events from "./Events.ts"
 import { down, leading, type ServerFacts } from "./Facts.ts"
 import { budgetsAt, committedAt, History, historyLength } from "./History.ts"
 import { lengthOf } from "./LogCode.ts"
-import { idOf } from "./numbering.ts"
-import { bitOf, either, type Finding, type Seen, Violation } from "./Properties.ts"
-import { type Commit, noLives, type Rules } from "./Server.ts"
+import { configurationAtFirst, kindsOf, prepare } from "./Prelude.ts"
+import { either, type Finding, only, type Seen, Violation } from "./Properties.ts"
+import { seenInArrival } from "./returnSituations.ts"
+import type { Commit, Rules } from "./Server.ts"
 import type { Tables } from "./Tables.ts"
 
 export const strideOf = (bounds: Bounds): number => bounds.nodes + historyLength + bounds.messages
-
-type Kind = "voter" | "learner" | "newcomer"
-
-/** The initial kind of each server. */
-export const kindsOf = ({ learners, newcomers, nodes }: Bounds): ReadonlyArray<Kind> =>
-  Array.from(
-    { length: nodes },
-    (_, i) => i >= nodes - newcomers ? "newcomer" : i >= nodes - newcomers - learners ? "learner" : "voter"
-  )
-
-const configurationAtFirst = (bounds: Bounds): Code => {
-  const kinds = kindsOf(bounds)
-  const of = (kind: Kind) => kinds.flatMap((one, i) => one === kind ? [idOf(i)] : [])
-  return codeOf(Configuration.make({ voters: of("voter"), learners: of("learner") }))
-}
 
 /** A description of the action, for the trace. */
 export interface Taken {
@@ -87,7 +70,7 @@ export class Successors {
     this.bounds = bounds
     this.tables = tables
     const configuration = configurationAtFirst(bounds)
-    this.history = new History(tables, { nodes: bounds.nodes, tally, configuration, isFixed })
+    this.history = new History(tables, bounds, { tally, configuration, isFixed })
     this.canonical = new Canonical(tables, kindsOf(bounds), stride)
     this.next = new Int32Array(stride)
     this.state = new Int32Array(stride)
@@ -99,40 +82,15 @@ export class Successors {
 
   /** Puts the initial state of the search into `next`. */
   initial(): void {
-    const { bounds, tables, work } = this
-    const kinds = kindsOf(bounds)
-    work.fill(0, bounds.nodes)
-    for (let node = 0; node < bounds.nodes; node++) {
-      const id = idOf(node)
-      const disk = newDisk(configurationOf(kinds[node] === "newcomer" ? unknown : configurationAtFirst(bounds)))
-      const off = tables.server({ id, state: undefined, disk, jobs: [], applied: 0, lives: noLives })
-      work[node] = tables.transition(off, Events.start).to
-    }
-    // The leader is elected and heard once more, so that all servers know that its no-op is
-    // committed.
-    if (bounds.begins === "led") { for (let i = 0; i < 2; i++) this.settle(0, Events.tick) }
+    const { bounds, history, tables, work } = this
+    const underWay = prepare(bounds, tables, history, work)
+    if (underWay.length > bounds.messages) throw new Error(`the prelude leaves ${underWay.length} messages under way`)
     for (const budget of budgets) {
       const { shift, word } = places[budget]
       const at = bounds.nodes + word
       work[at] = (work[at] ?? 0) | (bounds[budget] << shift)
     }
-    this.canonical.write(work, this.packets, 0, this.next)
-  }
-
-  /** Applies `event` to `node`, and everything that follows if no message is lost or late. */
-  private settle(node: number, event: number): void {
-    const { history, tables, work } = this
-    const queue = [{ node, event }]
-    for (let next = queue.shift(); next !== undefined; next = queue.shift()) {
-      const before = work[next.node] ?? 0
-      const { commits, finding, sent, to } = tables.transition(before, next.event)
-      if (finding !== undefined) throw new Violation(finding.property, finding.detail)
-      work[next.node] = to
-      if (to !== before) history.saw(work, next.node, tables.factsOf(before), tables.factsOf(to), commits)
-      for (const packet of sent) queue.push({ node: tables.packetOf(packet).to, event: Events.deliver(packet, false) })
-      const { groupMax } = tables.factsOf(to)
-      if (groupMax > 0) queue.unshift({ node: next.node, event: Events.flushFirst + groupMax })
-    }
+    this.canonical.write(work, Int32Array.from(underWay), underWay.length, this.next)
   }
 
   /** Calls `visit` after every action that can follow the state at `offset` of `states`. */
@@ -150,9 +108,13 @@ export class Successors {
     }
   }
 
-  private left(budget: Budget): boolean {
+  private rest(budget: Budget): number {
     const { shift, word } = places[budget]
-    const left = ((this.state[this.bounds.nodes + word] ?? 0) >>> shift) & 7
+    return ((this.state[this.bounds.nodes + word] ?? 0) >>> shift) & 7
+  }
+
+  private left(budget: Budget): boolean {
+    const left = this.rest(budget)
     if (left === 0 && this.bounds[budget] > 0) this.cut[budget]++
     return left > 0
   }
@@ -161,6 +123,7 @@ export class Successors {
     const { bounds, tables } = this
     const number = this.state[node] ?? 0
     const facts = tables.factsOf(number)
+    if (this.mayEmpty(facts)) this.step(node, Events.startEmpty, -1, "emptyings")
     if (facts.role === down) return this.eachStart(node, facts)
     const isLeading = facts.role === leading
     if (this.left(isLeading ? "heartbeats" : "timeouts")) {
@@ -175,8 +138,13 @@ export class Successors {
       this.note(node, "crash", -1, i)
       const seen = tables.seenInWreck(to)
       const isTorn = i > 0 && seen === 0
-      this.emit(node, to, none, "crashes", isTorn ? bitOf("a write is torn and its first part survives") : seen)
+      this.emit(node, to, none, "crashes", isTorn ? only("a write is torn and its first part survives") : seen)
     })
+  }
+
+  private mayEmpty({ isEmpty, node }: ServerFacts): boolean {
+    if (isEmpty || !this.left("emptyings")) return false
+    return this.bounds.emptied === "any servers" || this.history.isRemoved(this.state, node)
   }
 
   private committed(): number {
@@ -254,6 +222,11 @@ export class Successors {
     if (receiver.role !== down) {
       this.step(to, Events.deliver(packet, false), at, undefined)
       this.eachLate(packet, at, receiver)
+      if (message._tag === "AppendEntries" && message.entries.length > 0 && this.left("unreadables")) {
+        for (const { index } of message.entries) {
+          this.step(to, Events.deliverUnreadable(packet, index), at, "unreadables")
+        }
+      }
       // A message that arrives twice arrives once and stays under way.
       if (this.left("duplicates")) this.step(to, Events.deliver(packet, false), -1, "duplicates")
     }
@@ -261,7 +234,7 @@ export class Successors {
     this.note(to, "drop", packet, -1)
     const isInstall = message._tag === "AppendEntriesResponse" && message.result._tag === "Matched"
       && receiver.receivers.includes(from)
-    const seen = isInstall ? bitOf("the acknowledgement of an install is lost") : 0
+    const seen = isInstall ? only("the acknowledgement of an install is lost") : 0
     this.emit(to, this.state[to] ?? 0, none, "drops", seen, at)
   }
 
@@ -296,7 +269,7 @@ export class Successors {
     if (facts.term > bounds.terms) this.cut.terms++
     else if (facts.logLength > bounds.log) this.cut.log++
     else {
-      this.emit(node, to, sent, budget, seen, at, commits)
+      this.emit(node, to, sent, budget, either(seen, this.seenInArrival(packet)), at, commits)
       // A crash in the middle uses up one crash, but not the action's own budget, which only allows
       // more behavior.
       if (crashes.length === 0 || Events.isStart(event) || !this.left("crashes")) return
@@ -310,6 +283,14 @@ export class Successors {
         this.found(error.finding)
       }
     }
+  }
+
+  private seenInArrival(packet: number): Seen {
+    const { bounds, state, tables } = this
+    if (packet < 0 || !hasReturns(bounds)) return 0
+    const servers: Array<ServerFacts> = []
+    for (let node = 0; node < bounds.nodes; node++) servers.push(tables.factsOf(state[node] ?? 0))
+    return seenInArrival(tables.packetOf(packet), servers)
   }
 
   private found(finding: Finding): void {
@@ -366,14 +347,21 @@ export class Successors {
       const packet = state[i] ?? -1
       if (packet < 0) break
       if (i === consumed) continue
-      if (state[node] !== to && tables.packetOf(packet).to === node && tables.isSpent(packet, to)) continue
+      if (state[node] !== to && tables.packetOf(packet).to === node && this.isSpent(packet, to)) continue
       packets[count++] = packet
     }
     for (const packet of sent) {
       const receiver = tables.packetOf(packet).to
-      if (tables.isSpent(packet, receiver === node ? to : state[receiver] ?? 0)) continue
+      if (this.isSpent(packet, receiver === node ? to : state[receiver] ?? 0)) continue
       packets[count++] = packet
     }
     return count
+  }
+
+  /** A server that returns empty may find a use for a vote or an index that its former self got. */
+  private isSpent(packet: number, server: number): boolean {
+    const { awaitedBy } = this.tables.packetOf(packet)
+    const isKept = (awaitedBy === "candidate" || awaitedBy === "asker") && this.rest("emptyings") > 0
+    return !isKept && this.tables.isSpent(packet, server)
   }
 }

@@ -13,7 +13,7 @@ import * as Events from "./Events.ts"
 import { down, factsOf, factsOfPacket, leading, type PacketFacts, roles, type ServerFacts } from "./Facts.ts"
 import { idOf } from "./numbering.ts"
 import { PairMap } from "./PairMap.ts"
-import { bitOf, demand, either, type Finding, type Seen, Violation } from "./Properties.ts"
+import { demand, either, type Finding, only, type Seen, Violation } from "./Properties.ts"
 import { type Commit, lifeOf, type Packet, type Rules, type Server, wreck, writesOf } from "./Server.ts"
 import { type Permutation, type Rename, renamePacket, renameServer, renaming } from "./Symmetry.ts"
 
@@ -229,13 +229,13 @@ export class Tables {
         const { message } = this.packetOf(packet).packet
         return message._tag === "RequestVoteResponse" && message.voteGranted
       })
-      const seen = losesVote ? bitOf("a voter crashes between its write and its vote") : 0
+      const seen = losesVote ? only("a voter crashes between its write and its vote") : 0
       return [{ to, sent: transition.sent.slice(0, left), seen: either(seen, this.seenInWreck(to)) }]
     })
   }
 
   seenInWreck(server: number): Seen {
-    return this.factsOf(server).needsRepair ? bitOf("power is lost between an installed snapshot and its log") : 0
+    return this.factsOf(server).needsRepair ? only("power is lost between an installed snapshot and its log") : 0
   }
 
   private renamedEvent(p: number, event: number): number {

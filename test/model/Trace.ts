@@ -11,6 +11,7 @@ import { shown } from "./LogCode.ts"
 import { idOf } from "./numbering.ts"
 import { asksOfLife, lifeOf, type Packet } from "./Server.ts"
 import type { Successors, Taken } from "./Successors.ts"
+import { inverse } from "./Symmetry.ts"
 import type { Tables } from "./Tables.ts"
 import type { Visited } from "./Visited.ts"
 
@@ -114,7 +115,7 @@ export class Tracer {
     const current = new Int32Array(next)
     const following = new Int32Array(next)
     /** The original name of each server, by its position in the canonical state. */
-    let names = tables.permutations[0]?.map((_, i) => i) ?? []
+    let names = inverse(tables.permutations[canonical.permutation] ?? [])
     let said = detail
     const lines = [columns(header)]
     ordinals.forEach((wanted, i) => {
@@ -154,6 +155,8 @@ const describe = (tables: Tables, taken: Taken, names: ReadonlyArray<number>): s
   const { from, late, packet: { message } } = tables.packetOf(packet)
   const text = `${nameOf(from)}: ${textOf(message, nameOf)}`
   if (event === "drop") return `lost, from ${text}`
+  const unreadable = Events.unreadableIn(event)
+  if (unreadable !== undefined) return `hears ${text}, and can't read entry ${unreadable}${cut}`
   if (!Events.isLate(event)) return `hears ${text}${isCopy ? " (it arrives again later)" : ""}${cut}`
   if (late === "piece") return `hears a piece, from ${text}${cut}`
   if (late === "preference") return `hears ${text}, and prefers another one${cut}`
@@ -166,6 +169,7 @@ const describeOwn = (event: number, nameOf: NameOf): string => {
     : event === Events.startLower
     ? ", in a lower life"
     : ", its snapshot damaged"
+  if (event === Events.startEmpty) return "is replaced by an empty server"
   if (Events.isStart(event)) return `starts${starts}`
   if (event === Events.tick) return "its deadline comes"
   if (event === Events.quorumLost) return "its deadline comes, and it has heard no majority"

@@ -2,6 +2,8 @@
  * Limits the endless state space to the part that one search covers. Everything within the bound is
  * explored. States beyond it are counted as cut.
  */
+import { nodesMax } from "./numbering.ts"
+import type { Scene } from "./Prelude.ts"
 import type { Sometimes } from "./Properties.ts"
 
 /** Events that are limited to a number of times on one path, at most 7 each. */
@@ -19,7 +21,9 @@ export const budgets = [
   "asks",
   "repeats",
   "changes",
-  "transfers"
+  "transfers",
+  "emptyings",
+  "unreadables"
 ] as const
 
 export type Budget = (typeof budgets)[number]
@@ -75,6 +79,13 @@ export interface Bounds extends Readonly<Record<Budget | Limit, number>> {
    * committed.
    */
   readonly begins: "new" | "new, by the clock" | "led"
+  /** The scenes that follow, before the search begins. */
+  readonly prelude: ReadonlyArray<Scene>
+  /**
+   * The servers that may be replaced by an empty one with the same id, at most `emptyings` times:
+   * those whose removal is committed, or members too.
+   */
+  readonly emptied: "removed servers" | "any servers"
   /** The sometimes-properties that the search must reach within the bound. */
   readonly sometimes: ReadonlyArray<Sometimes>
   /** True for a small bound, which takes seconds. `model.test.ts` searches these. */
@@ -103,6 +114,8 @@ const small: Bounds = {
   repeats: 0,
   changes: 0,
   transfers: 0,
+  emptyings: 0,
+  unreadables: 0,
   elections: "paper",
   disks: "queued",
   torn: false,
@@ -113,14 +126,19 @@ const small: Bounds = {
   newcomers: 0,
   wishes: [],
   begins: "new",
+  prelude: [],
+  emptied: "removed servers",
   sometimes: [],
   inTests: false
 }
 
 export const custom = (overrides: Partial<Bounds>): Bounds => ({ ...small, ...overrides })
 
+/** Returns true if a server may return empty, in the search or in its prelude. */
+export const hasReturns = ({ emptyings, prelude }: Bounds): boolean => emptyings > 0 || prelude.length > 0
+
 /** Returns true if servers number questions, so that each start must draw another number. */
-export const hasLives = ({ asks, newcomers }: Bounds): boolean => asks > 0 || newcomers > 0
+export const hasLives = (bounds: Bounds): boolean => bounds.asks > 0 || bounds.newcomers > 0 || hasReturns(bounds)
 
 /**
  * Returns the reasons why the bound cannot be searched, because the fields of the packed state are
@@ -128,7 +146,7 @@ export const hasLives = ({ asks, newcomers }: Bounds): boolean => asks > 0 || ne
  */
 export const problems = (bounds: Bounds): ReadonlyArray<string> => {
   const most: Readonly<Record<string, readonly [number, number]>> = {
-    nodes: [1, 4],
+    nodes: [1, nodesMax],
     terms: [1, 7],
     log: [1, 6],
     messages: [1, 24],
@@ -140,8 +158,8 @@ export const problems = (bounds: Bounds): ReadonlyArray<string> => {
     newcomers: [0, 3],
     ...Object.fromEntries(budgets.map((budget) => [budget, [0, 7] as const]))
   }
-  const lives = hasLives(bounds) && bounds.crashes > 3
-    ? ["with asks or newcomers a path has at most 3 crashes: there are 7 lives"]
+  const lives = hasLives(bounds) && bounds.crashes + bounds.emptyings > 3
+    ? ["with asks or joiners a path has at most 3 crashes and emptyings: there are 7 lives"]
     : []
   const voters = bounds.nodes - bounds.learners - bounds.newcomers
   const members = voters < 1 ? ["a cluster needs at least one voter"] : []

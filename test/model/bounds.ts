@@ -5,6 +5,7 @@
 import { type Bounds, custom } from "./bound.ts"
 import { membershipBounds } from "./membershipBounds.ts"
 import type { Sometimes } from "./Properties.ts"
+import { returnBounds } from "./returnBounds.ts"
 import { snapshotBounds } from "./snapshotBounds.ts"
 
 const asked: ReadonlyArray<Sometimes> = ["a leader is elected", "an entry is committed"]
@@ -254,7 +255,12 @@ const withoutSnapshots: ReadonlyArray<Bounds> = [
   })
 ]
 
-export const named: ReadonlyArray<Bounds> = [...withoutSnapshots, ...snapshotBounds, ...membershipBounds]
+export const named: ReadonlyArray<Bounds> = [
+  ...withoutSnapshots,
+  ...snapshotBounds,
+  ...membershipBounds,
+  ...returnBounds
+]
   .toSorted((a, b) => Number(b.inTests) - Number(a.inTests))
 
 export const byName = (name: string): Bounds | undefined => named.find((bounds) => bounds.name === name)

@@ -15,11 +15,12 @@ const usage = `Usage: node test/model/main.ts [options]
                        the largest of each in a state
   --crashes N --drops N --duplicates N --proposals N --reads N
   --heartbeats N --timeouts N --losses N --snapshots N --damages N
-  --asks N --repeats N --changes N --transfers N
+  --asks N --repeats N --changes N --transfers N --emptyings N --unreadables N
                        how often each may happen on one path (timeouts: 7 is no limit)
   --learners N --newcomers N
                        how many of the nodes are learners, or belong to no cluster, at first
   --wish NAME          the kind of changes to request; default: all of ${wishes.join(", ")}
+  --empty-members      members return empty too, not only servers whose removal is committed
   --led                begins where the first node leads
   --clock              the first term comes from the clock
   --append-entries N --inflight N --log-tail N
@@ -61,6 +62,7 @@ const parse = (args: ReadonlyArray<string>) => {
         "wait-for-disk": flag,
         torn: flag,
         led: flag,
+        "empty-members": flag,
         clock: flag,
         wish: { type: "string", multiple: true } as const,
         ...Object.fromEntries(numbers.map((name) => [name, text] as const))
@@ -100,6 +102,7 @@ const overridesIn = (given: Given): Partial<Bounds> => {
   )
   found.push(["learners", numberIn(given, "learners")], ["newcomers", numberIn(given, "newcomers")])
   if (given["led"] === true) found.push(["begins", "led"])
+  if (given["empty-members"] === true) found.push(["emptied", "any servers"])
   if (given["clock"] === true) found.push(["begins", "new, by the clock"])
   if (given["changes"] !== undefined || given["wish"] !== undefined) found.push(["wishes", wishesIn(given["wish"])])
   if (given["pre-vote"] === true) found.push(["elections", "pre-vote"])
@@ -134,7 +137,8 @@ const printBounds = (bounds: Bounds): void => {
       + `logTailEntriesMax ${bounds.logTailEntriesMax}`
   )
   if (bounds.wishes.length === 0 && bounds.begins === "new") return
-  const first = bounds.begins === "led" ? "a leader" : `all ${bounds.begins}`
+  const leader = bounds.prelude.length === 0 ? "a leader" : `a leader and ${bounds.prelude.length} scenes`
+  const first = bounds.begins === "led" ? leader : `all ${bounds.begins}`
   const others = `${bounds.learners} learners, ${bounds.newcomers} newcomers`
   out(`  begins with ${first}, ${others}; may be asked to ${bounds.wishes.join(", ") || "change nothing"}`)
 }

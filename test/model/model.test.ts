@@ -18,7 +18,7 @@ const bound = (name: string): Bounds => {
 const reached = (result: Result): ReadonlyArray<string> => sometimes.filter((name) => result.sometimes[name] > 0)
 
 /** `npm run test:all` searches these bounds. */
-const sample = ["elections", "lost-snapshots", "reads", "removals-crashes"]
+const sample = ["elections", "lost-snapshots", "reads", "removals-crashes", "returns"]
 
 describe("every state within the bound", () => {
   for (const bounds of named.filter((bounds) => bounds.inTests)) {
@@ -48,6 +48,7 @@ const isKept = "a snapshot that is to be installed is kept"
 const isWhatTheLogSays = "the configuration in force is what the log says (rule M2)"
 const changesInTurn = "the configuration changes when what came before is committed (rules M1, M3)"
 const isOnMajority = "a commit is on the disks of a majority (rule L6)"
+const staysOnMajority = "a committed entry stays on the disks of a majority"
 const isGone = "a removed server neither leads nor stands (rule M6)"
 
 /**
@@ -165,6 +166,42 @@ const caught: ReadonlyArray<readonly [PlantedBug, string, Options["invariants"],
     "transfers",
     true,
     "a successor is told to stand by its leader, and has its log (rule M7)",
+    50
+  ],
+  ["a joiner has the rights of its former self", "returns", false, "Leader Completeness", 500],
+  ["a joiner has the rights of its former self", "returns-deposed", false, "State Machine Safety", 20_000],
+  ["a joiner has the rights of its former self", "lost-disks", false, "Leader Completeness", 30_000],
+  ["a joiner votes", "returns", false, "Leader Completeness", 500],
+  ["a joiner installs any snapshot", "returns", false, "Leader Completeness", 1_000],
+  ["a joiner asks for any snapshot", "returns-promotion", false, "Leader Completeness", 3_000],
+  [
+    "a joiner asks for any snapshot",
+    "returns-acknowledgements",
+    false,
+    "no honest server is accused (rule L11)",
+    250_000
+  ],
+  [
+    "a joiner counts towards the majority that confirms its leader",
+    "returns-deposed",
+    false,
+    "State Machine Safety",
+    20_000
+  ],
+  [
+    "a majority confirms the leader for a joiner that is a voter",
+    "lost-disks-five",
+    false,
+    "Leader Completeness",
+    1_000
+  ],
+  ["a joiner is told the commit index", "lost-disks-twice", false, staysOnMajority, 400_000],
+  ["a joiner takes the answer to its former self", "lost-disks-twice", false, isOnMajority, 5_000],
+  [
+    "entries that are skipped as unreadable are acknowledged",
+    "unreadable",
+    false,
+    "a match is durable first (rule L6)",
     50
   ]
 ]

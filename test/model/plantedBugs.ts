@@ -8,6 +8,7 @@ import * as Log from "../../src/domain/Log.ts"
 import { isLeader, make, type NodeState } from "../../src/domain/NodeState.ts"
 import * as Quorum from "../../src/domain/Quorum.ts"
 import { step } from "../../src/domain/Step.ts"
+import { joiningBugs } from "./plantedJoiningBugs.ts"
 import { membershipBugs } from "./plantedMembershipBugs.ts"
 import { snapshotBugs } from "./plantedSnapshotBugs.ts"
 import { after, changingMessages, committing, type Core, sendingEarly } from "./planting.ts"
@@ -165,7 +166,8 @@ export const plantedBugs = {
   "a denial's term is not adopted": denialNotAdopted,
   "a rejection is ignored": rejectionIsIgnored,
   ...snapshotBugs,
-  ...membershipBugs
+  ...membershipBugs,
+  ...joiningBugs
 } as const satisfies Record<string, Core>
 
 export type PlantedBug = keyof typeof plantedBugs

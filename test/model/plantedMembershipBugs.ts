@@ -13,23 +13,7 @@ import { majority, reachedByQuorum, tally } from "../../src/domain/Quorum.ts"
 import { becomeLeader } from "../../src/domain/RoleChange.ts"
 import { step, type Stepped } from "../../src/domain/Step.ts"
 import * as Turn from "../../src/domain/Turn.ts"
-import { after, committing, type Core } from "./planting.ts"
-
-/**
- * Steps from a state that `tell` has changed for this step. `restore` reverts the change
- * afterwards.
- */
-const told = (
-  tell: (before: NodeState, event: Event) => NodeState | undefined,
-  restore: (after: NodeState, before: NodeState, toldState: NodeState) => NodeState
-): Core => ({
-  step: (before, event, nowMs) => {
-    const lied = tell(before, event)
-    if (lied === undefined) return step(before, event, nowMs)
-    const { commands, state } = step(lied, event, nowMs)
-    return { state: restore(state, before, lied), commands }
-  }
-})
+import { after, committing, type Core, told } from "./planting.ts"
 
 const withStart = (state: LeaderState, termStartIndex: LogIndex): NodeState => {
   const changed: LeaderState = { ...state, role: { ...state.role, termStartIndex } }

@@ -1,7 +1,7 @@
 /**
  * Cores with bugs in snapshots or in reads of followers.
  */
-import type { Command, Install } from "../../src/domain/Command.ts"
+import { type Command, emptyWrite, type Install } from "../../src/domain/Command.ts"
 import * as Log from "../../src/domain/Log.ts"
 import { configurationAt, isLeader, make, type NodeState } from "../../src/domain/NodeState.ts"
 import type { Snapshot } from "../../src/domain/Snapshot.ts"
@@ -96,6 +96,16 @@ const answerToAnEarlierLifeCounts = changingMessages((before, message) =>
     : message
 )
 
+const skippedEntriesAreAcknowledged = after((_, event, { commands, state }) => {
+  if (event._tag !== "Received" || event.message._tag !== "AppendEntries") return { commands, state }
+  if (event.unreadableIndex === undefined) return { commands, state }
+  const { entries, prev, round } = event.message
+  const result = { _tag: "Matched", matchIndex: prev.index + entries.length } as const
+  const message = { _tag: "AppendEntriesResponse", term: state.term, round, result } as const
+  const then = [{ _tag: "Send", to: event.from, message }] as const
+  return { state, commands: [...commands, { _tag: "Persist", write: emptyWrite, then }] }
+})
+
 export const snapshotBugs = {
   "a log is compacted past its snapshot": logIsCompactedPastItsSnapshot,
   "a log that diverged stays": conflictingLogStays,
@@ -107,6 +117,7 @@ export const snapshotBugs = {
     last: { term, index: snapshot.last.index }
   })),
   "a snapshot that waits to be installed is discarded": everySnapshotThatIsNotInstalledIsDiscarded,
+  "entries that are skipped as unreadable are acknowledged": skippedEntriesAreAcknowledged,
   "no server asks for a state that it lost": lostStateIsNotAskedFor,
   "a server goes on as if its state were not lost": {
     start: (options: Parameters<typeof make>[0]) =>

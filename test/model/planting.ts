@@ -49,3 +49,19 @@ export const committing = ({ commands, state }: Stepped, commitIndex: number): S
     commands: [...commands.filter((command) => command._tag !== "Apply"), { _tag: "Apply", from, to: commitIndex }]
   }
 }
+
+/**
+ * Steps from a state that `tell` has changed for this step. `restore` reverts the change
+ * afterwards.
+ */
+export const told = (
+  tell: (before: NodeState, event: Event) => NodeState | undefined,
+  restore: (after: NodeState, before: NodeState, toldState: NodeState) => NodeState
+): Core => ({
+  step: (before, event, nowMs) => {
+    const lied = tell(before, event)
+    if (lied === undefined) return step(before, event, nowMs)
+    const { commands, state } = step(lied, event, nowMs)
+    return { state: restore(state, before, lied), commands }
+  }
+})

@@ -10,7 +10,7 @@ import type { AppendEntriesResponse, Message } from "../../src/domain/Message.ts
 import { isBeginning, isLeader, needsSnapshot, type NodeState } from "../../src/domain/NodeState.ts"
 import * as Quorum from "../../src/domain/Quorum.ts"
 import { seenInMembership } from "./membershipSituations.ts"
-import { bitOf, either, type Seen, type Sometimes } from "./Properties.ts"
+import { either, only, type Seen, type Sometimes } from "./Properties.ts"
 import { lifeOf } from "./Server.ts"
 
 type See = (property: Sometimes, is: boolean) => void
@@ -25,7 +25,7 @@ export const seenInStep = (
 ): Seen => {
   let seen: Seen = 0
   const see: See = (property, is) => {
-    if (is) seen = either(seen, bitOf(property))
+    if (is) seen = either(seen, only(property))
   }
   const leads = isLeader(after) && !isLeader(before)
   see("a leader is elected", leads)
@@ -47,6 +47,10 @@ export const seenInStep = (
   }
   if (event._tag === "SnapshotReceived") seenInInstall(before, after, event.snapshot.last.index, commands, see)
   if (event._tag === "Received") seenInMessage(before, event.from, event.message, after, commands, see)
+  if (event._tag === "Received" && event.unreadableIndex !== undefined && event.message._tag === "AppendEntries") {
+    const isOpen = event.message.term === after.term && event.unreadableIndex > event.message.leaderCommit
+    see("a follower waits until an unreadable entry is committed", isOpen && after.log === before.log)
+  }
   const isAppended = commands.some((command) => command._tag === "Persist" && command.write.entries.length > 0)
   see(
     "entries are appended while an install waits for the disk",
@@ -75,6 +79,11 @@ const seenInInstall = (
     isInstalled && !isKept && before.log.lastIndex >= index
   )
   see("a snapshot is ignored because more is committed", !isInstalled && before.commitIndex > index)
+  const wanted = before.skipping?.wantedIndex ?? 0
+  see(
+    "a snapshot takes the place of an unreadable entry",
+    isInstalled && before.log.lastIndex < wanted && wanted <= index
+  )
   see("a server recovers the state that it lost", isInstalled && needsSnapshot(before) && !needsSnapshot(after))
 }
 
@@ -161,5 +170,5 @@ export const seenInGroup = (writes: ReadonlyArray<Write>): Seen => {
     const earlier = withEntries[i - 1]?.entries
     return earlier !== undefined && (write.entries[0]?.index ?? 0) <= (earlier[earlier.length - 1]?.index ?? 0)
   })
-  return isCut ? bitOf("a merged write contains a cut") : 0
+  return isCut ? only("a merged write contains a cut") : 0
 }

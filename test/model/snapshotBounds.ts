@@ -70,6 +70,25 @@ export const snapshotBounds: ReadonlyArray<Bounds> = [
     inTests: true
   }),
   custom({
+    name: "unreadable",
+    about: "any entry may be unreadable for a follower, which then catches up by a snapshot",
+    begins: "led",
+    log: 3,
+    messages: 3,
+    proposals: 1,
+    heartbeats: 1,
+    timeouts: 1,
+    snapshots: 1,
+    unreadables: 2,
+    appendEntriesMax: 2,
+    disks: "waited for",
+    sometimes: [
+      "a follower waits until an unreadable entry is committed",
+      "a snapshot takes the place of an unreadable entry"
+    ],
+    inTests: true
+  }),
+  custom({
     name: "questions",
     about: "a read at a follower, which asks its leader",
     messages: 4,
