@@ -12,7 +12,7 @@ groups:
           severity: warning
         annotations:
           summary: "Prometheus gets no metrics from {{ $labels.instance }}"
-          action: "If titan status shows it as healthy, check the network, the token and the CA of Prometheus. If it is a member that is down, start it with its data directory; if that is lost, run titan member replace OLD NEW, or without a majority see docs/operations/recover.md#lost-quorum. If it was removed or replaced, or belongs to a cluster from before a restore or a recovery, leave it stopped and delete it from the targets of Prometheus."
+          action: "If titan status shows it as healthy, check the network, the token and the CA of Prometheus. If it is a member that is down, start it with its data directory; if that is lost, run titan member replace OLD NEW unless --keep-voters does that, or without a majority see docs/operations/recover.md#lost-quorum. If it was removed or replaced, or belongs to a cluster from before a restore or a recovery, leave it stopped and delete it from the targets of Prometheus."
 
       - alert: TitanAllServersDown
         # No server is left to say that there is no leader.
@@ -99,7 +99,26 @@ groups:
           severity: critical
         annotations:
           summary: "A voter has not answered the leader {{ $labels.instance }}, or keeps entries waiting; one more failure stops writes"
-          action: "titan status names the voters that the leader does not hear, or that keep entries waiting. Start them, or repair their connections or disks. Replace those that will not come back: titan member replace OLD NEW. Stop no other server until then."
+          action: "titan status names the voters that the leader does not hear, or that keep entries waiting. Start them, or repair their connections or disks. Replace those that will not come back: titan member replace OLD NEW, or with --keep-voters leave that to the leader and a spare. Stop no other server until then."
+
+      - alert: TitanMemberSilent
+        # With --keep-voters. If --replace-after is below two minutes, shorten "for" here and in the next rule.
+        expr: titan_raft_peer_replacement_seconds > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.peer }} is replaced or removed in {{ $value | humanizeDuration }}, unless it answers the leader"
+          action: "To keep it, start it with its data directory before then. If it is gone for good, the leader needs no help; start another server with a new id and --join as the next spare. titan status names the spare that takes the place of a voter."
+
+      - alert: TitanNoSpare
+        expr: titan_raft_peer_replacement_seconds{kind="voter"} and on (job, instance) titan_raft_spares_ready == 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.peer }} is due to be replaced in {{ $value | humanizeDuration }}, but no spare is ready"
+          action: "Start it with its data directory, or start a server with a new id, an empty data directory, --join and the same --keep-voters. It stays a voter until a spare has caught up. titan status shows whether one is catching up."
 
       - alert: TitanLeaderChangesOften
         # Prometheus extrapolates, so that 4 changes count as a little more.

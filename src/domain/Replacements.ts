@@ -60,3 +60,17 @@ export const dueChanges = (state: LeaderState): ReadonlyArray<ReadonlyArray<Conf
   )
   return [...replacements, ...overdue(state, learners).map((id) => [{ _tag: "Remove", id }] as const)]
 }
+
+/**
+ * Returns the removal that this leader has begun by itself since its configuration was `before`.
+ * An operator's change has its request in `role.reconfiguring` until it is committed.
+ */
+export const ownChange = (
+  before: Configuration.Configuration,
+  { configuration: { latest }, role }: LeaderState
+): { readonly removed: NodeId; readonly spare: NodeId | undefined } | undefined => {
+  if (role.reconfiguring.length > 0) return undefined
+  const remaining = new Set([...latest.voters, ...latest.learners])
+  const removed = [...before.voters, ...before.learners].find((id) => !remaining.has(id))
+  return removed === undefined ? undefined : { removed, spare: latest.voters.find((id) => !before.voters.includes(id)) }
+}

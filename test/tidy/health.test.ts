@@ -8,6 +8,7 @@ import { judge } from "../../src/server/health/Judge.ts"
 import * as Limits from "../../src/server/health/LimitAdvice.ts"
 import { type Name, type Problem, problems, windowMinutes } from "../../src/server/health/Problems.ts"
 import type { ClusterView } from "../../src/server/ui/Protocol.ts"
+import type { SilentMember } from "../../src/services/status/KeptVoters.ts"
 import type { ServerStatus } from "../../src/services/status/ServerStatus.ts"
 import { explanations } from "../../src/ui/dashboard/overview/Help.ts"
 import { findProblems } from "../../src/ui/dashboard/overview/Problems.ts"
@@ -28,6 +29,8 @@ const consuming = (backlogBytes: number, failures = 1) => {
   const mail = { name: "mail", position: 7, backlog: 2, backlogBytes, backlogBytesMax: 100, failures, error: "down" }
   return withLeader({ ownMachines: [{ machine: "shop", entries: 9, consumers: [mail] }] })
 }
+const keeping = (member: SilentMember) =>
+  view([up("n1", { keptVoters: { count: 3, replaceAfterMs: 300_000, silent: [member] } }), up("n2"), down("n3", 9000)])
 
 /** A cluster for each problem. */
 const clusters: Readonly<Record<Name, ClusterView>> = {
@@ -120,6 +123,9 @@ const clusters: Readonly<Record<Name, ClusterView>> = {
   versions: withLeader({ version: "0.1.0" }),
   level: withLeader({ level: 1, supportedLevels: { n1: 2, n2: 2, n3: 1 } }),
   upgradesHeld: withLeader({ upgradesHeldBy: ["n2"] }),
+  replacementDue: keeping({ id: "n3", leftMs: 240_000, spare: "n4" }),
+  noSpare: keeping({ id: "n3", leftMs: 0 }),
+  keptVotersDiffer: withLeader({ keptVoters: { count: 3, replaceAfterMs: 300_000 } }),
   jointChange: withThird({ ...up("n3"), member: "leaving" })
 }
 

@@ -12,7 +12,8 @@ import { contactAgeMs } from "../../server/health/ClusterHealth.ts"
 import type { ChangeError } from "../../services/client/ClientErrors.ts"
 import { type ChangeRefused, isPassing } from "../../services/errors/RaftErrors.ts"
 import { type EndpointStatus, RaftClient } from "../../services/RaftClient.ts"
-import { type FaultTolerance, faultTolerance, type ServerStatus } from "../../services/status/ServerStatus.ts"
+import { futureVoters, type KeptVoters } from "../../services/status/KeptVoters.ts"
+import { type FaultTolerance, faultTolerance, futureTolerance, type ServerStatus } from "../../services/status/ServerStatus.ts"
 import { counted } from "../../services/text/Wording.ts"
 import * as Client from "../Client.ts"
 import { type CommandFailed, usageError } from "../ExitCodes.ts"
@@ -168,6 +169,22 @@ const listed = (ids: ReadonlyArray<string>): string => ids.length === 0 ? "-" : 
 export const inWords = ({ mayFail, quorum, voters }: FaultTolerance): string =>
   `${counted(voters.length, "voter")} (${voters.join(" ")}): ${quorum} must be up, ${mayFail} may fail`
 
+/**
+ * Returns a further sentence if a change has left another number of voters than the leader keeps,
+ * and otherwise "".
+ */
+export const keepingNote = (configuration: Configuration, keptVoters: KeptVoters | undefined): string => {
+  if (keptVoters === undefined || configuration.voters.length === keptVoters.count) return ""
+  const flag = `--keep-voters ${keptVoters.count}`
+  if (configuration.voters.length > keptVoters.count) {
+    return `. That is more than ${flag}, and the leader takes no vote away: use titan member demote or remove`
+  }
+  const next = futureVoters({ configuration, keptVoters })
+  return next.length === 0
+    ? `. Because of ${flag}, the next server that joins gets a vote`
+    : `. Because of ${flag}, the leader gives ${next.join(" and ")} a vote next`
+}
+
 export const compared = (before: FaultTolerance, after: FaultTolerance): string =>
   Table.format([
     ["", "BEFORE", "AFTER"],
@@ -184,12 +201,11 @@ export const compared = (before: FaultTolerance, after: FaultTolerance): string 
 export const preview = (flags: Client.Flags, changes: ReadonlyArray<Change>, voting: ReadonlyArray<string> = []) =>
   Effect.gen(function*() {
     const next = yield* retryChange(flags, (client) => client.previewReconfigure(changes), "soon")
-    const before = countVoters(yield* leader(flags))
-    const becoming = [...next.joining, ...voting.filter((id) => !next.voters.includes(id))]
-    const after = faultTolerance(
-      [...new Set([...next.voters, ...becoming])],
-      next.learners.filter((id) => !becoming.includes(id))
-    )
+    const status = yield* leader(flags)
+    const before = countVoters(status)
+    const voters = [...new Set([...next.voters, ...voting])]
+    const configuration = { ...next, voters, joining: next.joining.filter((id) => !voting.includes(id)) }
+    const after = futureTolerance(next, [...futureVoters({ configuration, keptVoters: status.keptVoters }), ...voting])
     yield* Client.print(flags, { dryRun: true, before, after }, compared(before, after))
   })
 

@@ -7,9 +7,13 @@ import * as Configuration from "../../domain/Configuration.ts"
 import { lostDataAdvice } from "../../layers/peer/LostData.ts"
 import * as ClusterHealth from "../../server/health/ClusterHealth.ts"
 import { findPairs, type Pair, spareDespite } from "../../server/health/RefusedPairs.ts"
+import { describeKeeping, describeFate } from "../../server/health/SilentMembers.ts"
 import { RaftClient } from "../../services/RaftClient.ts"
-import type { FaultTolerance, ServerStatus } from "../../services/status/ServerStatus.ts"
+import { sparesIn } from "../../services/status/KeptVoters.ts"
+import type { FaultTolerance, Member, ServerStatus } from "../../services/status/ServerStatus.ts"
+import { duration } from "../../services/text/Wording.ts"
 import * as Client from "../Client.ts"
+import { CommandFailed, failed } from "../ExitCodes.ts"
 import * as PlainFlag from "../text/PlainFlag.ts"
 import * as Table from "../text/Table.ts"
 import * as ClusterChanges from "./ClusterChanges.ts"
@@ -43,26 +47,40 @@ const membersJson = (status: ServerStatus, followers?: ReadonlyArray<ServerStatu
     ...member,
     behind: ClusterHealth.behind(status, member.id) ?? null
   }))
-  return { leader: status.id, index: status.configurationIndex, members, quorum, mayFail }
+  const { keptVoters } = status
+  const keeping = keptVoters && { spares: sparesIn(status), keptVoters }
+  return { leader: status.id, index: status.configurationIndex, members, quorum, mayFail, ...keeping }
 }
 
 const roles = { voter: "voter", joining: "learner, to vote", learner: "learner", leaving: "voter, leaving" } as const
+
+const describeRole = (leader: ServerStatus, { id, role }: Member): string => {
+  if (id === leader.id) return `${roles[role]}, leads`
+  return sparesIn(leader).includes(id) ? "spare" : roles[role]
+}
+
+const keepingLines = (leader: ServerStatus): ReadonlyArray<string> => {
+  const silent = leader.keptVoters?.silent?.filter(({ id }) => !ClusterChanges.isUp(leader, id)) ?? []
+  const fates = silent.map((member) => describeFate(leader, member)).map(({ advice, text }) => `${text}: ${advice}`)
+  return [...describeKeeping(leader), ...fates]
+}
 
 const table = (status: ServerStatus, followers: ReadonlyArray<ServerStatus>): string =>
   [
     Table.format([
       ["ID", "ROLE", "URL", "BEHIND", "HEARD"],
-      ...status.members.map(({ id, role, url }) => [
-        id,
-        id === status.id ? `${roles[role]}, leads` : roles[role],
-        url ?? "-",
-        String(ClusterHealth.behind(status, id) ?? "-"),
-        ClusterChanges.formatContactAge(status, id)
+      ...status.members.map((member) => [
+        member.id,
+        describeRole(status, member),
+        member.url ?? "-",
+        String(ClusterHealth.behind(status, member.id) ?? "-"),
+        ClusterChanges.formatContactAge(status, member.id)
       ])
     ]),
     ClusterChanges.inWords(toleranceOf(status, followers)),
     ...refusingVoters(ClusterChanges.countVoters(status), status, followers)
-      .map(([a, b]) => `${a} and ${b} refuse each other: titan status says what to do`)
+      .map(([a, b]) => `${a} and ${b} refuse each other: titan status says what to do`),
+    ...keepingLines(status)
   ].join("\n")
 
 /**
@@ -114,13 +132,14 @@ const changeMember = (flags: Flags, asked: Configuration.Change, what: string) =
       const found = yield* Effect.result(Client.withClient(after, ClusterChanges.leader(after)))
       const stands = ClusterChanges.toleranceIn(configuration)
       const json = Result.isSuccess(found) ? membersJson(found.success) : { leader: null, ...stands }
+      const note = Result.isSuccess(found) ? ClusterChanges.keepingNote(configuration, found.success.keptVoters) : ""
       const text = hadNone
         ? `${asked.id} is not a member; the members are ${
           Configuration.members(configuration).join(" ")
         }. Nothing was changed`
         : `${what}; ${
           ClusterChanges.inWords(Result.isSuccess(found) ? despiteRefusals(stands, found.success) : stands)
-        }`
+        }${note}`
       yield* Client.print(flags, json, text)
     })
   )
@@ -138,14 +157,41 @@ const describeProgress = (leader: ServerStatus, id: string): string => {
   return hasData ? `is ${ClusterHealth.behind(leader, id) ?? 0} entries behind` : "has no data yet: check that it runs"
 }
 
+/** Returns true for a spare that has caught up, unless it is about to replace a voter. */
+const isWaitingSpare = (leader: ServerStatus, id: string): boolean => {
+  const { ready = [], silent = [] } = leader.keptVoters ?? {}
+  const isWanted = silent.some(({ leftMs, spare }) => spare === id && leftMs === 0)
+  return sparesIn(leader).includes(id) && ready.includes(id) && !isWanted
+}
+
+/** Returns the sentences about the future of a server that was added and has not caught up. */
+const describeFuture = (leader: ServerStatus, id: string, learner: boolean): string => {
+  const { keptVoters } = leader
+  const removal = keptVoters === undefined
+    ? ""
+    : `. The leader removes it if it stays silent for ${duration(keptVoters.replaceAfterMs)}`
+  if (learner) return removal
+  return sparesIn(leader).includes(id)
+    ? `. It waits as a spare once it has caught up${removal}`
+    : `. It becomes a voter by itself once it has caught up${removal}`
+}
+
+const removedAgain = (id: string) =>
+  new CommandFailed({
+    exitCode: failed,
+    message: `${id} was added, but is no longer a member. With --keep-voters, the leader removes a silent learner: start ${id} with --join, which adds it again`,
+    tag: "NotJoined"
+  })
+
 /**
  * Waits until an added server has settled, up to the timeout, and prints its state. `server` is its
  * status from before, if it runs.
  */
 const reportAdded = (flags: Flags, id: string, learner: boolean, server: ServerStatus | undefined) =>
   Effect.gen(function*() {
+    const isMember = (status: ServerStatus): boolean => status.members.some((member) => member.id === id)
     const isSettled = (status: ServerStatus): boolean =>
-      status.members.some((member) => member.id === id && (learner || member.role === "voter")) &&
+      (learner ? isMember(status) : JoinCheck.isVoter(status, id) || isWaitingSpare(status, id)) &&
       (server === undefined || JoinCheck.isHeard(status, id))
     const seen = yield* ClusterChanges.pollLeader(
       flags,
@@ -155,7 +201,9 @@ const reportAdded = (flags: Flags, id: string, learner: boolean, server: ServerS
     const hasSettled = isSettled(status)
     const problem = hasSettled ? undefined : JoinCheck.acceptanceProblem(status, id, server)
     if (problem !== undefined) return yield* problem
-    const role = status.members.find((member) => member.id === id)?.role ?? "learner"
+    const member = status.members.find((one) => one.id === id)
+    if (member === undefined) return yield* removedAgain(id)
+    const role = sparesIn(status).includes(id) ? "spare, which votes once a voter must be replaced" : member.role
     // An earlier voter whose server has lost its data stays silent.
     const isSilent = JoinCheck.isVoter(status, id) && !ClusterChanges.isUp(status, id)
     const silence = isSilent
@@ -163,9 +211,7 @@ const reportAdded = (flags: Flags, id: string, learner: boolean, server: ServerS
       : ""
     const text = hasSettled
       ? `${id} is a ${role}; ${ClusterChanges.inWords(toleranceOf(status))}${silence}`
-      : `${id} was added and ${describeProgress(status, id)}${
-        learner ? "" : ". It becomes a voter by itself once it has caught up"
-      }`
+      : `${id} was added and ${describeProgress(status, id)}${describeFuture(status, id, learner)}`
     yield* Client.print(flags, membersJson(status), text)
   })
 
@@ -212,7 +258,7 @@ const add = Command.make("add", {
     )
   })).pipe(
     Command.withDescription(
-      "Add a server (titan serve --join does this by itself). Waits up to --timeout-ms until the server votes; a server that is started later becomes a voter then"
+      "Add a server (titan serve --join does this by itself). Waits up to --timeout-ms until the server votes, or with --keep-voters is a spare; a server that is started later becomes one then"
     )
   )
 

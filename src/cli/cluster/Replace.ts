@@ -108,10 +108,11 @@ const replace = Effect.fnUntraced(function*(flags: Flags, successor: Successor) 
   )
   // Taken from the change itself, because it may have removed the servers that the flags name.
   const tolerance = ClusterChanges.toleranceIn(made)
+  const note = ClusterChanges.keepingNote(made, status.keptVoters)
   yield* Client.print(
     flags,
     { replaced: flags.old, by: successor.id, ...tolerance },
-    `${successor.id} is a voter and ${flags.old} is no longer a member; ${ClusterChanges.inWords(tolerance)}`
+    `${successor.id} is a voter and ${flags.old} is no longer a member; ${ClusterChanges.inWords(tolerance)}${note}`
   )
 })
 

@@ -18,6 +18,7 @@ import {
 import { latestStatus } from "../../server/health/ConsumerHealth.ts"
 import { judge } from "../../server/health/Judge.ts"
 import { databaseLimitedBy } from "../../server/health/LimitAdvice.ts"
+import { describeKeeping, findSpares } from "../../server/health/SilentMembers.ts"
 import { databasesIn } from "../../services/status/MachineStatus.ts"
 import { byteSize, duration } from "../../services/text/Wording.ts"
 import * as Table from "../text/Table.ts"
@@ -41,7 +42,8 @@ const heading = [
 
 const memberRoles = { voter: "Voter", learner: "Learner", joining: "Joining", leaving: "Leaving" } as const
 
-const displayRole = (found: Found): string => {
+const displayRole = (survey: Survey, found: Found): string => {
+  if (findSpares(survey).includes(found.id ?? "")) return "Spare"
   const { member } = found
   const role = answeredStatus(found)?.role
   if (role === undefined) return member === undefined ? "-" : memberRoles[member]
@@ -58,7 +60,7 @@ const row = (survey: Survey, found: Found): ReadonlyArray<string> => {
   const numbers = [status?.term, status?.lastLogIndex, status?.commitIndex, status?.lastApplied, status?.snapshotIndex]
   return [
     found.id ?? "-",
-    displayRole(found),
+    displayRole(survey, found),
     ...[...numbers, memberLag(survey, found)].map((number) => number === undefined ? "-" : String(number)),
     contactMs === undefined ? "-" : duration(contactMs),
     status?.version ?? findVersion(survey, found) ?? "-",
@@ -119,6 +121,7 @@ export const text = (survey: Survey): string => {
     Table.format([heading, ...survey.servers.map((found) => row(survey, found))]),
     ...tables.flatMap((lines, i) => i === 0 ? lines : lines.slice(1)),
     ...toleranceLines(survey),
+    ...describeKeeping(survey.leader),
     ...priorityLines(survey),
     ...preferenceLines(survey),
     ...ArchiveProgress.measure(answeredStatuses(survey)).map(ArchiveProgress.describe),

@@ -7,6 +7,7 @@ import * as ArchiveProgress from "../../server/health/ArchiveProgress.ts"
 import * as ClusterHealth from "../../server/health/ClusterHealth.ts"
 import { clockOffset, judge, slowestRoundTrip } from "../../server/health/Judge.ts"
 import * as Problems from "../../server/health/Problems.ts"
+import { describeKeeping } from "../../server/health/SilentMembers.ts"
 import { byteSize, listed } from "../../services/text/Wording.ts"
 import * as Client from "../Client.ts"
 import type { Survey } from "../cluster/Survey.ts"
@@ -187,6 +188,7 @@ export const cluster = (survey: Survey, here: string, measured: Finding): Readon
       ? [ok("certificates", `none expires within ${Problems.problems.certificateExpires.threshold} days`)]
       : []),
     ...ArchiveProgress.measure(statuses).map((one) => ok("archive", ArchiveProgress.describe(one))),
+    ...describeKeeping(survey.leader).map((line) => ok("members", line)),
     ownVersion(statuses[0]?.version ?? here, here),
     measured,
     ...(survey.leader === undefined ? [] : [ok("replication", "no member is far behind the leader")]),

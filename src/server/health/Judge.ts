@@ -13,10 +13,12 @@ import { findUnshared } from "./ArchiveProgress.ts"
 import * as Availability from "./Availability.ts"
 import * as ClusterHealth from "./ClusterHealth.ts"
 import { troubledConsumers } from "./ConsumerHealth.ts"
+import { exactDuration } from "./FlagValues.ts"
 import { measureLag } from "./FollowerLag.ts"
 import * as Limits from "./LimitAdvice.ts"
 import { pendingSwitches, unnumberedVersions } from "./PendingSwitches.ts"
 import { type Counted, type Finding, finding, type Name, type Problem, problems } from "./Problems.ts"
+import { describeKeptVoters, silentMembers, withKeepingAdvice } from "./SilentMembers.ts"
 import { unfitStates } from "./UnfitStates.ts"
 
 type Answers = ClusterHealth.ClusterAnswers
@@ -223,14 +225,7 @@ const unsharedArchives = (statuses: Statuses): Findings =>
     return finding("archiveUnshared", [id], { detail: `, and can restore ${reach}` })
   })
 
-const keepUnits = [["d", 86_400_000], ["h", 3_600_000], ["min", 60_000], ["s", 1000]] as const
-
-/** Doesn't round, so that two values never have the same text. */
-const describeKeep = ({ archive }: ServerStatus): string => {
-  const keepMs = archive?.keepMs ?? 0
-  const [unit, unitMs] = keepUnits.find(([, ms]) => keepMs % ms === 0) ?? ["ms", 1]
-  return `--archive-keep ${keepMs / unitMs}${unit}`
-}
+const describeKeep = ({ archive }: ServerStatus): string => `--archive-keep ${exactDuration(archive?.keepMs ?? 0)}`
 
 /** A limited token sees no locations, so only a missing archive shows. */
 const archives = (statuses: Statuses): Findings => {
@@ -334,6 +329,7 @@ export const judge = (answers: Answers): Findings => {
   const { leader, servers } = answers
   const statuses = ClusterHealth.currentStatuses(answers)
   const timed = statuses.filter(({ electionTimeoutMsMin }) => electionTimeoutMsMin !== undefined)
+  const members = statuses.filter(({ id }) => servers.some((one) => one.id === id && one.member !== undefined))
   const trip = slowestRoundTrip(answers)
   return [
     ...Availability.removals(answers),
@@ -342,7 +338,8 @@ export const judge = (answers: Answers): Findings => {
     ...stalledCommits(statuses),
     ...differences("clusters", statuses, ({ clusterId }) => clusterId),
     ...Availability.refusals(answers),
-    ...Availability.silence(answers),
+    ...Availability.silence(answers).map((found) => withKeepingAdvice(answers, found)),
+    ...silentMembers(answers),
     ...Availability.notStoring(answers),
     ...(leader === undefined ? [] : oldLeaders(statuses, leader)),
     ...differingStates("diverged", statuses),
@@ -369,6 +366,7 @@ export const judge = (answers: Answers): Findings => {
     ...(leader === undefined ? [] : lag(answers, leader)),
     ...(trip !== undefined && trip.share >= problems.slowNetwork.threshold ? [trip] : []),
     ...differences("timeouts", timed, (one) => `${one.electionTimeoutMsMin}-${one.electionTimeoutMsMax} ms`),
+    ...differences("keptVotersDiffer", members, describeKeptVoters),
     ...differences("versions", statuses, ({ version }) => version),
     ...(leader === undefined ? [] : level(leader)),
     ...ifAny("jointChange", servers.flatMap(({ id, member }) => member === "leaving" ? id ?? [] : []))

@@ -19,6 +19,7 @@ import * as ChangeProblems from "./ChangeProblems.ts"
 import * as ConsumerProblems from "./ConsumerProblems.ts"
 import { lagEntriesWarn } from "./FollowerLag.ts"
 import * as RefusalProblems from "./RefusalProblems.ts"
+import * as ReplacementProblems from "./ReplacementProblems.ts"
 import * as UnfitProblems from "./UnfitProblems.ts"
 import * as VersionProblems from "./VersionProblems.ts"
 
@@ -394,6 +395,7 @@ export const problems = {
     advice: "complete the upgrade, one server after the other (docs/operations/change.md#upgrade)"
   },
   ...VersionProblems.problems,
+  ...ReplacementProblems.problems,
   ...ChangeProblems.problems
 } as const satisfies Record<string, Problem>
 

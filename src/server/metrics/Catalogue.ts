@@ -16,6 +16,7 @@ import { failuresTolerated } from "./FailuresTolerated.ts"
 import { counter, each, gauge, histogram, type Metric, type Seen } from "./Metric.ts"
 import * as ProcessMetrics from "./ProcessMetrics.ts"
 import type { Family } from "./PrometheusText.ts"
+import * as ReplacementMetrics from "./ReplacementMetrics.ts"
 import * as StateMetrics from "./StateMetrics.ts"
 import * as WorkloadMetrics from "./WorkloadMetrics.ts"
 
@@ -163,7 +164,8 @@ const raft: ReadonlyArray<Metric> = [
     "On the leader: how long ago another member last answered",
     ofFollowers(({ contactAgeMs }) => seconds(contactAgeMs)),
     "peer"
-  )
+  ),
+  ...ReplacementMetrics.all
 ]
 
 const requests: ReadonlyArray<Metric> = [

@@ -14,6 +14,7 @@ import { HandOvers } from "./cluster/HandOvers.ts"
 import { Leadership, runMachineWork } from "./cluster/Leadership.ts"
 import * as NewServer from "./cluster/NewServer.ts"
 import * as Refusals from "./cluster/Refusals.ts"
+import { ReplacementReports } from "./cluster/ReplacementReports.ts"
 import { UpgradeHold } from "./cluster/UpgradeHold.ts"
 import { Comparisons } from "./comparisons/Comparisons.ts"
 import { PacedWrites } from "./Fairness.ts"
@@ -199,6 +200,7 @@ export const list = (parts: NodeParts, { propose }: NodeRequests): ReadonlyArray
     parts.newServer,
     WaitingJoins.make(parts, parts.compactor),
     Refusals.make(parts),
+    new ReplacementReports(parts),
     refusingNewCluster(parts.machine),
     parts.memory,
     { loops: [runMachineWork(parts.machine, parts.leadership, { propose, clusterId, now, clockDriftPercentMax })] },

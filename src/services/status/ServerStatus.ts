@@ -29,7 +29,7 @@ export const Member = Schema.Struct({
   url: Schema.NullOr(Schema.String),
   role: Schema.Literals(["voter", "joining", "learner", "leaving"]).annotate({
     description:
-      "joining: a learner that becomes a voter once it has caught up. leaving: still a voter until a joint change of several members is complete."
+      "joining: a learner that becomes a voter once it has caught up; with --keep-voters, it waits as a spare while the cluster has all its voters. leaving: still a voter until a joint change of several members is complete."
   })
 })
 export type Member = typeof Member.Type
@@ -148,6 +148,12 @@ export const faultTolerance = (voters: ReadonlyArray<NodeId>, learners: Readonly
   const quorum = majority(voters.length)
   return { voters, learners, quorum, mayFail: voters.length - quorum }
 }
+
+/** Counts the members in `becoming` as voters, to preview a change after which they will vote. */
+export const futureTolerance = (
+  { learners, voters }: Pick<Configuration.Configuration, "learners" | "voters">,
+  becoming: ReadonlyArray<NodeId>
+): FaultTolerance => faultTolerance([...new Set([...voters, ...becoming])], learners.filter((id) => !becoming.includes(id)))
 
 const memberRole = ({ joining, learners, voters }: Configuration.Configuration, id: NodeId): Member["role"] => {
   if (voters.includes(id)) return "voter"

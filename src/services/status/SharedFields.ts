@@ -4,6 +4,7 @@
  */
 import * as Schema from "effect/Schema"
 import * as Struct from "effect/Struct"
+import { KeptVoters } from "./KeptVoters.ts"
 import { MachineStatus } from "./MachineStatus.ts"
 import { OwnMachine } from "./OwnMachine.ts"
 import { StateComparison } from "./StateComparison.ts"
@@ -171,6 +172,8 @@ export const sharedFields = {
   titanLevel: Schema.optionalKey(Schema.Int),
   /** This server's setting `leaderPriority`, unless it is 0. */
   leaderPriority: Schema.optionalKey(Schema.Int),
+  /** Present with the setting `keepVoters`. A leader adds whom it is about to replace, and by whom. */
+  keptVoters: Schema.optionalKey(KeptVoters),
   /** The members whose setting `holdUpgrades` is in effect, if there are any. */
   upgradesHeldBy: Schema.optionalKey(Schema.Array(Schema.String)),
   /** The limits of this server, and how much of each is in use. */

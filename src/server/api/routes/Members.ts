@@ -7,7 +7,8 @@ import * as HttpApiBuilder from "effect/http-api/HttpApiBuilder"
 import * as Schedule from "effect/Schedule"
 import * as Configuration from "../../../domain/Configuration.ts"
 import * as RaftNode from "../../../services/RaftNode.ts"
-import { faultTolerance, listMembers } from "../../../services/status/ServerStatus.ts"
+import { futureVoters } from "../../../services/status/KeptVoters.ts"
+import { faultTolerance, futureTolerance, listMembers } from "../../../services/status/ServerStatus.ts"
 import * as Api from "../Api.ts"
 import * as Conditions from "../Conditions.ts"
 import * as JsonBody from "../JsonBody.ts"
@@ -39,13 +40,10 @@ const report = (status: RaftNode.Status, { urlOf }: Responses.Urls) => ({
 })
 
 /** Returns the result of a change. Learners that will become voters are counted as voters. */
-const preview = (now: Configuration.Configuration, next: Configuration.Configuration) => ({
+const preview = ({ configuration: now, keptVoters }: RaftNode.Status, next: Configuration.Configuration) => ({
   dryRun: true as const,
   before: faultTolerance(now.voters, now.learners),
-  after: faultTolerance(
-    [...next.voters, ...next.joining],
-    next.learners.filter((id) => !next.joining.includes(id))
-  ),
+  after: futureTolerance(next, futureVoters({ configuration: next, keptVoters })),
   joint: Configuration.votersMoved(now, next) > 1
 })
 
@@ -59,7 +57,7 @@ const change = (node: Node, urls: Responses.Urls) =>
   Effect.gen(function*() {
     if (query["dry-run"] === "true") {
       const next = yield* node.previewReconfigure(changes)
-      return preview((yield* node.status).configuration, next)
+      return preview(yield* node.status, next)
     }
     yield* node.reconfigure(changes)
     return report(yield* node.status, urls)

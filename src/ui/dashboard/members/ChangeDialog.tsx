@@ -34,7 +34,7 @@ export const ChangeDialog = ({ change, children, close, done, situation, title }
   }, [])
   const isMade = failed?.error.outcome === "unknown" && isInForce(failed.change, situation)
   useEffect(() => {
-    if (isMade) done(doneText(failed.change))
+    if (isMade) done(doneText(failed.change, situation))
   }, [isMade])
   const isReady = isEnabled && !isBusy && change !== undefined && asked.state === "possible"
   const confirm = async (event: Event) => {
@@ -43,7 +43,7 @@ export const ChangeDialog = ({ change, children, close, done, situation, title }
     setBusy(true)
     setFailed(undefined)
     await make(change).then(
-      () => done(doneText(change)),
+      () => done(doneText(change, situation)),
       (error: unknown) => setFailed({ change, error: toFailure(error) })
     )
     setBusy(false)

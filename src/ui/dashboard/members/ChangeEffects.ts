@@ -15,6 +15,8 @@ export interface Situation {
   readonly notStoring: ReadonlySet<string>
   /** The voters that answer, but refuse each other. */
   readonly refusing?: ReadonlyArray<Pair>
+  /** True if a server that is added as a voter waits as a spare. */
+  readonly hasAllVoters?: boolean
 }
 
 const numberWords = ["none", "1"]
@@ -70,11 +72,14 @@ export const judge = ({ after, before }: Preview, { notStoring, refusing = [], s
 }
 
 /** Returns what else the operator should know. */
-export const notesOn = (change: MemberChange, { leader, silent, viewedFrom }: Situation): ReadonlyArray<string> => {
+export const notesOn = (change: MemberChange, { hasAllVoters, leader, silent, viewedFrom }: Situation): ReadonlyArray<string> => {
   const { id, kind } = change
   const handover = `${id} leads now, so another server takes over first. Writes wait for a moment, and none is lost.`
   switch (kind) {
     case "add":
+      if (change.becomes === "voter" && hasAllVoters) {
+        return [`${id} gets the data, and waits as a spare. It votes once a silent voter must be replaced.`]
+      }
       return [
         change.becomes === "voter"
           ? `${id} first gets the data, without a vote. It votes as soon as it keeps up.`
@@ -110,9 +115,10 @@ export const titleOf = ({ id, kind }: MemberChange): string =>
   })[kind]
 
 /** Says what has been done. */
-export const doneText = (change: MemberChange): string => {
+export const doneText = (change: MemberChange, { hasAllVoters }: Pick<Situation, "hasAllVoters"> = {}): string => {
   const { id, kind } = change
   if (kind === "add") {
+    if (change.becomes === "voter" && hasAllVoters) return `${id} was added as a spare. It gets the data once it runs.`
     return change.becomes === "voter"
       ? `${id} was added. It votes once it runs and has the data.`
       : `${id} was added as a learner. It gets the data once it runs.`

@@ -39,7 +39,7 @@ const Row = ({ choose, member, situation }: {
           {id === situation.leader ? <span class="badge">leads</span> : null}
           {id === situation.viewedFrom ? <span class="muted">this page</span> : null}
         </td>
-        <td data-label="Role">{roles[role]}</td>
+        <td data-label="Role">{situation.spares.includes(id) ? "spare" : roles[role]}</td>
         <td data-label="Address">
           <code>{url ?? "unknown"}</code>
         </td>

@@ -1,6 +1,8 @@
 /** Checks the id and address of a new server, and makes the command that starts it. */
 import { isNodeId, nodeIdRule } from "../../../domain/NodeId.ts"
 import { serverUrlProblem } from "../../../layers/http/RequestUrl.ts"
+import { keepingFlags } from "../../../server/health/FlagValues.ts"
+import type { KeptVoters } from "../../../services/status/KeptVoters.ts"
 import type { Member } from "../../../services/status/ServerStatus.ts"
 import { shellWord } from "../../../services/text/Wording.ts"
 
@@ -14,6 +16,7 @@ export interface NewServer {
 export interface Needs {
   readonly databases: ReadonlyArray<string>
   readonly hasTokens: boolean
+  readonly keptVoters?: KeptVoters | undefined
 }
 
 /** Returns what is wrong with the input, or `undefined`. */
@@ -56,7 +59,7 @@ const isLoopback = (hostname: string): boolean => /^127\.|^\[::1\]$|^localhost$/
 export const startCommand = (
   { becomes, id, url }: NewServer,
   members: ReadonlyArray<Member>,
-  { databases, hasTokens }: Needs
+  { databases, hasTokens, keptVoters }: Needs
 ): string => {
   const { hostname, origin, port, protocol } = new URL(url)
   const isSecure = protocol === "https:"
@@ -75,6 +78,7 @@ export const startCommand = (
     `./${id}`,
     ...targets.slice(0, joinMax).flatMap((target) => ["--join", target]),
     ...(becomes === "learner" ? ["--learner"] : []),
+    ...(keptVoters === undefined ? [] : keepingFlags(keptVoters)),
     ...databases.flatMap((name) => ["--database", name]),
     ...(hasTokens ? ["--tokens", "tokens", "--token-file", "operator.token"] : []),
     ...(isSecure ? ["--tls-cert", `${id}.crt`, "--tls-key", `${id}.key`, "--tls-ca", "ca.crt"] : []),

@@ -1,5 +1,6 @@
 /** Says how far a member has the data of the cluster. */
 import * as ClusterHealth from "../../../server/health/ClusterHealth.ts"
+import { describeFate } from "../../../server/health/SilentMembers.ts"
 import type { Member, ServerStatus } from "../../../services/status/ServerStatus.ts"
 
 export interface Progress {
@@ -19,6 +20,11 @@ const shareOf = (leader: ServerStatus, id: string): number => {
   return Math.max(0, matchIndex - first) / Math.max(1, leader.lastLogIndex - first)
 }
 
+const fateOf = (leader: ServerStatus, id: string): string => {
+  const member = leader.keptVoters?.silent?.find((one) => one.id === id)
+  return member === undefined ? "" : `; ${describeFate(leader, member).text}`
+}
+
 export const progressOf = ({ id, role }: Member, { leaderStatus: leader, silent }: {
   readonly leaderStatus: ServerStatus | undefined
   readonly silent: ReadonlySet<string>
@@ -28,11 +34,13 @@ export const progressOf = ({ id, role }: Member, { leaderStatus: leader, silent 
   if (leader === undefined) return state(silent.has(id) ? "does not answer" : "runs")
   const reason = leader.peers?.find((peer) => peer.id === id && peer.problem === "Unwanted")?.reason
   if (typeof reason === "string") return state(`cannot join: ${reason}`)
-  if (!hasAnswered) return state("has not answered yet")
-  if (silent.has(id)) return state("does not answer")
+  if (!hasAnswered) return state(`has not answered yet${fateOf(leader, id)}`)
+  if (silent.has(id)) return state(`does not answer${fateOf(leader, id)}`)
   const behind = ClusterHealth.behind(leader, id) ?? 0
   const isSent = leader.sending.some(({ to }) => to === id)
-  if (isSent || (role === "joining" && behind > 0)) {
+  // Under load, a spare is always a few entries behind.
+  const isReady = leader.keptVoters?.ready?.includes(id) === true
+  if (isSent || (role === "joining" && behind > 0 && !isReady)) {
     const share = shareOf(leader, id)
     return state(`has ${Math.floor(100 * share)} % of the data`, share)
   }

@@ -1,6 +1,8 @@
 /** The members of the cluster as the page sees them now. */
 import * as ClusterHealth from "../../../server/health/ClusterHealth.ts"
 import { findPairs } from "../../../server/health/RefusedPairs.ts"
+import { findSpares } from "../../../server/health/SilentMembers.ts"
+import { hasAllVoters } from "../../../services/status/KeptVoters.ts"
 import { databasesIn } from "../../../services/status/MachineStatus.ts"
 import type { Member, ServerStatus } from "../../../services/status/ServerStatus.ts"
 import { answering, toAnswers, toFound } from "../overview/Answers.ts"
@@ -12,6 +14,7 @@ import type { Needs } from "./NewServer.ts"
 
 export interface Members extends Situation {
   readonly members: ReadonlyArray<Member>
+  readonly spares: ReadonlyArray<string>
   readonly leaderStatus: ServerStatus | undefined
   readonly needs: Needs
 }
@@ -29,7 +32,9 @@ export const useSituation = (): Members | undefined => {
     members,
     leader: view.leader,
     leaderStatus: answers.leader,
-    needs: { databases: databasesIn(answers.leader ?? {}).map(({ name }) => name), hasTokens: token.get() !== "" },
+    spares: findSpares(answers),
+    hasAllVoters: answers.leader !== undefined && hasAllVoters(answers.leader),
+    needs: { databases: databasesIn(answers.leader ?? {}).map(({ name }) => name), hasTokens: token.get() !== "", keptVoters: answers.leader?.keptVoters },
     viewedFrom: view.viewedFrom,
     notStoring: new Set(
       members.map(({ id }) => id).filter((id) => isUp(id) && !ClusterHealth.isStoring(answers.leader, id))

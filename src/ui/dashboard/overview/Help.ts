@@ -39,9 +39,19 @@ export const explanations: Readonly<Record<Topic, Explanation>> = {
     steps: [
       "If it has stopped, look at its log, and start it again with the same data directory. With titan dev, its terminal shows the command.",
       "If it runs, check its machine and the network to it.",
-      "If its machine or disk is lost, replace the server. Never start it with an empty directory and its old id."
+      "If its machine or disk is lost, replace the server; with --keep-voters, a spare takes its place by itself. Never start it with an empty directory and its old id."
     ],
     page: "docs/operations/change.md#members"
+  },
+  replacements: {
+    title: "The leader replaces silent members",
+    meaning:
+      "With --keep-voters, servers beyond that number wait as spares. Once a voter has been silent for --replace-after, a spare that has all data takes its place. A learner that is silent for as long is removed.",
+    steps: [
+      "A replaced server can't return with its data. To use its machine again, start a server with an empty directory and --join.",
+      "A new leader starts the wait anew."
+    ],
+    page: "docs/operations/change.md#keep-the-number-of-voters"
   },
   "disk-full": {
     title: "A disk is full",

@@ -1,6 +1,7 @@
 /** The servers, each with the positions of its log on a common axis. */
 import type { CSSProperties, VNode } from "preact"
 import * as ClusterHealth from "../../../server/health/ClusterHealth.ts"
+import { findSpares } from "../../../server/health/SilentMembers.ts"
 import type { ClusterView, ServerView } from "../../../server/ui/Protocol.ts"
 import type { ServerStatus } from "../../../services/status/ServerStatus.ts"
 import { wholeDuration } from "../../../services/text/Wording.ts"
@@ -17,6 +18,7 @@ const describeRole = (view: ClusterView, { id, member, problem, status }: Server
   if (problem === null && status === null) return "Asking…"
   if (problem !== null || status === null) return status?.role === "Leader" ? "No answer; led before" : "No answer"
   if (status.role === "Leader") return id === view.leader ? "Leader" : "Former leader"
+  if (findSpares(toAnswers(view)).includes(id)) return "Spare"
   return member === null ? "Not a member" : memberRoles[member] ?? roles[status.role]
 }
 

@@ -1,6 +1,7 @@
 /** The page that adds, promotes, demotes and removes servers, and transfers the leadership. */
 import type { VNode } from "preact"
 import { useState } from "preact/hooks"
+import { describeKeeping } from "../../../server/health/SilentMembers.ts"
 import { AddServer } from "../members/AddServer.tsx"
 import { ChangeDialog } from "../members/ChangeDialog.tsx"
 import { describeQuorum, titleOf } from "../members/ChangeEffects.ts"
@@ -28,6 +29,7 @@ export const Members = (): VNode => {
           : <span class="muted">{describeQuorum(voters, situation.leader !== null, situation.refusing)}</span>}
         <button type="button" class="primary" onClick={() => choose("add")}>Add a server…</button>
       </div>
+      {describeKeeping(situation.leaderStatus).map((line) => <p key="keeping" class="muted">With --keep-voters, {line}.</p>)}
       <p role="status" class={result === "" ? "" : "notice ok"}>{result}</p>
       <MemberTable situation={situation} choose={choose} />
       {chosen === "add" ? <AddServer situation={situation} close={close} done={done} /> : null}

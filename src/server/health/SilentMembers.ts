@@ -1,0 +1,66 @@
+/** Finds the members that a leader with `keepVoters` is about to replace or remove. */
+import { type Keeping, type SilentMember, sparesIn } from "../../services/status/KeptVoters.ts"
+import type { ServerStatus } from "../../services/status/ServerStatus.ts"
+import { duration, listed, wholeDuration } from "../../services/text/Wording.ts"
+import { type ClusterAnswers, currentStatuses, decidingStatus, isUp } from "./ClusterHealth.ts"
+import { keepingFlags } from "./FlagValues.ts"
+import { type Finding, finding, type Name } from "./Problems.ts"
+
+/** Returns the spares according to the leader or, without one, to the latest configuration. */
+export const findSpares = (answers: ClusterAnswers): ReadonlyArray<string> => {
+  const status = decidingStatus(currentStatuses(answers), answers.leader)
+  return status === undefined ? [] : sparesIn(status)
+}
+
+/** Returns a line with the leader's settings and its spares, if it keeps voters. */
+export const describeKeeping = (status: Keeping | undefined): ReadonlyArray<string> => {
+  if (status?.keptVoters === undefined) return []
+  const { count, ready, replaceAfterMs } = status.keptVoters
+  const spares = sparesIn(status).map((id) => ready?.includes(id) === false ? `${id} (not ready)` : id)
+  const rule = `the leader keeps ${count} voters, and replaces a voter after ${duration(replaceAfterMs)} of silence`
+  return [`${rule}; spares: ${spares.length === 0 ? "none" : spares.join(", ")}`]
+}
+
+const remedyOf = ({ configuration, keptVoters }: ServerStatus): string => {
+  const { ready = [], silent = [] } = keptVoters ?? {}
+  const behind = configuration.joining.filter((id) => !ready.includes(id) && !silent.some((one) => one.id === id))
+  return behind.length > 0
+    ? `wait for ${listed(behind, "or")} to catch up`
+    : "start a server with a new id, an empty data directory, --join and the same --keep-voters"
+}
+
+/** Says what the leader will do about a silent member. */
+export const describeFate = (leader: ServerStatus, { id, leftMs, spare }: SilentMember): Finding => {
+  const when = leftMs < 1000 ? "now" : `in ${wholeDuration(leftMs)}`
+  if (spare !== undefined) {
+    const next = "; start another server with a new id and --join as the next spare"
+    return finding("replacementDue", [id], { fate: `replaced by ${spare}`, when, next })
+  }
+  return leader.configuration.voters.includes(id)
+    ? finding("noSpare", [id], { when, remedy: remedyOf(leader) })
+    : finding("replacementDue", [id], { fate: "removed", when, next: "" })
+}
+
+/** The leader counts a silence from one election timeout on, which a busy member can exceed. */
+export const silentMembers = (answers: ClusterAnswers): ReadonlyArray<Finding> => {
+  const { leader, servers } = answers
+  if (leader === undefined) return []
+  return (leader.keptVoters?.silent ?? [])
+    .filter(({ id }) => !servers.some((one) => one.id === id && isUp(answers, one)))
+    .map((member) => describeFate(leader, member))
+}
+
+/** The advice about members that won't come back, if the leader replaces them by itself. */
+const keepingAdvice: Partial<Record<Name, string>> = {
+  forgotten: "leave it stopped, because the leader treats it as a silent member",
+  otherServer:
+    "that is fine if a new server has taken over the address of a dead one. Otherwise give each server a URL of its own, and check their ids"
+}
+
+/** Keeps an operator from repairing by hand what a leader with `keepVoters` is about to repair. */
+export const withKeepingAdvice = ({ leader }: ClusterAnswers, found: Finding): Finding =>
+  leader?.keptVoters === undefined ? found : { ...found, advice: keepingAdvice[found.name] ?? found.advice }
+
+/** Servers before 0.7.0 keep no voters either. */
+export const describeKeptVoters = ({ keptVoters }: ServerStatus): string =>
+  keptVoters === undefined ? "no --keep-voters" : keepingFlags(keptVoters).join(" ")

@@ -1,0 +1,117 @@
+/**
+ * Tells operators what the setting `keepVoters` is about to do, and what it has done: in the status
+ * and in the leader's log. `domain/Replacements.ts` decides.
+ */
+import * as Effect from "effect/Effect"
+import type { Configuration } from "../../../domain/Configuration.ts"
+import { hasCaughtUp } from "../../../domain/Membership.ts"
+import type { NodeId } from "../../../domain/NodeId.ts"
+import { hasDiverged, isLeader, type LeaderState, type NodeState } from "../../../domain/NodeState.ts"
+import * as Replacements from "../../../domain/Replacements.ts"
+import type { KeptVoters, SilentMember } from "../../status/KeptVoters.ts"
+import { duration } from "../../text/Wording.ts"
+import type { NodeBase, NodePart } from "../NodePart.ts"
+
+/** A silence is logged after this share of `replaceAfterMs`, so that a restart logs nothing. */
+const seriousShare = 0.2
+
+/** Gives the spares to the silent voters in the order in which the leader would. */
+const outlook = (state: LeaderState, nowMs: number): Required<Pick<KeptVoters, "ready" | "silent">> => {
+  const { joining, learners, voters } = state.configuration.latest
+  const ready = joining.filter((id) => hasCaughtUp(state, id, nowMs) && !hasDiverged(state, id))
+  const free = [...ready]
+  const silent = [...state.role.silences ?? []]
+    .filter(([id]) => voters.includes(id) || learners.includes(id))
+    .toSorted(([, a], [, b]) => b - a)
+    .map(([id, ms]): SilentMember => {
+      const leftMs = Math.max(0, Math.ceil(state.settings.replaceAfterMs - ms))
+      const spare = voters.includes(id) ? free.shift() : undefined
+      return spare === undefined ? { id, leftMs } : { id, leftMs, spare }
+    })
+  return { ready, silent }
+}
+
+const startSpare = "start a server with a new id, an empty data directory and --join"
+
+const describeSilence = ({ configuration, settings }: LeaderState, { id, leftMs, spare }: SilentMember): string => {
+  const silence = `${id} has been silent for ${duration(settings.replaceAfterMs - leftMs)}`
+  const when = `in ${duration(leftMs)}`
+  if (!configuration.latest.voters.includes(id)) {
+    return `the learner ${silence}, and is removed ${when} unless it answers`
+  }
+  if (spare !== undefined) return `the voter ${silence}, and is replaced by ${spare} ${when} unless it answers`
+  return leftMs > 0
+    ? `the voter ${silence}, and is due to be replaced ${when}, but no spare is ready: ${startSpare}`
+    : `the voter ${silence}, and stays because no spare is ready: ${startSpare}`
+}
+
+/** The lines that were logged about a silence: that it is serious, or also that a spare is missing. */
+type Logged = "Serious" | "Overdue"
+
+/** The state of a leadership at the previous turn. */
+interface Seen {
+  readonly term: number
+  readonly configuration: Configuration
+  readonly silences: LeaderState["role"]["silences"]
+}
+
+export class ReplacementReports implements NodePart {
+  readonly #base: Pick<NodeBase, "id" | "run">
+  readonly #logged = new Map<NodeId, Logged>()
+  #seen: Seen | undefined
+
+  constructor(base: Pick<NodeBase, "id" | "run">) {
+    this.#base = base
+  }
+
+  report(state: NodeState, nowMs: number): { readonly keptVoters?: KeptVoters } {
+    const { keepVoters: count, replaceAfterMs } = state.settings
+    return count === 0 ? {} : { keptVoters: { count, replaceAfterMs, ...(isLeader(state) && outlook(state, nowMs)) } }
+  }
+
+  observe(state: NodeState, nowMs: number): void {
+    if (state.settings.keepVoters === 0 || !isLeader(state)) return
+    const before = this.#seen
+    const { configuration: { latest: configuration }, role: { silences }, term } = state
+    this.#seen = { term, configuration, silences }
+    if (before?.term !== term) return this.#logged.clear()
+    if (before.configuration !== configuration) this.#logChange(before.configuration, state)
+    if (before.silences !== silences) this.#logSilences(state, nowMs)
+  }
+
+  #log(line: Effect.Effect<void>, member: NodeId): void {
+    this.#base.run(Effect.annotateLogs(line, { node: this.#base.id, member }))
+  }
+
+  #logChange(before: Configuration, state: LeaderState): void {
+    const made = Replacements.ownChange(before, state)
+    if (made === undefined) return
+    const { removed, spare } = made
+    const reason = `because it has been silent for ${duration(state.settings.replaceAfterMs)}`
+    const text = spare === undefined
+      ? `removes the learner ${removed}, ${reason}`
+      : `replaces the voter ${removed} by ${spare}, ${reason}`
+    this.#log(Effect.logWarning(text), removed)
+  }
+
+  #logSilences(state: LeaderState, nowMs: number): void {
+    const { learners, voters } = state.configuration.latest
+    const { silent } = outlook(state, nowMs)
+    for (const id of this.#logged.keys()) {
+      if (silent.some((one) => one.id === id)) continue
+      this.#logged.delete(id)
+      if (voters.includes(id) || learners.includes(id)) {
+        this.#log(Effect.logInfo(`${id} answers again, and stays a member`), id)
+      }
+    }
+    for (const member of silent) {
+      const { id, leftMs, spare } = member
+      if (leftMs > (1 - seriousShare) * state.settings.replaceAfterMs) continue
+      const stage = leftMs === 0 && spare === undefined && voters.includes(id) ? "Overdue" : "Serious"
+      const logged = this.#logged.get(id)
+      if (logged === stage || logged === "Overdue") continue
+      this.#logged.set(id, stage)
+      this.#log(Effect.logWarning(describeSilence(state, member)), id)
+    }
+  }
+}
