@@ -117,6 +117,24 @@ tests:
           - { labels: '{alertname="TitanBackupFails", instance="fails"}', value: 1 }
           - { labels: '{alertname="TitanBackupOld", instance="old"}', value: 1 }
 
+  - name: a voter is silent with and without a spare, a learner is silent, and a server restarts
+    interval: 15s
+    input_series:
+      - { series: 'titan_raft_peer_replacement_seconds{job="titan", instance="a", peer="n3", kind="voter"}', values: "300-15x19" }
+      - { series: 'titan_raft_spares_ready{job="titan", instance="a"}', values: "1x20" }
+      - { series: 'titan_raft_peer_replacement_seconds{job="titan", instance="b", peer="n3", kind="voter"}', values: "0x20" }
+      - { series: 'titan_raft_spares_ready{job="titan", instance="b"}', values: "0x20" }
+      - { series: 'titan_raft_peer_replacement_seconds{job="titan", instance="c", peer="n4", kind="learner"}', values: "300-15x19" }
+      - { series: 'titan_raft_peer_replacement_seconds{job="titan", instance="c", peer="n2", kind="voter"}', values: "_x5 300 285 270 stale" }
+      - { series: 'titan_raft_spares_ready{job="titan", instance="c"}', values: "0x20" }
+    promql_expr_test:
+      - expr: count by (alertname, instance, peer) (ALERTS{alertstate="firing"})
+        eval_time: 2m
+        exp_samples:
+          - { labels: '{alertname="TitanMemberSilent", instance="a", peer="n3"}', value: 1 }
+          - { labels: '{alertname="TitanNoSpare", instance="b", peer="n3"}', value: 1 }
+          - { labels: '{alertname="TitanMemberSilent", instance="c", peer="n4"}', value: 1 }
+
   - name: uploads to the archive fail, lag, have left a gap, or had trouble only for a moment
     interval: 1m
     input_series:

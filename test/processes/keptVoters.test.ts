@@ -7,12 +7,14 @@
 import { assert, it } from "@effect/vitest"
 import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as Option from "effect/Option"
 import * as Schedule from "effect/Schedule"
-import * as KeyValueClient from "../../src/layers/kv/KeyValueClient.ts"
 import * as RaftClientHttp from "../../src/layers/client-protocol/RaftClientHttp.ts"
+import { KeyValueClient } from "../../src/layers/kv/KeyValueClient.ts"
 import type { ServerStatus } from "../../src/services/status/ServerStatus.ts"
 import * as LocalCluster from "./LocalCluster.ts"
-import { bytes, temporaryDirectory } from "./withCluster.ts"
+import { temporaryDirectory } from "./withCluster.ts"
 import * as Writers from "./writers.ts"
 
 type Cluster = LocalCluster.LocalCluster
@@ -49,7 +51,7 @@ const untilLeader = (cluster: Cluster, what: string, holds: (leader: ServerStatu
   eventually(Effect.filterOrFail(
     Effect.flatMap(cluster.leader, statusOf),
     (status) => status.role === "Leader" && holds(status),
-    ({ configuration, keptVoters }) => new Error(`not ${what}: ${JSON.stringify({ configuration, keptVoters })}`)
+    ({ configuration, keptVoters }) => `not ${what}: ${JSON.stringify({ configuration, keptVoters })}`
   ))
 
 const has = ({ members }: ServerStatus, { id }: Node): boolean => members.some((member) => member.id === id)
@@ -69,8 +71,11 @@ const survive = Effect.fnUntraced(function*(cluster: Cluster, { joins, victim }:
   assert.isDefined(dead)
   yield* dead.stop("SIGKILL")
   if (joins === "late") {
-    yield* untilLeader(cluster, `${dead.id} overdue`, ({ keptVoters }) =>
-      keptVoters?.silent?.some(({ id, leftMs }) => id === dead.id && leftMs === 0) === true)
+    yield* untilLeader(
+      cluster,
+      `${dead.id} overdue`,
+      ({ keptVoters }) => keptVoters?.silent?.some(({ id, leftMs }) => id === dead.id && leftMs === 0) === true
+    )
   }
   const spare = early ?? (yield* cluster.join())
   const { configuration } = yield* untilLeader(cluster, `${dead.id} replaced`, (status) => !has(status, dead))
@@ -81,9 +86,8 @@ const survive = Effect.fnUntraced(function*(cluster: Cluster, { joins, victim }:
 /** A server whose removal was committed while it was down must not get back in. */
 const comeBack = Effect.fnUntraced(function*(cluster: Cluster, replaced: Node) {
   yield* replaced.start
-  const isRefused = ({ notReady, peers = [] }: ServerStatus): boolean =>
-    typeof notReady === "string" && peers.some(({ problem }) => problem === "Unwanted")
-  yield* eventually(Effect.filterOrFail(statusOf(replaced), isRefused, (status) => new Error(JSON.stringify(status))))
+  const knowsIt = ({ notReady }: ServerStatus): boolean => notReady?.startsWith(`${replaced.id} was removed`) === true
+  yield* eventually(Effect.filterOrFail(statusOf(replaced), knowsIt, ({ notReady }) => `not told: ${notReady}`))
   assert.isFalse(has(yield* untilLeader(cluster, "led", () => true), replaced))
 })
 
@@ -98,7 +102,7 @@ const linesOf = ({ nodes }: Cluster): ReadonlyArray<Line> =>
     .map((line) => JSON.parse(line) as Line)
 
 const scenario = Effect.fnUntraced(function*(cluster: Cluster) {
-  const store = yield* KeyValueClient.KeyValueClient
+  const store = yield* KeyValueClient
   const running = () => cluster.nodes.filter((node) => node.isRunning()).map(({ url }) => url)
   const load = yield* Writers.start(running, 4, 20)
   const replica = yield* cluster.join("--learner")
@@ -106,7 +110,7 @@ const scenario = Effect.fnUntraced(function*(cluster: Cluster) {
   for (const [round, death] of deaths.entries()) {
     yield* load.progress(50)
     replaced.push(yield* survive(cluster, death))
-    yield* store.put(`round-${round}`, bytes("done"))
+    yield* store.put(`round-${round}`, "done")
     if (round === 1) {
       const spare = yield* addSpare(cluster)
       yield* spare.stop("SIGKILL")
@@ -124,10 +128,10 @@ const check = Effect.fnUntraced(function*(cluster: Cluster) {
   assert.deepStrictEqual(written.fatal, [])
   assert.includeMembers(replaced.map(({ id }) => id), ["n1", "n2", "n3"])
   // This client knows only the founders. A key's version is the number of its writes.
-  const store = yield* KeyValueClient.KeyValueClient
+  const store = yield* KeyValueClient
   for (const [key, count] of written.counts) {
-    const item = yield* store.getItem(key)
-    assert.deepStrictEqual([item?.value, item?.version], [bytes(`${count}`), count], key)
+    const item = Option.getOrUndefined(yield* store.get(key))
+    assert.deepStrictEqual([new TextDecoder().decode(item?.value), item?.version], [`${count}`, count], key)
   }
   const { configuration } = yield* untilLeader(cluster, "led", () => true)
   assert.deepStrictEqual([configuration.learners, configuration.joining], [[replica.id], []])
@@ -149,8 +153,7 @@ it.live(
       yield* cluster.leader
       const client = RaftClientHttp.layer({ endpoints: cluster.urls, deadlineMs: 20_000 })
       yield* check(cluster).pipe(
-        Effect.provide(KeyValueClient.layer),
-        Effect.provide(client),
+        Effect.provide(Layer.provide(KeyValueClient.layer, client)),
         Effect.tapCause(() => Effect.logError(cluster.nodes.map((node) => node.output()).join("\n")))
       )
     }),

@@ -13,7 +13,12 @@ import type { ChangeError } from "../../services/client/ClientErrors.ts"
 import { type ChangeRefused, isPassing } from "../../services/errors/RaftErrors.ts"
 import { type EndpointStatus, RaftClient } from "../../services/RaftClient.ts"
 import { futureVoters, type KeptVoters } from "../../services/status/KeptVoters.ts"
-import { type FaultTolerance, faultTolerance, futureTolerance, type ServerStatus } from "../../services/status/ServerStatus.ts"
+import {
+  type FaultTolerance,
+  faultTolerance,
+  futureTolerance,
+  type ServerStatus
+} from "../../services/status/ServerStatus.ts"
 import { counted } from "../../services/text/Wording.ts"
 import * as Client from "../Client.ts"
 import { type CommandFailed, usageError } from "../ExitCodes.ts"

@@ -7,7 +7,7 @@ import * as Configuration from "../../domain/Configuration.ts"
 import { lostDataAdvice } from "../../layers/peer/LostData.ts"
 import * as ClusterHealth from "../../server/health/ClusterHealth.ts"
 import { findPairs, type Pair, spareDespite } from "../../server/health/RefusedPairs.ts"
-import { describeKeeping, describeFate } from "../../server/health/SilentMembers.ts"
+import { describeFate, describeKeeping } from "../../server/health/SilentMembers.ts"
 import { RaftClient } from "../../services/RaftClient.ts"
 import { sparesIn } from "../../services/status/KeptVoters.ts"
 import type { FaultTolerance, Member, ServerStatus } from "../../services/status/ServerStatus.ts"
@@ -179,7 +179,8 @@ const describeFuture = (leader: ServerStatus, id: string, learner: boolean): str
 const removedAgain = (id: string) =>
   new CommandFailed({
     exitCode: failed,
-    message: `${id} was added, but is no longer a member. With --keep-voters, the leader removes a silent learner: start ${id} with --join, which adds it again`,
+    message:
+      `${id} was added, but is no longer a member. With --keep-voters, the leader removes a silent learner: start ${id} with --join, which adds it again`,
     tag: "NotJoined"
   })
 

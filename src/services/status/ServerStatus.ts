@@ -153,7 +153,8 @@ export const faultTolerance = (voters: ReadonlyArray<NodeId>, learners: Readonly
 export const futureTolerance = (
   { learners, voters }: Pick<Configuration.Configuration, "learners" | "voters">,
   becoming: ReadonlyArray<NodeId>
-): FaultTolerance => faultTolerance([...new Set([...voters, ...becoming])], learners.filter((id) => !becoming.includes(id)))
+): FaultTolerance =>
+  faultTolerance([...new Set([...voters, ...becoming])], learners.filter((id) => !becoming.includes(id)))
 
 const memberRole = ({ joining, learners, voters }: Configuration.Configuration, id: NodeId): Member["role"] => {
   if (voters.includes(id)) return "voter"

@@ -172,7 +172,7 @@ export const sharedFields = {
   titanLevel: Schema.optionalKey(Schema.Int),
   /** This server's setting `leaderPriority`, unless it is 0. */
   leaderPriority: Schema.optionalKey(Schema.Int),
-  /** Present with the setting `keepVoters`. A leader adds whom it is about to replace, and by whom. */
+  /** Present with the setting `keepVoters`. A leader adds its spares and silent members. */
   keptVoters: Schema.optionalKey(KeptVoters),
   /** The members whose setting `holdUpgrades` is in effect, if there are any. */
   upgradesHeldBy: Schema.optionalKey(Schema.Array(Schema.String)),

@@ -41,6 +41,21 @@ const serving = Effect.fnUntraced(function*() {
 })
 
 describe("GET /metrics", () => {
+  it.live("reports when a leader replaces or removes its silent members", () =>
+    Effect.gen(function*() {
+      const { node, url } = yield* serving()
+      assert.notProperty(yield* scrape(url), "titan_raft_spares_ready")
+      const configuration = { ...node.status.configuration, voters: ["n1", "n2", "n3"], learners: ["n4", "n5"] }
+      const silent = [{ id: "n3", leftMs: 1500, spare: "n4" }, { id: "n5", leftMs: 9000 }]
+      const keptVoters = { count: 3, replaceAfterMs: 10_000, ready: ["n4"], silent }
+      node.status = { ...node.status, configuration, keptVoters }
+      assert.deepInclude(yield* scrape(url), {
+        "titan_raft_peer_replacement_seconds{peer=\"n3\",kind=\"voter\"}": 1.5,
+        "titan_raft_peer_replacement_seconds{peer=\"n5\",kind=\"learner\"}": 9,
+        "titan_raft_spares_ready": 1
+      })
+    }))
+
   it.live("reports the server's role, and the progress of its log and of the other servers", () =>
     Effect.gen(function*() {
       const { node, url } = yield* serving()

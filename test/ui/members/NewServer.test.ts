@@ -8,6 +8,11 @@ const members = (...urls: ReadonlyArray<string>): ReadonlyArray<Member> =>
 const local = members("http://127.0.0.1:7101", "http://127.0.0.1:7102", "http://127.0.0.1:7103")
 
 describe("NewServer", () => {
+  it("gives a new server the leader's --keep-voters and --replace-after", () => {
+    const needs = { databases: [], hasTokens: false, keptVoters: { count: 3, replaceAfterMs: 90_000 } }
+    assert.include(startCommand(suggest(local), local, needs), " --keep-voters 3 --replace-after 90s")
+  })
+
   it("suggests the next id, and the next port of this machine", () => {
     assert.deepStrictEqual(suggest(local), { id: "n4", url: "http://127.0.0.1:7104", becomes: "voter" })
     assert.deepStrictEqual(suggest(members("http://10.0.0.1:7101", "http://10.0.0.2:7101")), {

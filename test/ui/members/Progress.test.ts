@@ -23,6 +23,15 @@ describe("Progress", () => {
     assert.strictEqual(progress(0, 10, { sending }).text, "has 75 % of the data")
   })
 
+  it("takes a spare under load for up to date, and says when a silent one is removed", () => {
+    const keptVoters = { count: 3, replaceAfterMs: 300_000 }
+    assert.strictEqual(progress(1990, 10, { keptVoters: { ...keptVoters, ready: ["n4"] } }).text, "up to date")
+    assert.strictEqual(
+      progress(0, null, { keptVoters: { ...keptVoters, silent: [{ id: "n4", leftMs: 9000 }] } }).text,
+      "has not answered yet; n4 is removed in 9 s, unless it answers the leader"
+    )
+  })
+
   it("says why a server can't join", () => {
     const peer = { id: "n4", problem: "Unwanted", reason: "it belongs to another cluster" } as const
     const peers = [{ ...peer, contactAgeMs: null, roundTripMs: null }]

@@ -10,7 +10,6 @@ import { hasDiverged, isLeader, type LeaderState, type NodeState } from "../../.
 import * as Replacements from "../../../domain/Replacements.ts"
 import type { KeptVoters, SilentMember } from "../../status/KeptVoters.ts"
 import { duration } from "../../text/Wording.ts"
-import type { NodeBase, NodePart } from "../NodePart.ts"
 
 /** A silence is logged after this share of `replaceAfterMs`, so that a restart logs nothing. */
 const seriousShare = 0.2
@@ -45,7 +44,7 @@ const describeSilence = ({ configuration, settings }: LeaderState, { id, leftMs,
     : `the voter ${silence}, and stays because no spare is ready: ${startSpare}`
 }
 
-/** The lines that were logged about a silence: that it is serious, or also that a spare is missing. */
+/** The latest line about a silence. "Overdue" is for a voter that stays for lack of a spare. */
 type Logged = "Serious" | "Overdue"
 
 /** The state of a leadership at the previous turn. */
@@ -55,13 +54,19 @@ interface Seen {
   readonly silences: LeaderState["role"]["silences"]
 }
 
-export class ReplacementReports implements NodePart {
-  readonly #base: Pick<NodeBase, "id" | "run">
+interface Parts {
+  readonly id: NodeId
+  /** Runs work in the background. */
+  readonly run: (work: Effect.Effect<void>) => void
+}
+
+export class ReplacementReports {
+  readonly #parts: Parts
   readonly #logged = new Map<NodeId, Logged>()
   #seen: Seen | undefined
 
-  constructor(base: Pick<NodeBase, "id" | "run">) {
-    this.#base = base
+  constructor(parts: Parts) {
+    this.#parts = parts
   }
 
   report(state: NodeState, nowMs: number): { readonly keptVoters?: KeptVoters } {
@@ -80,7 +85,7 @@ export class ReplacementReports implements NodePart {
   }
 
   #log(line: Effect.Effect<void>, member: NodeId): void {
-    this.#base.run(Effect.annotateLogs(line, { node: this.#base.id, member }))
+    this.#parts.run(Effect.annotateLogs(line, { node: this.#parts.id, member }))
   }
 
   #logChange(before: Configuration, state: LeaderState): void {

@@ -53,7 +53,9 @@ export const AddServer = ({ close, done, situation }: {
           checked={server.becomes === "voter"}
           onChange={({ currentTarget }) => change({ becomes: currentTarget.checked ? "voter" : "learner" })}
         />
-        {situation.hasAllVoters ? "It is a spare, and votes once a voter must be replaced" : "It votes once it has the data"}
+        {situation.hasAllVoters
+          ? "It is a spare, and votes once a voter must be replaced"
+          : "It votes once it has the data"}
       </label>
       <p id={hint} class="muted" role="status">{problem}</p>
       {problem !== undefined ? null : (

@@ -72,7 +72,10 @@ export const judge = ({ after, before }: Preview, { notStoring, refusing = [], s
 }
 
 /** Returns what else the operator should know. */
-export const notesOn = (change: MemberChange, { hasAllVoters, leader, silent, viewedFrom }: Situation): ReadonlyArray<string> => {
+export const notesOn = (
+  change: MemberChange,
+  { hasAllVoters, leader, silent, viewedFrom }: Situation
+): ReadonlyArray<string> => {
   const { id, kind } = change
   const handover = `${id} leads now, so another server takes over first. Writes wait for a moment, and none is lost.`
   switch (kind) {

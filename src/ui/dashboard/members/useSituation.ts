@@ -34,7 +34,11 @@ export const useSituation = (): Members | undefined => {
     leaderStatus: answers.leader,
     spares: findSpares(answers),
     hasAllVoters: answers.leader !== undefined && hasAllVoters(answers.leader),
-    needs: { databases: databasesIn(answers.leader ?? {}).map(({ name }) => name), hasTokens: token.get() !== "", keptVoters: answers.leader?.keptVoters },
+    needs: {
+      databases: databasesIn(answers.leader ?? {}).map(({ name }) => name),
+      hasTokens: token.get() !== "",
+      keptVoters: answers.leader?.keptVoters
+    },
     viewedFrom: view.viewedFrom,
     notStoring: new Set(
       members.map(({ id }) => id).filter((id) => isUp(id) && !ClusterHealth.isStoring(answers.leader, id))

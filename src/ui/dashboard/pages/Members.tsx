@@ -29,7 +29,9 @@ export const Members = (): VNode => {
           : <span class="muted">{describeQuorum(voters, situation.leader !== null, situation.refusing)}</span>}
         <button type="button" class="primary" onClick={() => choose("add")}>Add a server…</button>
       </div>
-      {describeKeeping(situation.leaderStatus).map((line) => <p key="keeping" class="muted">With --keep-voters, {line}.</p>)}
+      {describeKeeping(situation.leaderStatus).map((line) => (
+        <p key="keeping" class="muted">With --keep-voters, {line}.</p>
+      ))}
       <p role="status" class={result === "" ? "" : "notice ok"}>{result}</p>
       <MemberTable situation={situation} choose={choose} />
       {chosen === "add" ? <AddServer situation={situation} close={close} done={done} /> : null}
