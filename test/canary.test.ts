@@ -54,7 +54,7 @@ describe("the list of canaries", () => {
     const expected = [...implemented, "D1", "D2", "D3", "D4", "D5"]
     assert.deepStrictEqual(expected.filter((rule) => !rules.has(rule)), [])
     assert.deepStrictEqual(later.filter((rule) => rules.has(rule) || implemented.includes(rule)), [])
-    assert.strictEqual(implemented.length + later.length, 36)
+    assert.strictEqual(implemented.length + later.length, 39)
   })
 })
 

@@ -53,7 +53,7 @@ export const otherId = (one: Side, other: Side): string => {
       `directories, with the same file, --peer flags and --restored-at. If one of the two clusters was begun by mistake, keep the other: ${advice}`
   }
   const difference = time === otherTime
-    ? `Both were restored with --restored-at ${time}, but from different files, or with different --peer or --skip-revisions, or from different moments or histories of an archive. ${restoreAgain} source and flags`
+    ? `Both were restored with --restored-at ${time}, but from different files, or with different --peer or --skip-revisions, or from different moments or histories of an archive, or by different versions of Titan. ${restoreAgain} source and flags`
     : `${one.id} was restored with --restored-at ${time}, and ${other.id} with --restored-at ${otherTime}. ${restoreAgain} --restored-at`
   return `${difference}. If one of the two clusters is in use already, keep it: ${advice}`
 }

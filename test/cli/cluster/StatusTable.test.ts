@@ -147,7 +147,7 @@ describe("the overview of titan status", () => {
 
   it("shows the version that a server has told the others, if it does not answer this client", () => {
     const peers = [{ id: "n2", problem: null, reason: null, contactAgeMs: 0, roundTripMs: null, version: "0.7.0" }]
-    assert.match(text(leads({ peers }), down("n2")), /^n2 .* 0\.6\.0 /m)
+    assert.match(text(leads({ peers }), down("n2")), /^n2 .* 0\.7\.0 /m)
   })
 
   it("names servers of different versions or clusters", () => {
