@@ -1,6 +1,6 @@
 /**
  * Prepares the state in which a search begins. Some situations lie so many steps behind a new
- * cluster that no search gets there. Their bounds have a prelude: scenes that the real core plays in
+ * cluster that no search gets there. Their bounds have a prelude: scenes that the core plays in
  * one fixed order.
  */
 import * as Configuration from "../../src/domain/Configuration.ts"
@@ -41,7 +41,9 @@ export const configurationAtFirst = (bounds: Bounds): Code => {
   return codeOf(Configuration.make({ voters: of("voter"), learners: of("learner") }))
 }
 
-/** The leader is elected and heard once more, so that all servers know that its no-op is committed. */
+/**
+ * The leader is elected and heard once more, so that all servers know that its no-op is committed.
+ */
 const election: ReadonlyArray<Scene> = [{ server: "n1", event: Events.tick }, { server: "n1", event: Events.tick }]
 
 /** Writes the first servers and their history to `state`. Returns the messages under way. */

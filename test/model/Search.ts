@@ -130,7 +130,7 @@ class Search {
       tally: this.tally
     }
     const all = within(permutations(bounds.nodes), kindsOf(bounds))
-    // A prelude gives each server a part of its own, so renaming would cost time and save no states.
+    // A prelude gives each server a part of its own, so renaming would save no states.
     const used = options.symmetry === false || bounds.prelude.length > 0 ? all.slice(0, 1) : all
     this.successors = new Successors(bounds, new Tables({ rules, torn: bounds.torn, permutations: used }), rules)
   }

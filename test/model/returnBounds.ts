@@ -189,7 +189,7 @@ export const returnBounds: ReadonlyArray<Bounds> = [
     about: "one of five voters returns empty after a vote of which the leader and its majority know nothing",
     nodes: 5,
     emptied: "any servers",
-    // Of fewer voters, a majority without the joiner consists of all the others anyway.
+    // A majority without the joiner needs all other voters anyway, unless there are five.
     prelude: [
       { server: "n1", event: Events.snapshotFirst + 1 },
       { server: "n2", event: Events.tick, without: ["n1", "n4", "n5"], lingers: isFor("n4") },
