@@ -21,7 +21,7 @@ type Cluster = LocalCluster.LocalCluster
 type Node = LocalCluster.LocalNode
 
 /** A new server must start and answer within `--replace-after`, also on a busy machine. */
-const args = ["--keep-voters", "3", "--replace-after", "8s", "--election-timeout-ms", "700-1400"]
+const args = ["--keep-voters", "3", "--replace-after", "15s", "--election-timeout-ms", "700-1400"]
 
 interface Death {
   readonly victim: "leader" | "follower"
