@@ -147,8 +147,8 @@ export interface Leader {
   readonly reconfiguring: ReadonlyArray<RequestId>
   /** The catch-up rounds of the learners. */
   readonly catchUps: ReadonlyMap<NodeId, CatchUp>
-  /** The latest request of each joiner, and the first round after its arrival (`Joining.ts`). */
-  readonly joinAsks?: ReadonlyMap<NodeId, { readonly ask: number; readonly round: number }> | undefined
+  /** The latest request of each joiner, and the no-op that was appended for it (`Joining.ts`). */
+  readonly joinAsks?: ReadonlyMap<NodeId, { readonly ask: number; readonly index: LogIndex }> | undefined
   /**
    * The milliseconds for which members have been silent, if voters are kept (`Replacements.ts`).
    */

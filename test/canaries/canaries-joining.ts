@@ -72,18 +72,18 @@ export const canaries: ReadonlyArray<Canary> = [
   {
     ...joining,
     id: "M8f",
-    bug: "a round from before the request confirms it",
-    find: "round: role.round + 1",
-    replace: "round: 0",
-    property: /answers only after a majority has confirmed a round/
+    bug: "the leader answers with an entry from before the request",
+    find: "readIndex: known.index",
+    replace: "readIndex: known.index - 1",
+    property: /answers only after a majority has committed an entry that is newer/
   },
   {
     ...joining,
     id: "M8g",
-    bug: "the round of an earlier process confirms the request of a later one",
-    find: "known?.ask !== ask",
-    replace: "known === undefined",
-    property: /asks for a new round if another process/
+    bug: "the no-op of an earlier process serves a later one",
+    find: "known?.ask === ask",
+    replace: "known !== undefined",
+    property: /appends another entry if another process/
   },
   {
     ...joining,
@@ -104,26 +104,27 @@ export const canaries: ReadonlyArray<Canary> = [
   {
     ...joining,
     id: "M8j",
-    bug: "the leader answers with its commit index",
-    find: "readIndex: log.lastIndex",
-    replace: "readIndex: state.commitIndex",
-    property: /answers with its last index/
+    bug: "the leader answers before its no-op is committed",
+    find: "if (commitIndex < known.index) return state",
+    replace: "",
+    property: /steps down if it has lost its majority/
   },
   {
     ...joining,
     id: "M8k",
-    bug: "the leader answers during a change of members",
-    find: " && !isReconfiguring(state)",
+    bug: "the leader appends a no-op during a transfer",
+    find: " || role.transfer !== undefined",
     replace: "",
-    property: /does not answer while a change of members may still be undone/
+    property: /appends nothing during a transfer/
   },
   {
     ...joining,
     id: "M8l",
-    bug: "a majority is enough for an empty voter",
-    find: "return Configuration.isVoter(latest, joiner)",
-    replace: "return false",
-    property: /waits for all other voters/
+    bug: "the leader appends no entry, so a candidate with the vote of a lost disk can win",
+    find: "const index = log.lastIndex + 1",
+    replace: `const index = log.lastIndex
+  return { ...state, role: { ...role, joinAsks: new Map(role.joinAsks).set(from, { ask, index }) } }`,
+    property: /holds the vote of a lost disk does not win/
   },
   {
     ...joining,
@@ -172,11 +173,10 @@ export const canaries: ReadonlyArray<Canary> = [
   {
     ...joining,
     id: "M8r",
-    bug: "a leader without learners begins no round for a joiner",
-    file: "src/domain/ReadIndex.ts",
-    find: " && !Joining.needsRound(state)",
+    bug: "the request of an empty voter keeps a leader without a majority in office",
+    find: " || !state.configuration.latest.learners.includes(joiner)",
     replace: "",
-    property: /waits for all other voters/
+    property: /steps down if it has lost its majority/
   },
   {
     ...joining,

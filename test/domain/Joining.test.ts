@@ -121,60 +121,80 @@ describe("a leader that a joiner asks", () => {
     return cluster
   }
 
-  it("answers only after a majority has confirmed a round that began after the request", () => {
-    const cluster = withJoiner({ checkQuorum: false })
-    cluster.run(200, ({ to }) => to !== "n4")
-    cluster.cut("n1", "n2")
-    cluster.cut("n1", "n3")
-    cluster.crash("n2")
-    cluster.run(1000)
+  it("answers only after a majority has committed an entry that is newer than the request", () => {
+    const cluster = withJoiner()
+    const { lastIndex } = cluster.state("n1").log
+    for (const id of ["n2", "n3"]) cluster.holdDisk(id)
+    cluster.run(500)
     assert.isUndefined(wantedBy(cluster, "n4"))
-    cluster.heal()
-    cluster.run(1000)
-    assert.include(votersOf(cluster), "n4")
+    cluster.stillWriting.add("n1")
+    cluster.releaseDisk("n2")
+    cluster.run(500)
+    assert.deepEqual([wantedBy(cluster, "n4"), cluster.state("n1").log.lastIndex], [lastIndex + 1, lastIndex + 1])
   })
 
-  it("asks for a new round if another process of that id asks", () => {
-    const cluster = withJoiner({ checkQuorum: false })
+  it("appends another entry if another process of that id asks", () => {
+    const cluster = withJoiner()
     cluster.stillWriting.add("n1")
     cluster.run(500)
-    assert.isDefined(wantedBy(cluster, "n4"))
-    for (const id of ["n2", "n3"]) cluster.crash(id)
+    const first = wantedBy(cluster, "n4") ?? assert.fail("no answer")
     cluster.empty("n4")
-    cluster.run(1000)
-    assert.isUndefined(wantedBy(cluster, "n4"))
+    cluster.run(500)
+    assert.strictEqual(wantedBy(cluster, "n4"), first + 1)
   })
 
-  it("answers with its last index, which covers all that a former server has acknowledged", () => {
+  it("appends nothing during a transfer", () => {
     const cluster = withJoiner()
-    for (const id of ["n2", "n3"]) cluster.holdDisk(id)
-    cluster.propose("n1", "uncommitted")
-    cluster.run(250)
-    const { commitIndex, log, snapshot } = cluster.state("n1")
-    assert.deepEqual([wantedBy(cluster, "n4"), log.lastIndex], [commitIndex + 1, commitIndex + 1])
-    assert.strictEqual(snapshot.last.index, 0, "a snapshot without that entry would be useless")
+    const { lastIndex } = cluster.state("n1").log
+    cluster.transfer("n1", "n2")
+    cluster.settle(({ to }) => to !== "n2")
+    assert.strictEqual(cluster.state("n1").log.lastIndex, lastIndex)
   })
 
-  it("does not answer while a change of members may still be undone", () => {
+  it("takes no snapshot before it has applied the entry that a follower asks for", () => {
     const cluster = leading()
-    cluster.add("n4")
-    for (const id of ["n2", "n3"]) cluster.holdDisk(id)
-    cluster.reconfigure("n1", add("n4"))
-    cluster.run(250)
-    assert.isUndefined(wantedBy(cluster, "n4"))
+    const { commitIndex, term } = cluster.state("n1")
+    const needs = (prevIndex: number) => {
+      const result = { _tag: "NeedsSnapshot", prevIndex } as const
+      cluster.step("n1", received("n2", { _tag: "AppendEntriesResponse", term, round: 0, result }))
+      return cluster.server("n1").isAskedForSnapshot
+    }
+    assert.deepEqual([needs(commitIndex + 1), needs(commitIndex)], [false, true])
   })
 
-  it("waits for all other voters if the joiner is listed as a voter, and then lets it vote", () => {
+  it("brings in two first members of five that start late", () => {
     const cluster = leading(5)
-    cluster.crash("n4")
-    cluster.empty("n5")
-    cluster.run(1000)
-    assert.isUndefined(wantedBy(cluster, "n5"))
-    assert.deepEqual(Joining.awaitedVoters(cluster.leaderState("n1"), "n5", cluster.nowMs), ["n4"])
-    cluster.restart("n4")
+    for (const id of ["n4", "n5"]) cluster.empty(id)
     assert.strictEqual(cluster.converge(), "n1")
-    assert.include(votersOf(cluster, "n5"), "n5")
   })
+
+  it("steps down if it has lost its majority, although an empty voter asks it", () => {
+    const cluster = leading()
+    cluster.crash("n2")
+    cluster.empty("n3")
+    cluster.run(1000)
+    assert.deepEqual([cluster.leaders(), cluster.state("n3").log.lastIndex], [[], 0])
+  })
+})
+
+it("a candidate that holds the vote of a lost disk does not win after the voter has returned empty", () => {
+  const cluster = leading(5, { checkQuorum: false, leaderStickiness: false, preVote: false })
+  cluster.timeout("n4")
+  cluster.settle(({ from, to }) => [from, to].includes("n5"))
+  const late = cluster.drop(({ from }) => from === "n4")
+  cluster.silence("n4")
+  cluster.empty("n5")
+  const heartbeat = () => {
+    cluster.timeout("n1")
+    cluster.settle()
+    cluster.takeSnapshot("n1")
+  }
+  for (let i = 0; i < 5; i++) heartbeat()
+  assert.isAbove(cluster.state("n5").log.lastIndex, 0)
+  cluster.heal()
+  for (const packet of late) cluster.hand(packet)
+  cluster.settle()
+  assert.notInclude(cluster.leaders(), "n4")
 })
 
 describe("a removed server that returns empty", () => {

@@ -101,8 +101,8 @@ const leader = (out: Out, role: Leader): void => {
 
 const joiners = (out: Out, { joinAsks }: Leader): void => {
   out.push(joinAsks?.size ?? 0)
-  for (const [id, { ask, round }] of [...joinAsks ?? []].toSorted(([a], [b]) => numberOf(a) - numberOf(b))) {
-    out.push(node(id), round)
+  for (const [id, { ask, index }] of [...joinAsks ?? []].toSorted(([a], [b]) => numberOf(a) - numberOf(b))) {
+    out.push(node(id), index)
     askNumber(out, ask)
   }
 }

@@ -66,7 +66,7 @@ const joinerCounts = answering(({ configuration, id: own }, joiner) =>
 
 const majorityConfirmsForVoter = answering(({ configuration, id: own, role }, joiner) =>
   reachedByQuorum(configuration.latest, (id) => id === own ? role.round : role.progress.get(id)?.ackedRound ?? 0)
-    >= (role.joinAsks?.get(joiner)?.round ?? Infinity)
+    >= (role.joinAsks?.get(joiner)?.index ?? Infinity)
 )
 
 const answeringWith = (indexOf: (state: NodeState) => LogIndex): Core =>

@@ -3,14 +3,13 @@
  * snapshot with everything that was committed at its start. The checks use the messages that the
  * servers have received, so they report a broken part of the rule long before it loses a write.
  */
-import { isMember, isVoter } from "../../domain/Configuration.ts"
+import { isMember } from "../../domain/Configuration.ts"
 import type { LogIndex, Term } from "../../domain/Entry.ts"
 import { isJoinAsk } from "../../domain/Joining.ts"
 import type { Message } from "../../domain/Message.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
 import { isLeader, type NodeState } from "../../domain/NodeState.ts"
 import { demand, type Figure3 } from "./Figure3.ts"
-import { decide, votersText } from "./Majorities.ts"
 import { type Observed, sentBy } from "./Observed.ts"
 
 /** The facts about a joiner since its start. */
@@ -25,10 +24,8 @@ interface Joiner {
 /** The facts that a leader has learned from messages in its term. */
 interface Told {
   readonly term: Term
-  /** The highest round that each server has acknowledged. */
-  readonly rounds: Map<NodeId, number>
-  /** The leader's round when a request first arrived, by joiner and number. */
-  readonly askedIn: Map<string, number>
+  /** The leader's last index when a request first arrived, by joiner and number. */
+  readonly askedAt: Map<string, number>
 }
 
 const usesRight = (message: Message): boolean => {
@@ -103,28 +100,21 @@ export class JoinRules {
 
   #leaderHeard({ before, commands }: Observed, from: NodeId, message: Message): void {
     if (!isLeader(before) || message.term !== before.term) return
-    const { configuration: { latest }, id, role, term } = before
-    const known = this.#leaders.get(id)
-    const told: Told = known?.term === term ? known : { term, rounds: new Map(), askedIn: new Map() }
-    this.#leaders.set(id, told)
-    if (message._tag === "AppendEntriesResponse") {
-      told.rounds.set(from, Math.max(message.round, told.rounds.get(from) ?? 0))
-    }
     if (message._tag !== "RequestReadIndex" || !isJoinAsk(message.ask)) return
+    const { commitIndex, id, log, term } = before
+    const known = this.#leaders.get(id)
+    const told: Told = known?.term === term ? known : { term, askedAt: new Map() }
+    this.#leaders.set(id, told)
     const request = `${from} ${message.ask}`
-    const askedIn = told.askedIn.get(request) ?? role.round
-    told.askedIn.set(request, askedIn)
+    const askedAt = told.askedAt.get(request) ?? log.lastIndex
+    told.askedAt.set(request, askedAt)
     const answer = sentBy(commands).find(({ to }) => to === from)?.message
     if (answer?._tag !== "RequestReadIndexResponse" || answer.readIndex === undefined) return
     const { readIndex } = answer
-    const hasConfirmed = (voter: NodeId): boolean => voter === id || (told.rounds.get(voter) ?? 0) > askedIn
-    const isConfirmed = isVoter(latest, from)
-      ? latest.voters.every((voter) => voter === from || hasConfirmed(voter))
-      : decide(latest, hasConfirmed)
-    const detail = () => `${id} tells ${from} index ${readIndex} in term ${term}, with the voters ${votersText(latest)}`
-    demand(isConfirmed, "a leader answers a new server after the others have confirmed a later round (M8)", detail)
-    const isSettled = before.commitIndex >= Math.max(before.configuration.latestIndex, role.termStartIndex)
-    demand(isSettled, "a leader answers a new server only while its members are committed (M8)", detail)
-    demand(readIndex >= before.log.lastIndex, "a leader tells a new server the end of its log (M8)", detail)
+    demand(
+      askedAt < readIndex && readIndex <= commitIndex,
+      "a leader tells a new server a committed entry that is newer than its request (M8)",
+      () => `${id} tells ${from} index ${readIndex}, was asked at ${askedAt}, and has committed ${commitIndex}`
+    )
   }
 }

@@ -56,6 +56,8 @@ it("a first snapshot needs the leader's answer", () => {
   assert.include(problemOf(unanswered), "reaches the index")
 })
 
-it("the leader's answer needs a confirmed round", () => {
-  assert.include(problemOf(without(({ _tag }) => _tag === "AppendEntriesResponse")), "confirmed a later round")
+it("the leader's answer must name an entry that is newer than the request", () => {
+  const isRequest = (message: Message) => message._tag === "RequestReadIndex" && isJoinAsk(message.ask)
+  const first = steps.find(({ event }) => event._tag === "Received" && isRequest(event.message))
+  assert.include(problemOf(steps.filter((step) => step !== first)), "newer than its request")
 })

@@ -5,8 +5,7 @@
 import * as Effect from "effect/Effect"
 import * as Joining from "../../../domain/Joining.ts"
 import type { NodeId } from "../../../domain/NodeId.ts"
-import { isLeader, type LeaderState, type NodeState } from "../../../domain/NodeState.ts"
-import { listed } from "../../text/Wording.ts"
+import { isLeader, type NodeState } from "../../../domain/NodeState.ts"
 import type { NodeBase, NodePart } from "../NodePart.ts"
 import type { Compactor, Failure } from "./Compactor.ts"
 
@@ -22,32 +21,24 @@ const causes: Readonly<Record<Failure, string>> = {
 }
 
 export const make = ({ id: node, run }: NodeBase, compactor: Pick<Compactor, "failure">): NodePart => {
-  const reasonFor = (state: LeaderState, id: NodeId, nowMs: number): string | undefined => {
-    const silent = Joining.awaitedVoters(state, id, nowMs)
-    if (silent.length > 0) {
-      return `it is a voter without data, so all other voters must answer. Start or remove ${listed(silent)}`
-    }
+  const find = (state: NodeState): ReadonlyArray<WaitingJoin> => {
     const failure = compactor.failure()
-    return failure && `it needs a fresh snapshot, but ${causes[failure]}`
+    if (failure === undefined || !isLeader(state)) return []
+    return Joining.waiting(state).map((id) => ({ id, reason: `it needs a fresh snapshot, but ${causes[failure]}` }))
   }
-  const find = (state: NodeState, nowMs: number): ReadonlyArray<WaitingJoin> =>
-    !isLeader(state) ? [] : Joining.waiting(state).flatMap((id) => {
-      const reason = reasonFor(state, id, nowMs)
-      return reason === undefined ? [] : [{ id, reason }]
-    })
 
   let logged: ReadonlyArray<WaitingJoin> = []
   return {
-    observe: (state, nowMs) => {
-      const found = find(state, nowMs)
+    observe: (state) => {
+      const found = find(state)
       for (const { id, reason } of found) {
         if (logged.some((one) => one.id === id && one.reason === reason)) continue
         run(Effect.annotateLogs(Effect.logWarning(`${id} waits to join: ${reason}`), { node, peer: id }))
       }
       logged = found
     },
-    report: (state, nowMs) => {
-      const waitingJoins = find(state, nowMs)
+    report: (state) => {
+      const waitingJoins = find(state)
       return waitingJoins.length === 0 ? {} : { waitingJoins }
     }
   }

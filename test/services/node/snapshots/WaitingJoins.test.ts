@@ -8,14 +8,21 @@ describe("a leader that can't write a snapshot", () => {
   it.effect("says in its status and once in its log why a join waits, until the server has joined", () => {
     const lines: Array<string> = []
     return Effect.gen(function*() {
-      const cluster = yield* settled({ spares: 1 })
+      let onSnapshot: (() => void) | undefined
+      const cluster = yield* settled({
+        spares: 1,
+        observe: ({ commands }) => commands.some(({ _tag }) => _tag === "TakeSnapshot") ? onSnapshot?.() : undefined
+      })
       const leader = yield* leaderOf(cluster)
       const { reconfigure, status } = cluster.node(leader)
       yield* during(on(cluster, leader).propose("a"), 100)
       yield* cluster.isolate("n4")
       yield* during(reconfigure([{ _tag: "Add", id: "n4", address: undefined, becomes: "Voter" }]), 500)
       const disk = cluster.disks.get(leader) ?? assert.fail("no disk")
-      disk.nextFailure = "DiskFull"
+      onSnapshot = () => {
+        disk.nextFailure = "DiskFull"
+        onSnapshot = undefined
+      }
       yield* cluster.heal
       yield* TestClock.adjust("2 seconds")
 
