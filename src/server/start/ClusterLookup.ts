@@ -176,6 +176,24 @@ export const joinIfUnknown = Effect.fnUntraced(function*<E>(options: Options<E>)
   })
 })
 
+/** A new server that hears no leader asks again after so many of the longest election timeouts. */
+const rejoinTimeouts = 20
+
+/**
+ * Keeps asking until this server has data. A leader with `keepVoters` removes a new server that it
+ * can't reach in time, which would then wait for ever. Without that setting, only an operator
+ * removes a server, and the server must not undo that.
+ */
+export const joinUntilKnown = Effect.fnUntraced(function*<E>(options: Options<E>) {
+  const { status } = yield* RaftNode
+  for (;;) {
+    const { configuration, electionTimeoutMsMax, keptVoters } = yield* status
+    if (keptVoters === undefined || !Configuration.isUnknown(configuration)) return
+    yield* Effect.sleep(rejoinTimeouts * electionTimeoutMsMax)
+    if ((yield* status).leaderId === undefined) yield* joinIfUnknown(options)
+  }
+})
+
 /** Stores the cluster name if the cluster id was made from it. */
 export const storeName = <E>({ cluster: { begins }, directory, name }: Options<E>, clusterId: string) =>
   begins._tag === "Bootstrap" && begins.clusterId === clusterId

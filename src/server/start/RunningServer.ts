@@ -164,7 +164,7 @@ export const runUntilStopped = Effect.fnUntraced(function*<E>(
     halted,
     otherCluster,
     Effect.tapError(diskRefused, (refused) => RefusedCopy.mark(directory, refused)),
-    Effect.andThen(joined, Effect.never),
+    joined.pipe(Effect.andThen(ClusterLookup.joinUntilKnown(options)), Effect.andThen(Effect.never)),
     follow
   ])
 })
