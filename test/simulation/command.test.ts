@@ -15,6 +15,7 @@ import * as KeyValueModel from "../../src/testing/history/KeyValueModel.ts"
 import * as Run from "../../src/testing/simulation/Run.ts"
 import * as Swarm from "../../src/testing/simulation/Swarm.ts"
 import { readPicture } from "../testing/picture/readPicture.ts"
+import * as Maintenance from "./maintenance/plan.ts"
 import { workload } from "./workload.ts"
 
 const main = join(import.meta.dirname, "main.ts")
@@ -62,7 +63,7 @@ const directory = Effect.acquireRelease(
 const lastLineOf = (text: string): string => text.trimEnd().split("\n").at(-1) ?? ""
 
 const traced = (seed: number, overrides: Swarm.Overrides = {}) =>
-  Run.run(Swarm.plan(seed, overrides), workload, { trace: true })
+  Run.run(Swarm.plan(seed, { ...Maintenance.sometimes(), ...overrides }), workload, { trace: true })
 
 describe("a usage error", () => {
   // Our own checks refuse the first, and Node's parser the second.
@@ -166,7 +167,7 @@ describe("--seeds", () => {
       assert.match(stdout, /^2 seeds from 2: every property held; the slowest recovery took \d+ % of its bound\n/)
       assert.match(lastLineOf(stderr), /^2 seeds, \d+ s simulated in \d+ s \(\d+x\), [\d,]+ steps, \d+ leaders, /)
       const figures: Record<string, unknown> = JSON.parse(lastLineOf(stdout))
-      const counts = [2, 3].map((seed) => Run.run(Swarm.plan(seed), workload).counts)
+      const counts = [2, 3].map((seed) => Run.run(Swarm.plan(seed, Maintenance.sometimes()), workload).counts)
       const sum = (name: keyof Run.Counts) => counts.reduce((total, each) => total + each[name], 0)
       assert.deepInclude(figures, {
         simulate: "campaign",

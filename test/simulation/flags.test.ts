@@ -10,6 +10,7 @@ describe("a usage error of npm run simulate", () => {
     [["--minutes", "0"], /^--minutes must be a number above 0$/m],
     [["--keep", "1"], /^--keep and --history need --seed$/m],
     [["--seeds", "2", "--history", "file"], /^--keep and --history need --seed$/m],
+    [["--maintenance", "--databases"], /^--maintenance can't be combined with/m],
     [["--seed"], /--seed/],
     [["7"], /7/]
   ]
