@@ -87,7 +87,7 @@ const repetition = Effect.map(
 const commandFor = (
   id: string,
   { skippedIndices, source }: Restored,
-  { restoredAtMs }: Target,
+  { restoredAtMs, skipRevisions }: Target,
   peers: string
 ): string =>
   [
@@ -95,7 +95,7 @@ const commandFor = (
     ...(restoredAtMs === undefined ? [] : [`--restored-at ${timeText(restoredAtMs)}`]),
     `--id ${id} --data-dir DIR ${peers}`,
     // The default depends on the version of Titan, and on an archive's histories, which may change.
-    ...(source.kind === "file" && skippedIndices === RestoreFiles.skippedIndicesDefault
+    ...(source.kind === "file" && Option.isNone(skipRevisions) && skippedIndices === RestoreFiles.skippedIndicesDefault
       ? []
       : [`--skip-revisions ${skippedIndices}`])
   ].join(" ")

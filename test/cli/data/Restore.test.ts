@@ -58,6 +58,20 @@ describe("a backup of a cluster that was just restored", () => {
       assert.deepInclude(JSON.parse(pinned.stdout), { clusterId: first.clusterId, index: first.index })
     })))
 
+  it.live("passes a given number of revisions on to the other servers, even the usual one", () =>
+    Effect.scoped(Effect.gen(function*() {
+      const { restore } = yield* prepare(hourMs)
+      const { stdout } = yield* restore("a", 1000, "--skip-revisions", "1000000000")
+      assert.match(stdout, /--id n2 .* --skip-revisions 1000000000\n/)
+    })))
+
+  it.live("warns of a time in the future, but not of a clock that is some seconds behind", () =>
+    Effect.scoped(Effect.gen(function*() {
+      const { restore } = yield* prepare(24 * hourMs)
+      assert.include((yield* restore("a", 32 * hourMs)).stderr, "are ahead of the clock until")
+      assert.strictEqual((yield* restore("b", 24 * hourMs + 30_000)).stderr, "")
+    })))
+
   it.live("is refused with a time before that restore, until the operator follows the advice", () =>
     Effect.scoped(Effect.gen(function*() {
       const { began, directory, restore } = yield* prepare(0)
