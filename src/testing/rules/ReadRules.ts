@@ -6,6 +6,7 @@
  * numbers of rounds and questions.
  */
 import type { RequestId } from "../../domain/Event.ts"
+import { isJoinAsk } from "../../domain/Joining.ts"
 import type {
   AppendEntries,
   AppendEntriesResponse,
@@ -131,7 +132,8 @@ export class ReadRules {
         this.#questions.set(message, at.step)
         return
       case "RequestReadIndexResponse": {
-        if (message.readIndex === undefined) return
+        // A joiner's answer serves no read, and `JoinRules.ts` checks it.
+        if (message.readIndex === undefined || isJoinAsk(message.ask)) return
         const pending = this.#pending.get(`${by.id} ${to} ${message.ask}`)
         // The question shows its sender's term after the reads came.
         const asker = pending?.term === before.term ? to : undefined

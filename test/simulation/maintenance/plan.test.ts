@@ -29,6 +29,12 @@ it("servers return with empty disks under faults", { tags: "slow" }, () => {
   assert.isAbove(outcomesOf("rejoins", [2, 3]).emptyReturns, 0)
 })
 
+it("a leader may answer a joiner after its voters have changed", { tags: "long/seeds" }, () => {
+  assert.isUndefined(
+    Simulation.hunt(workload, { seeds: [532], overrides: Maintenance.always(), shrink: false }).failure
+  )
+})
+
 it("tasks leave the faults and actions of a seed as they are, and can be left out by their numbers", () => {
   const usual = Swarm.plan(1, { operator: true })
   const { maintenance, ...rest } = Swarm.plan(1, Maintenance.only("rejoins"))
