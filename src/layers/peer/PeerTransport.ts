@@ -14,7 +14,7 @@
  * | `ConnectionAttempt.ts` | runs one connection from start to end |
  * | `MessageSender.ts` | sends the queued messages over an open connection |
  * | `AddressChecks.ts` | finds wrong and outdated addresses |
- * | `MembershipCheck.ts` | asks whether a server without a leader is still a member |
+ * | `MembershipCheck.ts` | calls again to learn of changes of members that this server has missed |
  *
  * **Who may talk to this server.** Any server of the cluster that still has the disk with which it
  * was first met (`PeerDisks.ts`). A server with a new disk takes part once the others have admitted
@@ -30,6 +30,7 @@
 import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
+import * as Latch from "effect/Latch"
 import * as Layer from "effect/Layer"
 import type { Configuration } from "../../domain/Configuration.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
@@ -131,7 +132,9 @@ const make = Effect.fnUntraced(function*(options: Options, connect: PeerConnecti
   let viewOfNode: (() => NodeView) | undefined
   const useView = (given: () => NodeView): void => void (viewOfNode = given)
   const view = (): NodeView | undefined => viewOfNode?.()
-  const registry = yield* PeerRegistry.make({ id, urls, absentVoterMs, etcdUrl, view, onAdmitted, onBeginning })
+  const gap = Latch.makeUnsafe()
+  const listeners = { onAdmitted, onBeginning, onGap: () => void gap.openUnsafe() }
+  const registry = yield* PeerRegistry.make({ id, urls, absentVoterMs, etcdUrl, view, ...listeners })
   const { processes } = registry
   const state: TransportState = {
     ...registry,
@@ -146,7 +149,7 @@ const make = Effect.fnUntraced(function*(options: Options, connect: PeerConnecti
     contacts: new ContactStatus(() => monotonicMs(clock)),
     traffic: new PeerTraffic()
   }
-  const { onAddresses, onCall, open, outboxes, refuseDisk, send, ...levels } = Outboxes.make(state, scope)
+  const { onAddresses, onCall, open, outboxes, refuseDisk, reportDisks, send, ...levels } = Outboxes.make(state, scope)
   const reconfigure: Transport["Service"]["reconfigure"] = Effect.fnUntraced(function*(next, committed, stayed, empty) {
     yield* state.reconfigure(next, committed ?? next, stayed, empty)
     onAddresses()
@@ -167,6 +170,7 @@ const make = Effect.fnUntraced(function*(options: Options, connect: PeerConnecti
   const refusedPeers = () => state.addresses.peers().filter((peer) => state.contacts.isRefused(peer))
   const { isNew, isWaiting, removedBy } = state
   yield* Effect.forkIn(MembershipCheck.run(state, outboxes), scope)
+  yield* Effect.forkIn(MembershipCheck.afterGaps(state, gap, reportDisks), scope)
   const service = { configure, send, inbound, reconfigure, isNew, isWaiting, moved, ...levels, contacts, traffic }
   return Context.make(Transport, { ...service, refuseDisk, refusedPeers, removedBy, useGrace, useView, sendsAs: id })
     .pipe(Context.add(PeerInbox, inboxOf(state, onCall)))

@@ -3,18 +3,22 @@
  *
  * An id may be removed, and added again with another disk. A server that was down meanwhile still
  * knows the former disk. So each id has a log index, `since`: no disk that had the id before that
- * index counts any more. The higher index wins. It rises only in two ways, and a disk that was lost
- * without a removal has neither:
+ * index counts any more. It rises in two ways:
  *
  * - A log shows that the id is added. The index is that of the configuration before, which is
  *   committed and lacks the id.
  * - A server that waited to be added installs its first snapshot, in which it does not vote. That
  *   snapshot covers the removal of its former self (rule M8), and the index is the snapshot's.
+ *
+ * A higher index doesn't prove that the reported disk is right. A server that has replayed the
+ * addition late believes the first disk that answers, and a downgrade drops indices. So a report
+ * replaces a known disk only if this server's own log has shown no configuration after that index.
  */
 import * as Configuration from "../../../domain/Configuration.ts"
 import type { LogIndex } from "../../../domain/Entry.ts"
 import { isNodeId, type NodeId } from "../../../domain/NodeId.ts"
 import { type DiskId, isDiskId } from "../../../services/Storage.ts"
+import type { NodeView } from "../../../services/Transport.ts"
 import type * as PeerRpc from "../connections/PeerRpc.ts"
 
 /** The disks that a server knows, and the index from which each counts. An absent index is 0. */
@@ -47,10 +51,14 @@ export const additions = (before: Configuration.InForce, after: Configuration.In
       .map((id) => [id, previous.index] as const)
   }))
 
+/** Returns true if `id` waits to be added, with `Configuration.unknown` or a list of the others. */
+export const isJoining = (id: NodeId, { configurations, lastIndex }: NodeView): boolean =>
+  lastIndex === 0 && !Configuration.isMember(configurations.latest, id)
+
 /**
  * Returns true if `id` has waited to be added, and now has its first snapshot. A server that votes
  * in that snapshot was not added, because an added server begins as a learner.
  */
-export const hasJoined = (id: NodeId, before: Configuration.InForce, after: Configuration.InForce): boolean =>
-  Configuration.isUnknown(before.latest) && !Configuration.isUnknown(after.latest) &&
-  !Configuration.isVoter(after.along[0].configuration, id)
+export const hasJoined = (id: NodeId, before: NodeView, after: NodeView): boolean =>
+  isJoining(id, before) && after.snapshotIndex > 0 &&
+  !Configuration.isVoter(after.configurations.along[0].configuration, id)

@@ -3,7 +3,7 @@ import * as Effect from "effect/Effect"
 import * as Configuration from "../../../domain/Configuration.ts"
 import type { NodeId } from "../../../domain/NodeId.ts"
 import type { NodeView } from "../../../services/Transport.ts"
-import { additions, hasJoined } from "./DiskReports.ts"
+import { additions, hasJoined, isJoining } from "./DiskReports.ts"
 import type { PeerDisks } from "./PeerDisks.ts"
 
 /**
@@ -35,34 +35,40 @@ const isSameServer = (one: NodeId, { before, committed, next, stayed }: Changed)
 export class MemberChanges {
   readonly #id: NodeId
   readonly #disks: PeerDisks
-  /** The node's configurations at the previous change. */
-  #seen: Configuration.InForce | undefined
+  readonly #onGap: () => void
+  /** The node's state at the previous change. */
+  #seen: NodeView | undefined
 
-  constructor(id: NodeId, disks: PeerDisks) {
+  /** `onGap` is called when a snapshot has replaced entries that may have changed the members. */
+  constructor(id: NodeId, disks: PeerDisks, onGap: () => void) {
     this.#id = id
     this.#disks = disks
+    this.#onGap = onGap
   }
 
   /** Records a change that leaves the transport's members as they are. */
   skip(view: NodeView | undefined): void {
-    this.#seen = view?.configurations
+    this.#seen = view
   }
 
   /** Records a change. Returns the writes that follow from it. */
   record(changed: Changed, view: NodeView | undefined): Effect.Effect<void> {
     const disks = this.#disks
-    const before = this.#seen ?? view?.configurations
-    this.#seen = view?.configurations
+    const before = this.#seen ?? view
+    this.#seen = view
     if (view === undefined || before === undefined) {
       return Effect.ignore(disks.forget((one) => isSameServer(one, changed)))
     }
     const { configurations, snapshotIndex } = view
+    if (configurations.along[0].index > before.configurations.latestIndex) {
+      disks.doubt(before.configurations.latestIndex)
+      if (!isJoining(this.#id, before)) this.#onGap()
+    }
     // A server that catches up may know the new disk before its log removes the former one.
     const isKept = (one: NodeId): boolean =>
       isSameServer(one, changed) || disks.sinceOf(one) > configurations.latestIndex
-    const joined = snapshotIndex > 0 && hasJoined(this.#id, before, configurations)
-      ? disks.join(snapshotIndex)
-      : Effect.void
-    return Effect.andThen(Effect.ignore(disks.forget(isKept, additions(before, configurations))), Effect.ignore(joined))
+    const joined = hasJoined(this.#id, before, view) ? disks.join(snapshotIndex) : Effect.void
+    const added = additions(before.configurations, configurations)
+    return Effect.andThen(Effect.ignore(disks.forget(isKept, added)), Effect.ignore(joined))
   }
 }

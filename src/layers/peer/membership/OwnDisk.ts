@@ -13,9 +13,12 @@ import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import type { LogIndex } from "../../../domain/Entry.ts"
+import type { NodeId } from "../../../domain/NodeId.ts"
+import type { NodeView } from "../../../services/Transport.ts"
 import { DiskRefused } from "../connections/PeerInbox.ts"
 import type { MemberState } from "../connections/PeerRpc.ts"
 import type { Admission } from "./Admission.ts"
+import { isJoining } from "./DiskReports.ts"
 
 /** Another server's refusal of this server's disk. */
 export interface Objection {
@@ -29,10 +32,11 @@ export interface Objection {
 }
 
 interface Own {
+  readonly id: NodeId
   readonly admission: Admission
   readonly standing: () => MemberState
   readonly since: () => LogIndex
-  readonly hasLeader: () => boolean
+  readonly view: () => NodeView | undefined
   /** Returns true if every server of the list has been called. */
   readonly hasAskedAll: () => boolean
 }
@@ -69,9 +73,11 @@ export class OwnDisk {
     const own = this.#own
     if (isCopy === true) return this.stop(new DiskRefused({ message, isCopy }))
     if (isCopy === false || !own.admission.isFirstLife || since < own.since()) return
+    const view = own.view()
+    const isWaiting = own.standing() === "Waiting" || (view !== undefined && isJoining(own.id, view))
     // An earlier version doesn't say whether it leads, so it is believed unless a member disagrees.
-    const isDecisive = isLeader ?? !(this.#isAccepted || own.hasLeader())
-    if (own.standing() === "Waiting" && !isDecisive) return
+    const isDecisive = isLeader ?? !(this.#isAccepted || view?.leaderId !== undefined)
+    if (isWaiting && !isDecisive) return
     if (own.standing() === "New" && isLeader !== true && !own.hasAskedAll()) this.#pending = objection
     else this.stop(new DiskRefused({ message }))
   }

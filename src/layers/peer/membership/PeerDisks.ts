@@ -74,6 +74,8 @@ export class PeerDisks {
   readonly #writing = Semaphore.makeUnsafe(1)
   readonly #isNew: () => boolean
   readonly #tentative = new Set<NodeId>()
+  /** For disks that were known before a snapshot: the last configuration that the log had shown. */
+  readonly #shownUntil = new Map<DiskId, LogIndex>()
   #known: KnownDisks
   /** The index of this server's first snapshot, which counts before it is written. */
   #joinedAt = 0
@@ -130,10 +132,15 @@ export class PeerDisks {
       [...others].some(([one, its]) => this.known.get(one) === its)
   }
 
+  /** Records that a snapshot hides the changes of members after the configuration at `index`. */
+  doubt(index: LogIndex): void {
+    for (const diskId of this.known.values()) if (!this.#shownUntil.has(diskId)) this.#shownUntil.set(diskId, index)
+  }
+
   /**
    * Adopts the parts of a report that count from a later index than this server's knowledge. They
-   * replace a known disk only if both servers belong to one cluster, because the indices of another
-   * cluster with the same id mean nothing here.
+   * replace a known disk only if this server has missed the change, and if both servers belong to
+   * one cluster, because the indices of another cluster with the same id mean nothing here.
    */
   update(report: Report, { configurationIndex, diskId, id, own }: Source): Effect.Effect<void, StorageError> {
     return this.#oneByOne(() => {
@@ -141,17 +148,16 @@ export class PeerDisks {
       const disks = new Map(this.known)
       const since = new Map(this.since)
       for (const [one, index] of report.since) {
+        // A wrongly believed disk that took an index would ignore the refusals of the others.
+        if (one === this.#id) continue
         if (index <= (since.get(one) ?? 0)) continue
         const its = one === id ? diskId : report.disks.get(one)
         const met = disks.get(one)
-        if (one === this.#id) {
-          if (its === own) since.set(one, index)
-          continue
-        }
         if (!this.#isMember(one) || !(isRelated || (met === undefined && this.#isMember(id)))) continue
-        // If this log has the addition, the known disk may be the new one.
-        if (its === undefined && met !== undefined && configurationIndex > index) continue
+        const isCurrent = met !== undefined && (this.#shownUntil.get(met) ?? configurationIndex) > index
+        if (isCurrent && its !== undefined && its !== met) continue
         since.set(one, index)
+        if (isCurrent) continue
         if (its === undefined) disks.delete(one)
         else if (met !== tombstoneOf(its)) disks.set(one, its)
       }

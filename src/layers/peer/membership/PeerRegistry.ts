@@ -83,6 +83,8 @@ interface Options {
   readonly etcdUrl: string | undefined
   /** Returns the state of the node, or `undefined` if the transport has no node. */
   readonly view: () => NodeView | undefined
+  /** Called when a snapshot may hide changes of members. */
+  readonly onGap: () => void
   /** Called when this server starts to take part. */
   readonly onAdmitted: () => void
   /**
@@ -299,7 +301,7 @@ const onFailure = (known: Known): PeerRegistry["onFailure"] => (peer, refusal) =
 
 const reconfigure = (known: Known): PeerRegistry["reconfigure"] => {
   const { addresses, admission, discovery } = known
-  const changes = new MemberChanges(known.id, known.disks)
+  const changes = new MemberChanges(known.id, known.disks, known.onGap)
   let hasBegun = false
   return Effect.fnUntraced(function*(next, committed, stayed = [], empty = undefined) {
     // Keeps the list until the cluster is known, because it has the addresses of the servers that
@@ -356,10 +358,11 @@ export const make = Effect.fnUntraced(function*(options: Options) {
   const disks = new PeerDisks(id, storage.knownDisks, withFailureLog(id, storage), isMember, isNew)
   const admission = new Admission(id, disks.isAdmitted)
   const ownDisk = new OwnDisk({
+    id,
     admission,
     standing: () => findMemberState({ addresses, discovery }),
     since: () => disks.sinceOf(id),
-    hasLeader: () => options.view()?.leaderId !== undefined,
+    view: options.view,
     hasAskedAll: () => admission.hasCalledAll((one) => addresses.of(one) !== undefined)
   })
   const known: Known = {

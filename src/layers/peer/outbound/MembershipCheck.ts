@@ -1,14 +1,31 @@
 /**
- * Lets a server without a leader ask whether it is still a member (`Removal.ts`). Only the answer
- * to `Hello` tells that, and a connection may be older than the removal. So the server calls its
- * peers again, one at a time and rarely, because that must not disturb an election.
+ * Calls the peers again to learn of changes of members that this server has missed. Only the answer
+ * to `Hello` tells of them, and a connection may be older than the change.
  */
 import * as Effect from "effect/Effect"
+import type * as Latch from "effect/Latch"
 import type { NodeId } from "../../../domain/NodeId.ts"
 import { electionsMax } from "../../../services/status/Readiness.ts"
 import type { Outbox } from "../messages/Outbox.ts"
 import type { TransportState } from "../TransportState.ts"
 
+/**
+ * Asks all peers for their disks after a snapshot, which may hide that an id was removed and added
+ * again. As a leader, this server would otherwise refuse the new disk.
+ */
+export const afterGaps = (state: TransportState, gap: Latch.Latch, callAgain: Effect.Effect<void>) =>
+  Effect.forever(Effect.gen(function*() {
+    yield* gap.await
+    // A new call would drop the answer to the snapshot.
+    yield* Effect.sleep(state.limits.refusedRetryMs)
+    gap.closeUnsafe()
+    yield* callAgain
+  }))
+
+/**
+ * Lets a server without a leader ask whether it is still a member (`Removal.ts`). It calls one peer
+ * at a time, and rarely, because that must not disturb an election.
+ */
 export const run = Effect.fnUntraced(function*(state: TransportState, outboxes: ReadonlyMap<NodeId, Outbox>) {
   let checks = 0
   for (;;) {

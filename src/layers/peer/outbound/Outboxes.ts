@@ -113,5 +113,6 @@ export const make = (state: TransportState, scope: Scope.Scope) => {
         level === undefined ? [] : [[peer, machines]]
       )
     )
-  return { outboxes, open, send, onAddresses, onCall, refuseDisk, useLevels, supportedLevels, supportedMachines }
+  const levels = { useLevels, supportedLevels, supportedMachines }
+  return { outboxes, open, send, onAddresses, onCall, refuseDisk, reportDisks, ...levels }
 }
