@@ -158,5 +158,16 @@ export const canaries: ReadonlyArray<Canary> = [
     caughtBy: "tests",
     tests: ["test/layers/peer/membership/Removal.test.ts"],
     property: /lags behind its addition/
+  },
+  {
+    id: "WD9",
+    rule: "connection",
+    bug: "a disk that one server has wrongly believed replaces the right one on the others",
+    file: "src/layers/peer/membership/PeerDisks.ts",
+    find: "(this.#shownUntil.get(met) ?? configurationIndex) > index",
+    replace: "its === undefined && configurationIndex > index",
+    caughtBy: "tests",
+    tests: ["test/layers/peer/membership/DiskReports.test.ts"],
+    property: /against a report of another one/
   }
 ]
