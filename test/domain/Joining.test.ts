@@ -147,6 +147,7 @@ describe("a leader that a joiner asks", () => {
     const cluster = withJoiner()
     const { lastIndex } = cluster.state("n1").log
     cluster.transfer("n1", "n2")
+    cluster.timeout("n1")
     cluster.settle(({ to }) => to !== "n2")
     assert.strictEqual(cluster.state("n1").log.lastIndex, lastIndex)
   })

@@ -41,8 +41,8 @@ const changeFirst = flushFirst + 16
 const changesOfWish = nodesMax * nodesMax
 /** One event for each message and each way in which it arrives. */
 const deliverFirst = changeFirst + wishes.length * changesOfWish
-/** A message arrives as usual, late, or with an unreadable entry at one of the indices 1 to 6. */
-const ways = 8
+/** A message arrives as usual, late, or with an unreadable entry at one of the indices 1 to 7. */
+const ways = 9
 
 /** `other` matters only for changes that concern two servers. */
 export const change = (wish: Wish, node: number, other: number): number =>

@@ -1,7 +1,7 @@
 /**
  * The terms of a log's entries as one number, with four bits each and the first entry lowest. A log
- * has at most seven entries. A snapshot has the same form, because it covers the entries from the
- * first one on.
+ * has at most seven entries; an eighth fits too, in the step that the search cuts off. A snapshot
+ * has the same form, because it covers the entries from the first one on.
  */
 import type { Entry, EntryId, LogIndex, Term } from "../../src/domain/Entry.ts"
 

@@ -22,6 +22,8 @@ export interface Scene {
   readonly event: number
   /** The servers that get no message during the scene. */
   readonly without?: ReadonlyArray<NodeId>
+  /** Selects further messages that are lost. */
+  readonly loses?: (packet: Packet) => boolean
   /** Selects the messages of which a copy is still under way when the search begins. */
   readonly lingers?: (packet: Packet) => boolean
 }
@@ -71,7 +73,8 @@ const play = (scene: Scene, tables: Tables, history: History, state: Int32Array)
     for (const number of sent) {
       const { packet, to: node } = tables.packetOf(number)
       if (scene.lingers?.(packet) === true) lingering.push(number)
-      if (scene.without?.includes(packet.to) !== true) queue.push({ node, event: Events.deliver(number, false) })
+      const isLost = scene.without?.includes(packet.to) === true || scene.loses?.(packet) === true
+      if (!isLost) queue.push({ node, event: Events.deliver(number, false) })
     }
     const { groupMax } = tables.factsOf(to)
     if (groupMax > 0) queue.unshift({ node: next.node, event: Events.flushFirst + groupMax })

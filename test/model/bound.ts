@@ -148,7 +148,7 @@ export const problems = (bounds: Bounds): ReadonlyArray<string> => {
   const most: Readonly<Record<string, readonly [number, number]>> = {
     nodes: [1, nodesMax],
     terms: [1, 7],
-    log: [1, 6],
+    log: [1, 7],
     messages: [1, 24],
     depth: [1, 1_000_000],
     appendEntriesMax: [1, 7],

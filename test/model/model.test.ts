@@ -181,21 +181,9 @@ const caught: ReadonlyArray<readonly [PlantedBug, string, Options["invariants"],
     "no honest server is accused (rule L11)",
     250_000
   ],
-  [
-    "a joiner counts towards the majority that confirms its leader",
-    "returns-deposed",
-    false,
-    "State Machine Safety",
-    20_000
-  ],
-  [
-    "a majority confirms the leader for a joiner that is a voter",
-    "lost-disks-five",
-    false,
-    "Leader Completeness",
-    1_000
-  ],
-  ["a joiner is told the commit index", "lost-disks-twice", false, staysOnMajority, 400_000],
+  ["the leader appends no entry for a joiner", "lost-disks-five", false, "Leader Completeness", 2_000],
+  ["the leader appends no entry for a joiner", "lost-disks-leaver", false, "Leader Completeness", 50_000],
+  ["the no-op for a joiner serves its next life too", "lost-disks-twice", false, staysOnMajority, 20_000],
   ["a joiner takes the answer to its former self", "lost-disks-twice", false, isOnMajority, 5_000],
   [
     "entries that are skipped as unreadable are acknowledged",

@@ -5,10 +5,10 @@ import * as Configuration from "../../src/domain/Configuration.ts"
 import type { LogIndex } from "../../src/domain/Entry.ts"
 import type { Event } from "../../src/domain/Event.ts"
 import { isJoinAsk } from "../../src/domain/Joining.ts"
+import type { NodeId } from "../../src/domain/NodeId.ts"
 import { isJoining, isLeader, type LeaderState, type NodeState } from "../../src/domain/NodeState.ts"
-import { reachedByQuorum } from "../../src/domain/Quorum.ts"
 import { step } from "../../src/domain/Step.ts"
-import { after, changingMessages, type Core, told } from "./planting.ts"
+import { changingMessages, type Core, told } from "./planting.ts"
 import { joinAskIn, lifeOf } from "./Server.ts"
 
 const isVoteRequest = (event: Event): boolean => event._tag === "Received" && event.message._tag === "RequestVote"
@@ -49,36 +49,18 @@ const withoutRule: Core = {
   }
 }
 
-/** Answers a joiner's request as soon as `isEnough` says so. */
-const answering = (isEnough: (state: LeaderState, joiner: string) => boolean): Core =>
-  after((_, event, { commands, state }) => {
-    if (event._tag !== "Received" || event.message._tag !== "RequestReadIndex") return { commands, state }
-    const { from, message: { ask, term } } = event
-    const isOpen = isJoinAsk(ask) && term === state.term && commands.length === 0
-    if (!isOpen || !isLeader(state) || !isEnough(state, from)) return { commands, state }
-    const message = { _tag: "RequestReadIndexResponse", term, ask, readIndex: state.log.lastIndex } as const
-    return { state, commands: [{ _tag: "Send", to: from, message }] }
-  })
-
-const joinerCounts = answering(({ configuration, id: own }, joiner) =>
-  reachedByQuorum(configuration.latest, (id) => Number(id === own || id === joiner)) === 1
-)
-
-const majorityConfirmsForVoter = answering(({ configuration, id: own, role }, joiner) =>
-  reachedByQuorum(configuration.latest, (id) => id === own ? role.round : role.progress.get(id)?.ackedRound ?? 0)
-    >= (role.joinAsks?.get(joiner)?.index ?? Infinity)
-)
-
-const answeringWith = (indexOf: (state: NodeState) => LogIndex): Core =>
-  after((_, __, { commands, state }) => ({
-    state,
-    commands: commands.map((command) =>
-      command._tag === "Send" && command.message._tag === "RequestReadIndexResponse"
-        && command.message.readIndex !== undefined
-        ? { ...command, message: { ...command.message, readIndex: indexOf(state) } }
-        : command
-    )
-  }))
+/** Makes the leader believe that it has appended the entry at `indexOf` for a joiner's request. */
+const reusing = (indexOf: (state: LeaderState, joiner: NodeId) => LogIndex | undefined): Core =>
+  told(
+    (before, event) => {
+      if (!isLeader(before) || event._tag !== "Received" || event.message._tag !== "RequestReadIndex") return undefined
+      const { from, message: { ask } } = event
+      const index = indexOf(before, from)
+      if (!isJoinAsk(ask) || index === undefined) return undefined
+      return { ...before, role: { ...before.role, joinAsks: new Map(before.role.joinAsks).set(from, { ask, index }) } }
+    },
+    (state) => state
+  )
 
 const formerAnswerCounts = changingMessages(({ askedReads }, message) =>
   message._tag === "RequestReadIndexResponse" ? { ...message, ask: joinAskIn(lifeOf(askedReads.ask)) } : message
@@ -89,8 +71,7 @@ export const joiningBugs = {
   "a joiner votes": joinerVotes,
   "a joiner installs any snapshot": anySnapshotIsInstalled,
   "a joiner asks for any snapshot": anySnapshotIsAskedFor,
-  "a joiner counts towards the majority that confirms its leader": joinerCounts,
-  "a majority confirms the leader for a joiner that is a voter": majorityConfirmsForVoter,
-  "a joiner is told the commit index": answeringWith(({ commitIndex }) => commitIndex),
+  "the leader appends no entry for a joiner": reusing(({ log }) => log.lastIndex),
+  "the no-op for a joiner serves its next life too": reusing(({ role }, joiner) => role.joinAsks?.get(joiner)?.index),
   "a joiner takes the answer to its former self": formerAnswerCounts
 } as const satisfies Record<string, Core>

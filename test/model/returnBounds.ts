@@ -16,6 +16,9 @@ const change = (wish: Wish, id: NodeId): number => Events.change(wish, numberOf(
 
 const isFor = (to: NodeId) => (packet: Packet): boolean => packet.to === to
 
+const hasEntriesFor = (id: NodeId) => ({ message, to }: Packet): boolean =>
+  to === id && message._tag === "AppendEntries" && message.entries.length > 0
+
 /** The leader n1 takes a snapshot, and a copy of it stays under way to n3. */
 const lateSnapshot: ReadonlyArray<Scene> = [
   { server: "n1", event: Events.snapshotFirst + 1 },
@@ -38,13 +41,9 @@ const firstIsDeposed: ReadonlyArray<Scene> = [
 /** The voter n3 loses its disk, and comes back. An answer and a snapshot for it stay under way. */
 const thirdHasRejoined: ReadonlyArray<Scene> = [
   thirdIsEmptied,
-  { server: "n1", event: Events.snapshotFirst + 1 },
-  { server: "n1", event: Events.tick },
-  {
-    server: "n1",
-    event: Events.tick,
-    lingers: ({ message }) => message._tag === "RequestReadIndexResponse" || message._tag === "InstallSnapshot"
-  }
+  { server: "n1", event: Events.tick, lingers: ({ message }) => message._tag === "RequestReadIndexResponse" },
+  { server: "n1", event: Events.snapshotFirst + 2 },
+  { server: "n1", event: Events.tick, lingers: ({ message }) => message._tag === "InstallSnapshot" }
 ]
 
 const returning: Partial<Bounds> = { begins: "led", disks: "waited for", heartbeats: 2, snapshots: 1 }
@@ -54,7 +53,7 @@ const votesAgain = "a server that returned empty is a voter again"
 const amongOldMembers: Partial<Bounds> = {
   ...returning,
   prelude: [...lateSnapshot, secondIsRemoved, thirdIsRemoved, thirdIsEmptied, thirdIsAdded],
-  log: 5,
+  log: 6,
   messages: 3,
   timeouts: 1,
   sometimes: [
@@ -75,12 +74,14 @@ export const returnBounds: ReadonlyArray<Bounds> = [
     ...amongOldMembers,
     name: "returns-crashes",
     about: "a removed server is back and empty, and power is lost at any point",
+    heartbeats: 1,
     crashes: 1
   }),
   custom({
     ...amongOldMembers,
     name: "returns-disks",
     about: "a removed server is back and empty, and disks are slow",
+    heartbeats: 1,
     disks: "queued"
   }),
   custom({
@@ -97,7 +98,7 @@ export const returnBounds: ReadonlyArray<Bounds> = [
       thirdIsEmptied,
       thirdIsAdded
     ],
-    log: 6,
+    log: 7,
     messages: 3,
     timeouts: 1,
     sometimes: ["an empty server gets the entry that promoted its former self", votesAgain]
@@ -109,12 +110,13 @@ export const returnBounds: ReadonlyArray<Bounds> = [
     prelude: [
       ...firstIsDeposed,
       thirdIsEmptied,
-      { server: "n1", event: Events.tick, without: ["n2"] },
+      { server: "n1", event: Events.tick, without: ["n2"], lingers: hasEntriesFor("n3") },
       { server: "n2", event: change("add a voter", "n3"), without: ["n1"] }
     ],
-    log: 6,
+    log: 7,
     messages: 3,
     proposals: 1,
+    heartbeats: 1,
     timeouts: 0,
     sometimes: ["a deposed leader sends entries to an empty server", votesAgain]
   }),
@@ -123,7 +125,7 @@ export const returnBounds: ReadonlyArray<Bounds> = [
     name: "returns-pair",
     about: "either of two servers is removed, returns empty and is added again, with a power loss at any point",
     nodes: 2,
-    log: 5,
+    log: 6,
     messages: 2,
     emptyings: 1,
     changes: 2,
@@ -143,7 +145,7 @@ export const returnBounds: ReadonlyArray<Bounds> = [
     about: "a removed server returns empty while its acknowledgements are under way, and is not accused",
     nodes: 2,
     prelude: [{ server: "n1", event: Events.snapshotFirst + 1 }],
-    log: 4,
+    log: 5,
     messages: 3,
     emptyings: 1,
     changes: 2,
@@ -157,10 +159,11 @@ export const returnBounds: ReadonlyArray<Bounds> = [
     name: "lost-disks",
     about: "any voter returns empty at any time, without a removal",
     emptied: "any servers",
-    log: 2,
+    log: 3,
     messages: 4,
     emptyings: 1,
     proposals: 1,
+    heartbeats: 1,
     timeouts: 1,
     sometimes: [
       "a candidate asks an empty server for the vote of its former self",
@@ -175,11 +178,13 @@ export const returnBounds: ReadonlyArray<Bounds> = [
     name: "lost-disks-changes",
     about: "any voter returns empty at any time, while a server is demoted or removed",
     emptied: "any servers",
-    log: 2,
+    log: 3,
     messages: 3,
     emptyings: 1,
     changes: 1,
     wishes: ["demote", "remove"],
+    drops: 1,
+    heartbeats: 1,
     timeouts: 1,
     sometimes: ["a configuration is rolled back", votesAgain]
   }),
@@ -189,16 +194,16 @@ export const returnBounds: ReadonlyArray<Bounds> = [
     about: "one of five voters returns empty after a vote of which the leader and its majority know nothing",
     nodes: 5,
     emptied: "any servers",
-    // A majority without the joiner needs all other voters anyway, unless there are five.
+    // n4 decides: it either stores the no-op for n3, or elects n2.
     prelude: [
       { server: "n1", event: Events.snapshotFirst + 1 },
       { server: "n2", event: Events.tick, without: ["n1", "n4", "n5"], lingers: isFor("n4") },
       thirdIsEmptied,
-      { server: "n1", event: Events.tick, without: ["n2"] },
-      { server: "n1", event: Events.tick, without: ["n2"] },
-      { server: "n1", event: Events.tick, without: ["n2"] }
+      { server: "n1", event: Events.tick, without: ["n2", "n4"], lingers: hasEntriesFor("n3") },
+      { server: "n1", event: Events.tick, without: ["n2", "n4"] },
+      { server: "n1", event: Events.tick, without: ["n2", "n4"] }
     ],
-    log: 2,
+    log: 3,
     messages: 5,
     proposals: 1,
     heartbeats: 1,
@@ -208,14 +213,36 @@ export const returnBounds: ReadonlyArray<Bounds> = [
   }),
   custom({
     ...returning,
+    name: "lost-disks-leaver",
+    about: "a voter returns empty after its vote for a removed server that has not heard of the commit",
+    nodes: 4,
+    emptied: "any servers",
+    prelude: [
+      {
+        server: "n1",
+        event: change("remove", "n4"),
+        loses: ({ message }) => message._tag === "AppendEntries" && message.leaderCommit > 1
+      },
+      { server: "n4", event: Events.tick, without: ["n1", "n2"], lingers: isFor("n2") },
+      thirdIsEmptied
+    ],
+    log: 4,
+    messages: 4,
+    proposals: 1,
+    timeouts: 0,
+    sometimes: ["a deposed leader sends entries to an empty server", votesAgain]
+  }),
+  custom({
+    ...returning,
     name: "lost-disks-twice",
     about: "a voter returns empty a second time, and gets the messages that brought it back the first time",
     emptied: "any servers",
     prelude: thirdHasRejoined,
-    log: 2,
+    log: 4,
     messages: 4,
     emptyings: 1,
     proposals: 1,
+    heartbeats: 1,
     timeouts: 0,
     sometimes: ["an answer comes to a later life of its asker", votesAgain]
   })
