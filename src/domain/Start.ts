@@ -51,6 +51,11 @@ const checkLog = (prev: EntryId, { entries, hardState }: Stored): void => {
  * Returns the state of a new server: a follower in term 0 with an empty log. Throws a `RangeError`
  * for invalid settings or an invalid configuration.
  *
+ * **Gotchas**
+ *
+ * A server that is not a member of `configuration` begins with a snapshot from the leader. To add
+ * such a server, a driver must carry out `TakeSnapshot`, `SendSnapshot` and `Restore`.
+ *
  * **Example** (Let a server start an election)
  *
  * ```ts

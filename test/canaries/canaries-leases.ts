@@ -106,7 +106,7 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "R2",
     bug: "read requests have the same numbers after every restart of a server",
     file: "src/domain/NodeState.ts",
-    find: "askedReads: { ask: drawn.value * 2 ** 20,",
+    find: "askedReads: { ask: firstAsk,",
     replace: "askedReads: { ask: 0,",
     caughtBy: "simulation",
     property: byQuestion

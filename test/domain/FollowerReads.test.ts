@@ -61,7 +61,7 @@ describe("thesis §6.4: a read on a server that does not lead", () => {
     const read = cluster.read("n4", "Leader")
     cluster.settle((packet) => !isPiece(packet))
     cluster.run(500)
-    assert.deepEqual(cluster.replies.get(read), served(2))
+    assert.deepEqual(cluster.replies.get(read), served(3))
   })
 
   it("waits for the next question if it arrives while one is under way; one question serves all waiting reads", () => {

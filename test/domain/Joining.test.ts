@@ -96,6 +96,10 @@ describe("a joiner", () => {
     assert.strictEqual(lastIndexAfter(joiner, [heartbeat(), answer(earlier, 10), snapshotAt(10)]), 0)
   })
 
+  it("does so even if both processes got the same seed", () => {
+    assert.notStrictEqual(askOf(node({ configuration: unknown, nowMs: 1 })), askOf(joiner))
+  })
+
   it("asks a new leader again, whose log may be shorter", () => {
     assert.strictEqual(lastIndexAfter(joiner, [...told(), heartbeat(3), snapshotAt(10, 3)]), 0)
     const again = [...told(), heartbeat(3), answer(askOf(joiner), 8, 3), snapshotAt(8, 3)]

@@ -18,6 +18,7 @@ import { shellWord } from "../../services/text/Wording.ts"
 import { CommandFailed, failed, usageError } from "../ExitCodes.ts"
 import * as ServerFlags from "../server/SettingFlags.ts"
 import * as PlainFlag from "../text/PlainFlag.ts"
+import * as StandardError from "../text/StandardError.ts"
 import * as WholeNumber from "../text/WholeNumber.ts"
 import * as AheadOfClock from "./AheadOfClock.ts"
 
@@ -158,6 +159,13 @@ const warningsOf = ({ identity: { nodeId } }: LostQuorum.Held, verdict: Verdict)
 const print = (flags: Flags, json: unknown, text: string) =>
   Console.log(flags.json ? JSON.stringify(json, null, 2) : text)
 
+const warnOfClock = Effect.fnUntraced(function*(held: LostQuorum.Held) {
+  const source = { clusterId: held.identity.clusterId, last: LostQuorum.lastHeld(held) }
+  const nowMs = yield* Clock.currentTimeMillis
+  if (Succession.indexAfter(source, nowMs) !== undefined) return
+  yield* StandardError.warn(Succession.describeWrongTime(source, nowMs))
+})
+
 const recover = Effect.fnUntraced(function*(flags: Flags) {
   if (!flags.asSingleNode) {
     return yield* usageError(
@@ -177,6 +185,7 @@ const recover = Effect.fnUntraced(function*(flags: Flags) {
     return yield* print(flags, toJson(found, verdict, true, clusterId), text)
   }
   if (!flags.json) yield* Effect.forEach(warningsOf(found.held, verdict), (warning) => Console.error(`${warning}\n`))
+  if (skippedIndices === undefined) yield* warnOfClock(found.held)
   if (!flags.yes) {
     yield* print(flags, toJson(found, verdict, false, undefined), describePlan(found))
     return yield* usageError("nothing was changed; to recover the server, add --yes")

@@ -109,14 +109,15 @@ const chooseSkip = (
   { head, log, snapshot }: RestoreFiles.Source,
   { restoredAtMs, skipRevisions }: Target,
   used: ReadonlyArray<UsedRevisions.Used>
-): Effect.Effect<number, CommandFailed> => {
+): Effect.Effect<number> => {
   if (Option.isSome(skipRevisions)) return Effect.succeed(skipRevisions.value)
   if (restoredAtMs === undefined) return Effect.succeed(RestoreFiles.skippedIndicesDefault)
   const source = { clusterId: head.clusterId, last: (log ?? snapshot).last }
   const forSource = RestoreFiles.toSkip(source, restoredAtMs)
+  const skipped = Math.max(forSource ?? 0, UsedRevisions.toSkip(used, source.last.index, restoredAtMs))
   return forSource === undefined
-    ? Effect.fail(usageError(Succession.describeWrongTime(source, restoredAtMs)))
-    : Effect.succeed(Math.max(forSource, UsedRevisions.toSkip(used, source.last.index, restoredAtMs)))
+    ? Effect.as(StandardError.warn(Succession.describeWrongTime(source, restoredAtMs)), skipped)
+    : Effect.succeed(skipped)
 }
 
 const create = Effect.fnUntraced(function*(

@@ -35,17 +35,12 @@ const restored = Effect.fnUntraced(function*(directory: string, restoredAtMs: nu
 }, Effect.scoped)
 
 describe("titan recover", () => {
-  it.live("refuses a clock that is behind the cluster, and takes a number of revisions instead", () =>
+  it.live("warns of a clock that is behind the cluster, and still passes its revisions", () =>
     Effect.scoped(Effect.gen(function*() {
       const directory = join(yield* Titan.directory, "n1")
       const restoredAtMs = Date.now() + 86_400_000
       yield* restored(directory, restoredAtMs)
       const refusals = [
-        {
-          flags: [],
-          code: 1,
-          text: /is before the beginning of cluster .* pass --skip-revisions .* Nothing was changed/
-        },
         { flags: ["--skip-revisions", "5"], code: 2, text: /expected a whole number from 3000000000/ },
         { flags: ["--skip-revisions", `${2 ** 47}`], code: 1, text: /the largest is 140737488355328/ }
       ]
@@ -54,7 +49,8 @@ describe("titan recover", () => {
         assert.strictEqual(refused.code, code)
         assert.match(refused.stderr, text)
       }
-      const { stderr, stdout } = yield* recover(directory, "--yes", "--skip-revisions", "3000000000")
+      const { stderr, stdout } = yield* recover(directory, "--yes")
+      assert.match(stderr, /is before the beginning of cluster .* pass --skip-revisions/)
       assert.include(stdout, `New writes get revisions above ${indexAt(restoredAtMs) + 3e9}.`)
       assert.include(stderr, "the revisions of the new cluster are ahead of the clock until")
     })))

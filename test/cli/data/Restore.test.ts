@@ -1,7 +1,7 @@
 /** Tests `titan snapshot restore` for several servers, with real processes. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import { existsSync, writeFileSync } from "node:fs"
+import { writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { termAt } from "../../../src/domain/Numbering.ts"
 import { indexAt } from "../../../src/layers/storage/backups/Succession.ts"
@@ -72,14 +72,14 @@ describe("a backup of a cluster that was just restored", () => {
       assert.strictEqual((yield* restore("b", 24 * hourMs + 30_000)).stderr, "")
     })))
 
-  it.live("is refused with a time before that restore, until the operator follows the advice", () =>
+  it.live("warns of a time before that restore, until the operator follows the advice", () =>
     Effect.scoped(Effect.gen(function*() {
-      const { began, directory, restore } = yield* prepare(0)
-      const refused = yield* restore("a", -10 * hourMs)
-      assert.strictEqual(refused.code, 2)
-      assert.match(refused.stderr, /is before the beginning of cluster restored-.* pass --skip-revisions/)
-      assert.isFalse(existsSync(join(directory, "a")))
-      const { stdout } = yield* restore("a", -10 * hourMs, "--skip-revisions", "3000000000", "--json")
+      const { began, restore } = yield* prepare(0)
+      const warned = yield* restore("a", -10 * hourMs, "--json")
+      assert.strictEqual(JSON.parse(warned.stdout).index, began + 1_000_000_007)
+      assert.match(warned.stderr, /is before the beginning of cluster restored-.* pass --skip-revisions/)
+      const { stderr, stdout } = yield* restore("b", -10 * hourMs, "--skip-revisions", "3000000000", "--json")
+      assert.notInclude(stderr, "is before the beginning")
       assert.strictEqual(JSON.parse(stdout).index, began + 3_000_000_007)
     })))
 })

@@ -277,10 +277,8 @@ const planRecovered = Effect.fnUntraced(function*(directory: string, held: Held,
   const nowMs = yield* Clock.currentTimeMillis
   const last = lastHeld(held)
   const source = { clusterId: held.identity.clusterId, last }
-  const movesTo = skippedIndices === undefined
-    ? Succession.indexAfter(source, nowMs)
-    : Math.max(last.index + skippedIndices, Succession.indexAt(nowMs))
-  if (movesTo === undefined) return yield* refused(directory, Succession.describeWrongTime(source, nowMs))
+  const byClock = skippedIndices === undefined ? Succession.indexAfter(source, nowMs) : undefined
+  const movesTo = byClock ?? Math.max(last.index + (skippedIndices ?? Succession.gap), Succession.indexAt(nowMs))
   yield* checkRoom(directory, movesTo)
   const term = Math.max(held.hardState.term, last.term, Numbering.termAt(nowMs)) + 1
   return { alone: soleMember(held), term, movesTo } satisfies Beginning

@@ -83,12 +83,16 @@ export const indexAfter = (source: Source, timeMs: number): LogIndex | undefined
   return termAt(timeMs) > 0 && index - source.last.index >= gapMin ? index : undefined
 }
 
-/** Explains why `indexAfter` has no result. */
+/**
+ * Explains why `indexAfter` has no result. The new cluster then only passes its source. That is no
+ * refusal, because scripts of earlier releases must still work on a machine with a wrong clock.
+ */
 export const describeWrongTime = ({ clusterId }: Source, timeMs: number): string =>
   `the time ${RestoredId.timeText(timeMs)} is ${
     termAt(timeMs) > 0 ? `before the beginning of cluster ${clusterId}` : "not between 2026 and 2060"
-  }, so fencing tokens could go back or repeat. Correct the time. If it is right, pass --skip-revisions with a ` +
-  `number from ${gap} that takes the new cluster above the latest revision of the one that it replaces`
+  }. If this data has been restored or recovered before, fencing tokens can go back or repeat. Then correct the time, ` +
+  `or pass --skip-revisions with a number from ${gap} that takes the new cluster above the latest revision of the ` +
+  "one that it replaces"
 
 /** Returns the time at which the clock reaches `index`, unless it has done so at `timeMs`. */
 export const aheadUntilMs = (index: LogIndex, timeMs: number): number | undefined =>
