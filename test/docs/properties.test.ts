@@ -1,10 +1,11 @@
-/** Checks the table that leads from each property of Raft to its code and its test. */
+/** Checks the tables that lead from Raft's properties and from operators' actions to tests. */
 import { assert, it } from "@effect/vitest"
 import { assertNone, files, read } from "../tidy/tree.ts"
 import { long } from "../verify/parts.ts"
 
-const [, section = ""] = read("docs/PROOF.md").split(/^## /m)
-const rows = section.split("\n").filter((line) => line.startsWith("|")).slice(2)
+const [, rows = [], actions = []] = read("docs/PROOF.md").split(/^## /m).map((section) =>
+  section.split("\n").filter((line) => line.startsWith("|")).slice(2)
+)
 
 /** Returns true if a part of `npm run verify` or the page of benchmarks has this command. */
 const isCommand = (title: string, page: string): boolean =>
@@ -18,5 +19,13 @@ it("each property of Raft names a source file, and a test by its title or its co
     if (!files.includes(source) || !files.includes(test)) return true
     if (title.startsWith("`")) return !isCommand(title, test)
     return !read(test).split(/\b(?:it|describe)[\w.]*(?:\(\[.*\]\))?\(\s*"/).some((text) => text.startsWith(title))
+  }))
+})
+
+it("each action of an operator names a check, and its test exists", () => {
+  assert.isAbove(actions.length, 20)
+  assertNone(actions.filter((row) => {
+    const [, title, test = ""] = /\[([^[]+)\]\(\.\.\/(test\/[^)]+)\) \|$/.exec(row) ?? []
+    return title === undefined ? row.endsWith("| | |") : !files.includes(test) || !read(test).includes(title)
   }))
 })

@@ -4,4 +4,5 @@ import type { NodeId } from "../../domain/NodeId.ts"
 export const lostDataAdvice = (id: NodeId): string =>
   `If another server runs as ${id}, give this one an id of its own and an empty data directory. ` +
   `If ${id} has lost its data, it cannot come back with the same id, because its votes and acknowledged entries are lost too: ` +
-  `start a new server with a new id and --join, and run titan member replace ${id} NEW=URL`
+  `start a new server with a new id and --join, and run titan member replace ${id} NEW=URL. ` +
+  `If it must keep its name, run titan member remove ${id} first, and then start it with --join`

@@ -63,7 +63,7 @@ const fail = <const Topic>(check: string, topic: Topic) => ({ severity: "fail", 
 
 const checkNetwork = "check the network and the addresses between them; their logs have the errors"
 const restoreMajority =
-  "a majority of the voters must run and reach each other. Only if the others are lost for good, use titan recover (docs/operations/recover.md#lost-quorum)"
+  "a majority of the voters must run and reach each other. Only if no new servers have replaced the others, and those are lost for good, use titan recover (docs/operations/recover.md#lost-quorum)"
 const freeSpace = "free some space, or use a larger disk; no restart is needed"
 const silent = "{servers} {have} not answered{for}{outlook}"
 const stalled = {

@@ -52,7 +52,7 @@ export const otherDisk = (id: NodeId, actual: DiskId, by: NodeId, known: DiskId)
 const lostDiskText = (id: NodeId, by: NodeId): string =>
   `${by} knows ${id} with another disk: that one was lost, replaced or emptied. ${id} may have promised what it no longer knows, so it may not ` +
   `come back under the same id. Run titan member replace ${id} NEW=URL, with a new server under a new id that runs with --join; or, where its old data is in another ` +
-  `directory, start it with that (--data-dir). But if another server runs as ${id}, leave that one as it is, and give the second one an id of its own`
+  `directory, start it with that (--data-dir). If it must keep its name, run titan member remove ${id}, and add it again. But if another server runs as ${id}, leave that one as it is, and give the second one an id of its own`
 
 /** The circumstances in which a server has reported its disks. */
 export interface Source {

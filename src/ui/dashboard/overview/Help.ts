@@ -21,7 +21,7 @@ export const explanations: Readonly<Record<Topic, Explanation>> = {
       "Start the servers that are down, with their data directories. With titan dev, its terminal shows the commands. Writes then go on by themselves.",
       "If a server runs but doesn't answer, check the network between the machines. The servers beyond a broken network may have a majority, and go on.",
       "Don't restart the remaining servers or delete their data. Members can't be replaced or removed now, because that needs a majority too.",
-      "Only if the missing servers are lost for good, recover the cluster from a remaining one with titan recover, or restore a backup. Both can lose the latest writes."
+      "Only if the missing servers are lost for good, and no new servers have replaced them, recover the cluster from a remaining one with titan recover, or restore a backup. Both can lose the latest writes."
     ],
     page: "docs/operations/recover.md#lost-quorum"
   },
