@@ -189,6 +189,14 @@ export const canaries: ReadonlyArray<Canary> = [
     property: /takes no piece before it knows which snapshot it needs/
   },
   {
+    ...joining,
+    id: "M8t",
+    bug: "the leader appends a no-op before its log has moved",
+    find: "mustMove(state) || ",
+    replace: "",
+    property: /appends nothing before the log of a recovered cluster has moved/
+  },
+  {
     ...replacing,
     id: "M9a",
     bug: "a spare is promoted beyond the number",

@@ -156,6 +156,14 @@ describe("a leader that a joiner asks", () => {
     assert.strictEqual(cluster.state("n1").log.lastIndex, lastIndex)
   })
 
+  it("appends nothing before the log of a recovered cluster has moved", () => {
+    const cluster = withJoiner()
+    const state = { ...cluster.state("n1"), movesTo: 1000, isTakingSnapshot: true }
+    const ask = askOf(node({ configuration: unknown }))
+    const asked = stepped(state, received("n4", { _tag: "RequestReadIndex", term: state.term, ask }), cluster.nowMs)
+    assert.strictEqual(asked.state.log.lastIndex, state.log.lastIndex)
+  })
+
   it("takes no snapshot before it has applied the entry that a follower asks for", () => {
     const cluster = leading()
     const { commitIndex, term } = cluster.state("n1")
