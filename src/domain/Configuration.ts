@@ -360,7 +360,7 @@ const withAdded = (before: Configuration, { address, becomes, id }: Extract<Chan
   const problem = address === undefined || address === known ? undefined : addressProblem(address)
   if (problem !== undefined) return problem
   if (address !== undefined && known !== undefined && known !== address) {
-    return `${id} is a member already, at ${known}: an id is never given to a second server, so give a new one an id of its own, or remove ${id} first. If ${id} itself has moved, start it there with its data `
+    return `${id} is a member already, at ${known}: two members never share an id, so give a new one an id of its own, or remove ${id} first. If ${id} itself has moved, start it there with its data `
       + `and its new URL (--peer ${id}=${address}), and the cluster takes that over by itself`
   }
   const isVoter = before.voters.includes(id)

@@ -244,7 +244,9 @@ const notNegative: ReadonlyArray<keyof Settings> = [
 /** A member must be silent for so many of the longest election timeouts before it is replaced. */
 const silentTimeoutsMin = 5
 
-const replacementProblems = (s: Required<Settings>, valued: (name: keyof Settings) => string): Array<string> => {
+const replacementProblems = (s: Required<Settings>, nameOf: (name: keyof Settings) => string): Array<string> => {
+  // The flag of `replaceAfterMs` takes a duration such as 15s, so its name doesn't show the unit.
+  const valued = (name: keyof Settings) => `${nameOf(name)} (${s[name]}${name === "replaceAfterMs" ? " ms" : ""})`
   if (s.keepVoters === 0) {
     return s.replaceAfterMs === defaults.replaceAfterMs
       ? []
@@ -356,7 +358,7 @@ export const problems = (
   if (s.clockDriftPercentMax >= 100) {
     found.push(`${valued("clockDriftPercentMax")} must be below 100: nothing would be left of a lease`)
   }
-  return [...found, ...replacementProblems(s, valued)]
+  return [...found, ...replacementProblems(s, nameOf)]
 }
 
 const names: Readonly<Record<string, true>> = Object.fromEntries(Object.keys(defaults).map((name) => [name, true]))

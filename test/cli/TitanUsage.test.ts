@@ -89,6 +89,7 @@ describe("usage errors", () => {
     ["a member with an invalid URL", ["member", "add", "n4", "n4:7104"], "n4:7104: must be a URL"],
     ["a member without a URL", ["member", "add", "n4"], "URL"],
     ["a server that replaces itself", ["member", "replace", "n3", "n3=http://127.0.0.1:7103"], "needs a new id"],
+    ["a server that must keep its id", ["member", "replace", "n3", "n3"], "run titan member remove n3 first"],
     ["a replacement with an invalid URL", ["member", "replace", "n3", "n4=7104"], "7104: must be a URL"],
     ["an unknown subcommand of member", ["member", "burn", "n1"], "burn"],
     ["an invalid id of a new leader", ["transfer-leader", "a b"], "a b: an id has 1 to 64 characters"],

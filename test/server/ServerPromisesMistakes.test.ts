@@ -131,6 +131,17 @@ describe("mistakes of a first cluster", () => {
       await vi.waitFor(() => assert.include(warnings(), "join is ignored, because this server has data"), 30_000)
     }))
 
+  it.live("a server that keeps voters doesn't advise to go back to its first members", () =>
+    play(async ({ peers, start, warnings }) => {
+      const first = await start(1, { peers: peers(1), keepVoters: 3 })
+      await first.put("a", "1")
+      await first.close()
+      await start(1, { peers: peers(2), keepVoters: 3 })
+      await vi.waitFor(() => assert.include(warnings(), "peers differs from the members in force"), 30_000)
+      assert.include(warnings(), "With keepVoters, that is normal")
+      assert.notInclude(warnings(), "To add n2")
+    }))
+
   it.live("a copy of a directory stops and never starts again, and a shorter list is reported", () =>
     play(async ({ disk, start, url, warnings }) => {
       const [n1, , n3] = await Promise.all([start(1), start(2), start(3)])

@@ -13,6 +13,7 @@ import type { Change } from "../../domain/Configuration.ts"
 import { isStoring } from "../../server/health/ClusterHealth.ts"
 import type { RaftClient } from "../../services/RaftClient.ts"
 import type { ServerStatus } from "../../services/status/ServerStatus.ts"
+import { sameIdAdvice } from "../../services/text/RemovedServers.ts"
 import * as Client from "../Client.ts"
 import { type CommandFailed, notMet, usageError } from "../ExitCodes.ts"
 import * as ClusterChanges from "./ClusterChanges.ts"
@@ -34,7 +35,8 @@ const parseFlags = Effect.fnUntraced(function*({ new: text, old }: Flags): Effec
   const id = yield* ClusterChanges.validId(at === -1 ? text : text.slice(0, at))
   if (id === old) {
     return yield* usageError(
-      `${old} cannot replace itself: a server that has lost its data needs a new id, because it has also lost its votes and acknowledged entries`
+      `${old} cannot replace itself: a server that has lost its data needs a new id, because it has also lost its votes and acknowledged entries. `
+        + sameIdAdvice(old)
     )
   }
   return { id, address: at === -1 ? undefined : yield* ClusterChanges.validUrl(text.slice(at + 1)) }

@@ -108,7 +108,7 @@ export const read = Effect.fnUntraced(function*(directory: string, identity: Ide
     path,
     message:
       `${path} belongs to a log of server ${owner.nodeId} of cluster ${owner.clusterId} that is not in this directory (any more). Nothing was `
-      + `changed. If that log is lost, that server may not come back under its id, because it would forget what it promised: run titan member `
+      + `changed. If that log is lost, that server may not go on as this member, because it would forget what it promised: run titan member `
       + `replace ${owner.nodeId} NEW=URL, with a new server under a new id and a directory of its own`
   })
 })

@@ -11,16 +11,27 @@ import * as ClusterName from "../ClusterName.ts"
 import type { Cluster, Joining } from "./ClusterSettings.ts"
 import { type Name, SettingNames } from "./SettingNames.ts"
 
-const peersText = ({ url, urls }: Cluster, members: ReadonlyArray<string>, name: Name): string | undefined => {
+const peersText = (
+  { url, urls }: Cluster,
+  members: ReadonlyArray<string>,
+  keepsVoters: boolean,
+  name: Name
+): string | undefined => {
   const added = [...urls.keys()].filter((id) => !members.includes(id))
   const left = members.filter((id) => !urls.has(id))
   if (added.length + left.length === 0) return undefined
+  const ignored = `${name("peers")} differs from the members in force and is ignored, because this server has data`
+  // The advice below would make an operator remove the servers that have replaced dead ones.
+  if (keepsVoters) {
+    return `${ignored}. With ${name("keepVoters")}, that is normal once a server has joined or was replaced. ` +
+      `To add a server, start it with an empty data directory and ${name("join")} ${url}`
+  }
   const toAdd = `To add ${listed(added)}, start each with an empty data directory, ${name("join")} ${url}, ` +
     `and only its own URL in ${name("peers")}`
   const toRemove = `To remove ${listed(left)}, run titan member remove ID for each while a majority of the members ` +
     "runs; if a majority is gone for good, see titan recover"
   return [
-    `${name("peers")} differs from the members in force and is ignored, because this server has data`,
+    ignored,
     ...(added.length > 0 ? [toAdd] : []),
     ...(left.length > 0 ? [toRemove] : []),
     `If the members are right, run titan member list and copy them into ${name("peers")}`,
@@ -49,13 +60,13 @@ const joinText = (
 
 /** Logs the warning for a server with data in `directory`, if there is one. */
 export const report = Effect.fnUntraced(function*(cluster: Cluster, directory: string) {
-  const { configuration } = yield* (yield* RaftNode).status
+  const { configuration, keptVoters } = yield* (yield* RaftNode).status
   if (Configuration.isUnknown(configuration)) return
   const { begins, id, urls } = cluster
   const name = yield* SettingNames
   const members = Configuration.members(configuration).toSorted()
   const text = begins._tag === "Bootstrap"
-    ? peersText(cluster, members, name)
+    ? peersText(cluster, members, keptVoters !== undefined, name)
     : joinText(begins, configuration, (yield* ClusterName.read(directory)) !== undefined, name)
   if (text === undefined) return
   const peers = [...urls.keys()].toSorted().join(" ")

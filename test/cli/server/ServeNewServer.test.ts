@@ -143,7 +143,10 @@ describe("titan serve", () => {
           until: ({ stdout }) => stdout.includes("does not hear from it")
         })
         assert.strictEqual(added.code, 0)
-        assert.match(added.stdout, /^n1 is a voter; .*run titan member replace n1 NEW=URL$/m)
+        assert.match(
+          added.stdout,
+          /^n1 is a voter; .*run titan member replace n1 NEW=URL.*titan member remove n1 first/m
+        )
       }),
     { tags: "long/cli" }
   )

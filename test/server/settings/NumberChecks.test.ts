@@ -44,7 +44,7 @@ describe("keepVoters and replaceAfter", () => {
   it.effect.each<readonly [Values, RegExp]>([
     [{ keepVoters: 2 }, /--keep-voters \(2\) must be at least 3/],
     [{ keepVoters: 3, replaceAfter: "300" }, /--replace-after 300: expected a duration, such as 90s/],
-    [{ keepVoters: 3, replaceAfter: "1s" }, /--replace-after \(1000\) must be at least .* --election-timeout-ms/],
+    [{ keepVoters: 3, replaceAfter: "1s" }, /--replace-after \(1000 ms\) must be at least .* --election-timeout-ms/],
     [{ replaceAfter: "1min" }, /--replace-after .* has no effect with --keep-voters/]
   ])(
     "name the flags of %j in an error",
@@ -54,7 +54,7 @@ describe("keepVoters and replaceAfter", () => {
   it.effect("have the reader's names in the errors of a program", () =>
     Effect.gen(function*() {
       assert.match(yield* refusal(ofOptions({ replaceAfter: "1min" })), /replaceAfter \(.* with keepVoters/)
-      assert.match(yield* refusal(ofOptions({ settings: { replaceAfterMs: 9000 } })), /replaceAfterMs \(9000\)/)
+      assert.match(yield* refusal(ofOptions({ settings: { replaceAfterMs: 9000 } })), /replaceAfterMs \(9000 ms\)/)
       assert.match(yield* refusal(ofVariables({ TITAN_REPLACE_AFTER: "1min" })), /TITAN_REPLACE_AFTER .* TITAN_KEEP_V/)
       const twice = ofOptions({ replaceAfter: "1min", settings: { replaceAfterMs: 9000 } })
       assert.include(yield* refusal(twice), "replaceAfter and settings.replaceAfterMs set the same thing")

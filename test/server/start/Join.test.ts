@@ -147,7 +147,7 @@ describe("titan serve --join", () => {
         const args = ["serve", "--listen", `127.0.0.1:${port + 1}`, "--join", url, "--data-dir", `${path}/new`]
         const taken = yield* Titan.run([...args, "--id", "n1"])
         assert.strictEqual(taken.code, 1)
-        assert.include(taken.stderr, `n1 is a member already, at ${url}: an id is never given to a second server`)
+        assert.include(taken.stderr, `n1 is a member already, at ${url}: two members never share an id`)
         assert.isFalse(existsSync(`${path}/new`))
         const joined = yield* Titan.start([...args, "--id", "n2", "--learner"])
         yield* joined.printed(/listening/)

@@ -26,6 +26,7 @@ import type { LogIndex } from "../../../domain/Entry.ts"
 import type { NodeId } from "../../../domain/NodeId.ts"
 import type { DiskId, KnownDisks, Storage, StorageError } from "../../../services/Storage.ts"
 import { forgottenEntriesText } from "../../../services/text/ForgottenEntries.ts"
+import { sameIdAdvice } from "../../../services/text/RemovedServers.ts"
 import { type Report, sinceOf } from "./DiskReports.ts"
 
 /** A server has another disk than before. `message` says what that means and what to do. */
@@ -51,8 +52,9 @@ export const otherDisk = (id: NodeId, actual: DiskId, by: NodeId, known: DiskId)
 /** Explains why nobody may talk to `id` after `by` has met it with another disk. */
 const lostDiskText = (id: NodeId, by: NodeId): string =>
   `${by} knows ${id} with another disk: that one was lost, replaced or emptied. ${id} may have promised what it no longer knows, so it may not ` +
-  `come back under the same id. Run titan member replace ${id} NEW=URL, with a new server under a new id that runs with --join; or, where its old data is in another ` +
-  `directory, start it with that (--data-dir). If it must keep its name, run titan member remove ${id}, and add it again. But if another server runs as ${id}, leave that one as it is, and give the second one an id of its own`
+  `go on as this member. Run titan member replace ${id} NEW=URL, with a new server under a new id that runs with --join; or, where its old data is in another ` +
+  `directory, start it with that (--data-dir). ${sameIdAdvice(id)}. ` +
+  `But if another server runs as ${id}, leave that one as it is, and give the second one an id of its own`
 
 /** The circumstances in which a server has reported its disks. */
 export interface Source {

@@ -61,6 +61,10 @@ for (const [kind, layer] of layers) {
             for (const { why } of said) {
               assert.include(why, "n2 knows n1 with another disk")
               assert.include(why, "titan member replace n1 NEW=URL")
+              assert.include(
+                why,
+                "If it must keep its id, and all servers run 0.7.0 or later, run titan member remove n1"
+              )
             }
             // n2 also calls n1, which is refused as well. Each line is logged once.
             const texts = said.map(({ node, text }) => `${node}: ${text}`)

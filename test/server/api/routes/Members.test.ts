@@ -72,7 +72,7 @@ describe("/v1/members", () => {
       assert.strictEqual(rolesOf(yield* post(`${url}/v1/members`, { id: "n4", url: "http://n4" }))["n4"], "joining")
       const other = yield* post(`${url}/v1/members`, { id: "n4", url: "http://other" })
       assert.strictEqual(other.status, 409)
-      assert.include((json(other) as { message: string }).message, "an id is never given to a second server")
+      assert.include((json(other) as { message: string }).message, "two members never share an id")
     }))
 
   it.live("promote, demote and DELETE change one server, and return the new configuration", () =>
