@@ -7,6 +7,7 @@
  * either running or over, and the rounds that a learner takes to catch up are not counted.
  */
 import type { Command, Write } from "../../src/domain/Command.ts"
+import { unknown } from "../../src/domain/Configuration.ts"
 import type { Entry } from "../../src/domain/Entry.ts"
 import type { Event } from "../../src/domain/Event.ts"
 import { isJoinAsk } from "../../src/domain/Joining.ts"
@@ -14,11 +15,10 @@ import type { Message } from "../../src/domain/Message.ts"
 import type { NodeId } from "../../src/domain/NodeId.ts"
 import * as NodeState from "../../src/domain/NodeState.ts"
 import type { Numbering } from "../../src/domain/Numbering.ts"
-import * as Random from "../../src/domain/Random.ts"
 import type { Role } from "../../src/domain/Role.ts"
 import type { Settings } from "../../src/domain/Settings.ts"
 import type { Snapshot } from "../../src/domain/Snapshot.ts"
-import type { step } from "../../src/domain/Step.ts"
+import { initial, type step } from "../../src/domain/Step.ts"
 import type { Code } from "./Configurations.ts"
 import type { Disk } from "./Disk.ts"
 import type { LogCode } from "./LogCode.ts"
@@ -228,7 +228,7 @@ const joinAskMin = 2 ** 52
  * in its order.
  */
 const seeds = [1, 2, 3, 4, 5, 6, 7]
-  .map((seed) => ({ seed, ask: Random.nextInt(seed, { min: 0, max: 2 ** 31 }).value * asksOfLife }))
+  .map((seed) => ({ seed, ask: initial({ id: "n1", configuration: unknown, seed, nowMs }).askedReads.ask }))
   .toSorted((a, b) => a.ask - b.ask)
 
 const firstLife = 3

@@ -43,7 +43,7 @@ describe("the adapter of a transport", () => {
   it.effect("sends the same messages if a decorator observes any member", () =>
     Effect.gen(function*() {
       const { names, sent } = yield* run([])
-      assert.lengthOf(names, 15)
+      assert.lengthOf(names, 18)
       assert.isNotEmpty(sent)
       for (const name of names) assert.deepEqual((yield* run([name])).sent, sent, name)
     }), { tags: "slow" })

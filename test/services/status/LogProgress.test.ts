@@ -142,7 +142,7 @@ describe("a server is ready only with the log applied", () => {
   )
 
   test(
-    "as a new member, which gets a snapshot and the entries after it",
+    "as a new member, which gets a fresh snapshot",
     Effect.fn(function*({ cluster, leader, write }) {
       yield* cluster.node(leader).takeSnapshot
       yield* cluster.isolate("n4")
@@ -150,7 +150,8 @@ describe("a server is ready only with the log applied", () => {
       yield* write(2000)
       const { commitIndex } = yield* Effect.delay(statusOf(cluster, leader), 2500)
       yield* cluster.heal
-      assert.strictEqual(yield* appliedWhenReady(cluster, "n4"), commitIndex)
+      // The leader appends a no-op for the new member (rule M8).
+      assert.strictEqual(yield* appliedWhenReady(cluster, "n4"), commitIndex + 1)
     }),
     { spares: 1 }
   )
