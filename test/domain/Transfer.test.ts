@@ -154,7 +154,7 @@ describe("TimeoutNow", () => {
   })
 
   it("does not make a learner stand, or a server that has lost its state", () => {
-    const learner = node({ id: "n9", term: 3 })
+    const learner = node({ id: "n9", term: 3, terms: [1] })
     assert.strictEqual(stepped(learner, timeoutNow(3), 1000).state, learner)
     const lost = node({ prev: { term: 1, index: 5 }, snapshot: { term: 0, index: 0 }, term: 3 })
     assert.strictEqual(stepped(lost, timeoutNow(3), 1000).state.role._tag, "Follower")
