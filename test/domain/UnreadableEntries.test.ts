@@ -5,7 +5,7 @@ import type { Event } from "../../src/domain/Event.ts"
 import type { NodeState } from "../../src/domain/NodeState.ts"
 import { after, answersTo, entriesOf, node, stepped } from "./Given.ts"
 
-/** Two entries after `prevIndex`, of which the second is unreadable. */
+/** Returns a message with two entries after `prevIndex`. The second is unreadable. */
 const unreadable = (prevIndex: number, leaderCommit: number, term = 1): Event => ({
   _tag: "Received",
   from: "n2",

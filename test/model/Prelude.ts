@@ -24,7 +24,7 @@ export interface Scene {
   readonly without?: ReadonlyArray<NodeId>
   /** Selects further messages that are lost. */
   readonly loses?: (packet: Packet) => boolean
-  /** Selects the messages of which a copy is still under way when the search begins. */
+  /** Selects the messages that still have a copy under way when the search begins. */
   readonly lingers?: (packet: Packet) => boolean
 }
 

@@ -220,7 +220,7 @@ export const withReversedVoters = (state: NodeState.NodeState): NodeState.NodeSt
 /** The core numbers the questions of a life from a multiple of this number on. */
 export const asksOfLife = 2 ** 20
 
-/** A joiner's question has this number plus that of its life (rule M8). */
+/** A joiner's question has this number plus the number of its life (rule M8). */
 const joinAskMin = 2 ** 52
 
 /**

@@ -7,7 +7,7 @@ import * as FakeNode from "../../layers/fakeNode.ts"
 import { start } from "../../layers/httpRequests.ts"
 import * as Titan from "../titan.ts"
 
-/** Starts a leader with three voters and the spares n4 and n5, of which n5 has caught up. */
+/** Starts a leader with three voters and the spares n4 and n5. Only n5 has caught up. */
 const keeping = Effect.fnUntraced(function*(seen: Partial<KeptVoters> = {}) {
   const node = FakeNode.make()
   const spares = ["n4", "n5"]

@@ -5,8 +5,8 @@
  * knows the former disk. So each id has a log index, `since`: no disk that had the id before that
  * index counts any more. It rises in two ways:
  *
- * - A log shows that the id is added. The index is that of the configuration before, which is
- *   committed and lacks the id.
+ * - A log shows that the id is added. `since` becomes the index of the previous configuration,
+ *   which is committed and lacks the id.
  * - A server that waited to be added installs its first snapshot, in which it does not vote. That
  *   snapshot covers the removal of its former self (rule M8), and the index is the snapshot's.
  *

@@ -7,7 +7,7 @@
  *
  * - Its own disk counts from a later index than the one that the other knows (`DiskReports.ts`).
  * - It waits to be added, and the other does not lead. It has no rights until a leader adds it.
- * - It is still asking the servers of its list, one of which may tell it to wait.
+ * - It is still asking the servers of its list, and one of them may tell it to wait.
  */
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"

@@ -18,8 +18,8 @@
  *                     8.5 hours
  * ```
  *
- * That beginning rises with the time too, so each restore or recovery of B is above the earlier
- * ones. It rises more slowly than the clock's index, so that clusters return to the clock, and
+ * The later a restore or recovery of B happens, the higher its first index is.
+ * That index rises more slowly than the clock's index, so that clusters return to the clock, and
  * restores use up no indices.
  *
  * Until then, a source from before B leads to lower indices, and nothing in it shows that. An

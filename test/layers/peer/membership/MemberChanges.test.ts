@@ -1,5 +1,5 @@
 /**
- * Whole nodes over real connections, of which one was down while the members changed.
+ * Tests whole nodes over real connections. One node is down while the members change.
  *
  * @module-tag slow
  */
