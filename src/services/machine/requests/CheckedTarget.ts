@@ -13,7 +13,7 @@ import { nearest, type VersionSchemas } from "./Layouts.ts"
 interface Target<E1, E2, E3, E4> {
   readonly propose: (command: Uint8Array) => Effect.Effect<Uint8Array, E1>
   readonly read: (query: Uint8Array, options?: object) => Effect.Effect<Uint8Array, E2>
-  readonly readStale?: (query: Uint8Array, options?: object) => Effect.Effect<StaleAnswer, E3>
+  readonly readStale?: ((query: Uint8Array, options?: object) => Effect.Effect<StaleAnswer, E3>) | undefined
   readonly subscribe?: ((request: Uint8Array) => Stream.Stream<Uint8Array, E4>) | undefined
 }
 
@@ -27,9 +27,12 @@ export interface Channel<E1, E2, E3, E4> {
 
 type Connect = <E1, E2, E3, E4>(target: Target<E1, E2, E3, E4>, machine: string | undefined) => Channel<E1, E2, E3, E4>
 
-/** Sends requests without envelopes. */
-export const unchecked: Connect = (target, machine) => {
-  const { propose, read, readStale, subscribe } = bound(target)
+/** The functions belong to `target`. */
+const withoutEnvelopes = <E1, E2, E3, E4>(
+  { propose, read, readStale, subscribe }: Target<E1, E2, E3, E4>,
+  target: object,
+  machine: string | undefined
+): Channel<E1, E2, E3, E4> => {
   const addressed = (bytes: Uint8Array): Uint8Array =>
     machine === undefined ? bytes : NamedRequests.encode(machine, bytes)
   return {
@@ -40,14 +43,26 @@ export const unchecked: Connect = (target, machine) => {
   }
 }
 
+/** Sends requests without envelopes. */
+export const unchecked: Connect = (target, machine) => withoutEnvelopes(bound(target), target, machine)
+
+/**
+ * Requests share their memory. A program's own function may keep one, or send its whole `buffer`
+ * to a worker, so it gets a copy.
+ */
+const withOwnMemory = <A>(send: (request: Uint8Array, options?: object) => A, self: object): typeof send =>
+  Envelope.isPassing(send) ? send : (request, ...options) => send.call(self, request.slice(), ...options)
+
 export const make = (versionSchemas: VersionSchemas): Connect => {
   const find = finder(versionSchemas)
   // Without an envelope, a request would count as one of the oldest version.
   const isChecked = nearest(versionSchemas, Infinity).version > 1 ? () => true : Envelope.isPassing
   return <E1, E2, E3, E4>(target: Target<E1, E2, E3, E4>, machine: string | undefined): Channel<E1, E2, E3, E4> => {
     const service = bound(target)
-    const { propose, read, readStale } = service
-    const plain = unchecked(target, machine)
+    const propose = withOwnMemory(service.propose, target)
+    const read = withOwnMemory(service.read, target)
+    const readStale = service.readStale && withOwnMemory(service.readStale, target)
+    const plain = withoutEnvelopes({ propose, read, readStale, subscribe: service.subscribe }, target, machine)
     const { subscribe } = plain
     const negotiation = find(target, machine)
     const enclose = Envelope.enclosing(machine)
