@@ -161,10 +161,10 @@ const open = Effect.fnUntraced(function*(options: ConnectOptions) {
 })
 
 /** Writes a short frame without a fiber, if nothing waits before it. Returns whether it did. */
-const writeAtOnce = (stream: Duplex | undefined, messages: ReadonlyArray<Uint8Array>): boolean => {
+const writeAtOnce = (stream: Duplex | undefined, kind: number, body: ReadonlyArray<Uint8Array>): boolean => {
   if (stream?.writable !== true || stream.writableLength > 0) return false
-  if (countBytes(messages) > PeerFrames.joinedBytesMax) return false
-  stream.write(PeerFrames.encodeJoined(kinds.messages, messages))
+  if (countBytes(body) > PeerFrames.joinedBytesMax) return false
+  stream.write(PeerFrames.encodeJoined(kind, body))
   return true
 }
 
@@ -189,8 +189,10 @@ export const connect = Effect.fnUntraced(function*(options: ConnectOptions) {
   const hearing = new KeepAlive(options, now())
   const ask = (messages: ReadonlyArray<Uint8Array> = []) =>
     Effect.suspend(() => {
-      const heard = hearing.ask(now())
-      return Effect.andThen(send(kinds.asking, ...messages), Deferred.await(heard))
+      const heard = Deferred.await(hearing.ask(now()))
+      return writeAtOnce(stream, kinds.asking, messages)
+        ? heard
+        : Effect.andThen(send(kinds.asking, ...messages), heard)
     })
   const hear = forEach((frame) => {
     const { askedMs } = hearing
@@ -200,7 +202,7 @@ export const connect = Effect.fnUntraced(function*(options: ConnectOptions) {
     if (theirMs !== undefined) options.onClock?.({ askedMs: answeredMs - (now() - askedMs), theirMs, answeredMs })
     hearing.heard(now())
     return undefined
-  })
+  }, stream)
   yield* Effect.raceFirst(hear, watch(hearing, now, ask)).pipe(
     Effect.onExit((exit) =>
       Effect.sync(() => {
@@ -216,7 +218,9 @@ export const connect = Effect.fnUntraced(function*(options: ConnectOptions) {
     welcome,
     broken,
     deliver: ask,
-    notify: Eager.lazy((messages) => writeAtOnce(stream, messages) ? Effect.void : send(kinds.messages, ...messages))
+    notify: Eager.lazy((messages) =>
+      writeAtOnce(stream, kinds.messages, messages) ? Effect.void : send(kinds.messages, ...messages)
+    )
   } satisfies PeerConnection
 }, (effect, options) => Effect.timeout(effect, options.connectTimeoutMs * 2))
 
@@ -247,13 +251,19 @@ export const serve = (callers: InboundPeers) =>
       const heard = callers.receive(token, messages)
       return heard === undefined ? undefined : Effect.catch(heard, refuse)
     }
-    const acknowledge = Effect.flatMap(Clock.currentTimeMillis, (ms) => send(kinds.heard, PeerFrames.encodeTime(ms)))
+    const clock = yield* Clock.Clock
+    const acknowledge = (): Handling => {
+      const time = PeerFrames.encodeTime(clock.currentTimeMillisUnsafe())
+      return writeAtOnce(stream, kinds.heard, [time]) ? undefined : send(kinds.heard, time)
+    }
     yield* forEach(({ body, kind }) => {
       switch (kind) {
         case kinds.messages:
           return hear(body)
-        case kinds.asking:
-          return Effect.andThen(hear(body) ?? Effect.void, acknowledge)
+        case kinds.asking: {
+          const hearing = hear(body)
+          return hearing === undefined ? acknowledge() : Effect.andThen(hearing, () => acknowledge() ?? Effect.void)
+        }
         default:
           return Effect.fail(unexpected(kind))
       }
