@@ -5,11 +5,13 @@ import * as Configuration from "../../domain/Configuration.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
 import { majority } from "../../domain/Quorum.ts"
 import { absentVoterMsDefault } from "../../layers/peer/PeerLimits.ts"
-import type { RaftNode, Status } from "../../services/RaftNode.ts"
+import type { Status } from "../../services/RaftNode.ts"
+import { type Outlined, outlineOf } from "../../services/status/Outline.ts"
 import * as Readiness from "../../services/status/Readiness.ts"
 import type { UrlOf } from "../../services/status/ServerStatus.ts"
 import { removedText } from "../../services/text/RemovedServers.ts"
 import { listed } from "../../services/text/Wording.ts"
+import * as Housekeeping from "../../services/time/Housekeeping.ts"
 import { type Name, SettingNames } from "../settings/SettingNames.ts"
 
 const checkEveryMs = 1000
@@ -48,12 +50,12 @@ const describe = (status: Status, urlOf: UrlOf, name: Name): string => {
  * lasted twice as long. Servers that have stopped or are no members have messages of their own.
  */
 export const watch = Effect.fnUntraced(function*(
-  { status }: Pick<RaftNode["Service"], "status">,
+  node: Outlined,
   urlOf: UrlOf
 ): Effect.fn.Return<void, never, Scope.Scope> {
   const name = yield* SettingNames
   let warnedMs = 0
-  const check = Effect.flatMap(status, (current) => {
+  const check = Effect.flatMap(node.status, (current) => {
     const { configuration, electionTimeoutMsMax, id, isStopped, leaderless } = current
     const forMs = leaderless?.forMs ?? 0
     // There was a leader in between, perhaps only between two checks.
@@ -63,5 +65,10 @@ export const watch = Effect.fnUntraced(function*(
     warnedMs = forMs
     return Effect.annotateLogs(Effect.logWarning(describe(current, urlOf, name)), { node: id })
   })
-  yield* Effect.forkScoped(Effect.forever(Effect.andThen(Effect.sleep(checkEveryMs), check)))
+  const checkIfLeaderless = Effect.flatMap(outlineOf(node), ({ leaderless }) => {
+    if (leaderless !== undefined) return check
+    warnedMs = 0
+    return Effect.void
+  })
+  yield* Effect.forkScoped(Housekeeping.every(checkEveryMs, checkIfLeaderless))
 })

@@ -9,6 +9,7 @@ import type * as ConnectionLimits from "../../layers/http/ConnectionLimits.ts"
 import type { RaftNode, Status } from "../../services/RaftNode.ts"
 import { isReached, type Limit, usedShare, withParts } from "../../services/status/Limit.ts"
 import { nextSnapshotBytes } from "../../services/status/MachineStatus.ts"
+import * as Housekeeping from "../../services/time/Housekeeping.ts"
 import { lagEntriesWarn, measureLag } from "../health/FollowerLag.ts"
 import * as Limits from "../health/LimitAdvice.ts"
 import { processUse } from "../metrics/ProcessUse.ts"
@@ -161,8 +162,7 @@ export const watched = Effect.fnUntraced(function*(
     const current = yield* status
     yield* report(current.limits ?? [])
     yield* reportLag(current)
-    yield* Effect.sleep(measureEveryMs)
   })
-  yield* Effect.forkScoped(Effect.forever(measure))
+  yield* Effect.forkScoped(Effect.andThen(measure, Housekeeping.every(measureEveryMs, measure)))
   return { ...node, status }
 })

@@ -8,6 +8,8 @@ import { slowWriteMs } from "../../domain/DiskWaits.ts"
 import * as Histogram from "../../services/observation/Histogram.ts"
 import type { Measures } from "../../services/observation/Measures.ts"
 import type { RaftNode, Status } from "../../services/RaftNode.ts"
+import { type Outline, outlineOf } from "../../services/status/Outline.ts"
+import * as Housekeeping from "../../services/time/Housekeeping.ts"
 import { clockOffset } from "../health/Judge.ts"
 import { type Counted, problems, windowMinutes } from "../health/Problems.ts"
 import type { EventLoop } from "../metrics/EventLoop.ts"
@@ -52,7 +54,7 @@ const countRecent = (now: Totals, samples: ReadonlyArray<Totals>): Readonly<Reco
 /** Returns a function that logs when a clock begins to differ, and when it agrees again. */
 const makeClockReport = () => {
   const differing = new Set<string>()
-  return ({ id: node, peers }: Status): Effect.Effect<void> =>
+  return ({ id: node, peers }: Outline): Effect.Effect<void> =>
     Effect.forEach(peers, ({ clockAheadMs, id: peer }) => {
       if (clockAheadMs === undefined) return Effect.void
       // A difference that goes up and down around the threshold is reported once.
@@ -77,11 +79,10 @@ export const watched = Effect.fnUntraced(function*(
   let samples: ReadonlyArray<Totals> = [yield* totals]
   const reportClocks = makeClockReport()
   const sample = Effect.gen(function*() {
-    yield* Effect.sleep(sampleEveryMs)
     samples = [...samples, yield* totals].slice(-samplesMax)
-    yield* reportClocks(yield* node.status)
+    yield* reportClocks(yield* outlineOf(node))
   })
-  yield* Effect.forkScoped(Effect.forever(sample))
+  yield* Effect.forkScoped(Housekeeping.every(sampleEveryMs, sample))
   const status = Effect.zipWith(node.status, totals, (status, now) => {
     const backups = sources.backups?.()
     const archive = sources.archive?.()

@@ -8,6 +8,8 @@ import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import { monitorEventLoopDelay } from "node:perf_hooks"
+import { untilNextMs } from "../../services/time/Housekeeping.ts"
+import { monotonicMs } from "../../services/time/MonotonicClock.ts"
 
 /**
  * The interval of Node's measurements, in milliseconds. Each one wakes the process. A delay is
@@ -111,18 +113,22 @@ export const make = (options: Options): Effect.Effect<EventLoop, never, Scope.Sc
     let saidMs = -Infinity
     let windowBeganMs = yield* Clock.currentTimeMillis
     let last = summarizeDelays(window)
+    /** `recent` is reset only after a block, because each reset costs the extra sleep below. */
+    let isReset = true
+    const clock = yield* Clock.Clock
     const look = Effect.gen(function*() {
-      const beginning = yield* sleepLateSeconds(2 * resolutionMs)
-      const rest = yield* sleepLateSeconds(lookMs - 2 * resolutionMs)
+      const beginning = isReset ? yield* sleepLateSeconds(2 * resolutionMs) : 0
+      const rest = yield* sleepLateSeconds(untilNextMs(lookMs, monotonicMs(clock)))
       const seconds = Math.max(beginning, rest, lateSeconds(recent.max))
-      recent.reset()
+      isReset = seconds * 1000 > options.electionMs
+      if (isReset) recent.reset()
       const nowMs = yield* Clock.currentTimeMillis
       if (nowMs - windowBeganMs >= windowMs) {
         last = summarizeDelays(window)
         window.reset()
         windowBeganMs = nowMs
       }
-      if (seconds * 1000 <= options.electionMs) return
+      if (!isReset) return
       blocked++
       if (seconds > longPauseSeconds) longPauses++
       if (nowMs - saidMs < lineMs) return
@@ -131,6 +137,6 @@ export const make = (options: Options): Effect.Effect<EventLoop, never, Scope.Sc
       saidMs = nowMs
       yield* warning(options, seconds, isAlone)
     })
-    yield* Effect.forkScoped(Effect.forever(look))
+    yield* Effect.forkScoped(Effect.forever(look, { disableYield: true }))
     return { delay: () => worse(last, summarizeDelays(window)), blocked: () => blocked, longPauses: () => longPauses }
   })

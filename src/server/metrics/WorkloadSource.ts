@@ -12,6 +12,8 @@ import * as KeyValueClient from "../../layers/kv/KeyValueClient.ts"
 import type { ChangeLog } from "../../layers/kv/store/ChangeLog.ts"
 import * as RaftClient from "../../services/RaftClient.ts"
 import { RaftNode } from "../../services/RaftNode.ts"
+import { outlineOf } from "../../services/status/Outline.ts"
+import * as Housekeeping from "../../services/time/Housekeeping.ts"
 import { monotonicMs } from "../../services/time/MonotonicClock.ts"
 import { IndexAges } from "./IndexAges.ts"
 import { JobDurations } from "./JobDurations.ts"
@@ -65,8 +67,8 @@ export const make = Effect.fnUntraced(function*(
   const clock = yield* Clock.Clock
   const scope = yield* Effect.scope
   const ages = new IndexAges()
-  const mark = Effect.map(node.status, ({ lastApplied }) => ages.mark(lastApplied, monotonicMs(clock)))
-  yield* Effect.forkScoped(Effect.forever(Effect.andThen(mark, Effect.sleep(markEveryMs))))
+  const mark = Effect.map(outlineOf(node), ({ lastApplied }) => ages.mark(lastApplied, monotonicMs(clock)))
+  yield* Effect.forkScoped(Effect.andThen(mark, Housekeeping.every(markEveryMs, mark)))
   const loaded = yield* Effect.cached(Scope.provide(load(node, (at) => ages.ageMs(at, monotonicMs(clock))), scope))
   const durations = new JobDurations(ages)
   // Without scrapes, nobody pays for this.

@@ -9,6 +9,7 @@ import { hostedBy } from "../machine/interface/HostedMachines.ts"
 import { LeaderlessClock } from "../status/LeaderlessClock.ts"
 import { LogProgress } from "../status/LogProgress.ts"
 import { ChecksumKeeper } from "./checksums/ChecksumKeeper.ts"
+import * as AddressChanges from "./cluster/AddressChanges.ts"
 import { FeatureLevels } from "./cluster/FeatureLevels.ts"
 import { HandOvers } from "./cluster/HandOvers.ts"
 import { Leadership, runMachineWork } from "./cluster/Leadership.ts"
@@ -200,6 +201,7 @@ export const list = (parts: NodeParts, { propose }: NodeRequests): ReadonlyArray
     parts.newServer,
     WaitingJoins.make(parts, parts.compactor),
     Refusals.make(parts),
+    AddressChanges.make(parts),
     new ReplacementReports(parts),
     refusingNewCluster(parts.machine),
     parts.memory,

@@ -1,11 +1,13 @@
 /** Collects the status and the measurements of a node from its parts. */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
+import { knownLeader } from "../../domain/NodeState.ts"
 import * as Settings from "../../domain/Settings.ts"
 import { hostedBy } from "../machine/interface/HostedMachines.ts"
 import type { Measures } from "../observation/Measures.ts"
 import * as NodeLimits from "../status/NodeLimits.ts"
 import { describeNode, type Status } from "../status/NodeStatus.ts"
+import type { Outline } from "../status/Outline.ts"
 import type { OwnMachine } from "../status/OwnMachine.ts"
 import type { NodeParts } from "./NodeParts.ts"
 import * as ReadRequests from "./requests/ReadRequests.ts"
@@ -13,6 +15,7 @@ import * as ReadRequests from "./requests/ReadRequests.ts"
 export interface Reports {
   readonly measures: Effect.Effect<Measures>
   readonly status: Effect.Effect<Status>
+  readonly outline: Effect.Effect<Outline>
 }
 
 const diskMarks = (own: string, peers: Status["peers"]): Pick<Status, "diskMarks"> => {
@@ -60,6 +63,25 @@ const statusOf = (node: NodeParts, peers: Status["peers"], timeMs: number): Stat
   return status.isStopped ? { ...status, role: "Follower", leaderId: undefined, followers: [] } : status
 }
 
+const summarize = (node: NodeParts, peers: Status["peers"], timeMs: number): Outline => {
+  const state = node.state()
+  return {
+    id: state.id,
+    role: state.role._tag,
+    term: state.term,
+    leaderId: knownLeader(state),
+    leaderless: node.leaderless.gap(),
+    lastApplied: state.lastApplied,
+    configuration: state.configuration.latest,
+    configurationIndex: state.configuration.latestIndex,
+    snapshot: state.snapshot,
+    receiving: node.snapshots.status().receiving,
+    peers,
+    timeMs,
+    isStopped: node.isStopped()
+  }
+}
+
 export const make = (node: NodeParts): Reports => ({
   measures: Effect.sync(() => ({
     counts: node.requests.counts,
@@ -75,5 +97,10 @@ export const make = (node: NodeParts): Reports => ({
     node.transport.contacts,
     Clock.currentTimeMillis,
     (peers, timeMs) => statusOf(node, peers, timeMs)
+  ),
+  outline: Effect.zipWith(
+    node.transport.contacts,
+    Clock.currentTimeMillis,
+    (peers, timeMs) => summarize(node, peers, timeMs)
   )
 })

@@ -12,6 +12,7 @@ import type { Hosted, NodeHooks } from "../machine/interface/NodeHooks.ts"
 import type { RoleFor } from "../machine/interface/RequiredRoles.ts"
 import type { Measures } from "../observation/Measures.ts"
 import type { Status } from "../status/NodeStatus.ts"
+import type { Outline } from "../status/Outline.ts"
 import type { SnapshotReader, StorageError } from "../Storage.ts"
 import type { Watching } from "./Observers.ts"
 import type { NodeRequests, OwnedRequests } from "./requests/NodeRequests.ts"
@@ -41,6 +42,12 @@ export interface Service extends NodeRequests {
    */
   readonly openSnapshot: Effect.Effect<SnapshotReader | undefined, StorageError, Scope.Scope>
   readonly status: Effect.Effect<Status>
+  /**
+   * The part of the status that periodic checks read.
+   *
+   * @internal
+   */
+  readonly outline?: Effect.Effect<Outline>
   /** Measurements since the node started. `Metrics.layer` exports them to Prometheus. */
   readonly measures: Effect.Effect<Measures>
   /**

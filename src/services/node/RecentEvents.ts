@@ -5,10 +5,12 @@
 import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
+import * as Latch from "effect/Latch"
 import type * as Scope from "effect/Scope"
-import type { Status } from "../status/NodeStatus.ts"
+import { type Outline, outlineOf } from "../status/Outline.ts"
 import type { ServerEvent } from "../status/ServerEvent.ts"
 import { listMembers, type Member } from "../status/ServerStatus.ts"
+import * as Housekeeping from "../time/Housekeeping.ts"
 import type { RaftNode } from "./NodeService.ts"
 
 /** An event before it is recorded, and how many milliseconds ago it happened. */
@@ -16,19 +18,18 @@ export interface Found extends Pick<ServerEvent, "kind" | "text" | "about" | "in
   readonly agoMs?: number | undefined
 }
 
-/**
- * Compares the counters of elections this often, in milliseconds. That costs much less than a
- * status, and is shorter than any election with the default timeouts.
- */
-const checkEveryMs = 100
+const compareEveryMs = 500
 
-/** Compares the whole status after so many checks without an election. */
-const checksMax = 5
+/**
+ * An election causes an extra comparison after this many milliseconds. By then a transfer of the
+ * leadership has ended, whose first step looks like the loss of a leader.
+ */
+const afterElectionMs = 50
 
 /** The events of each kind that are kept, so that snapshots never displace elections. */
 const keptOfKind = 64
 
-const findLeader = (before: Status, now: Status): ReadonlyArray<Found> => {
+const findLeader = (before: Outline, now: Outline): ReadonlyArray<Found> => {
   const { id, leaderId, leaderless, role, term } = now
   const agoMs = leaderless?.forMs
   const isNewTerm = term !== before.term
@@ -56,7 +57,7 @@ const findLeader = (before: Status, now: Status): ReadonlyArray<Found> => {
  * Finds members that cease to answer, or answer again. `silent` has those that have ceased to. A
  * member that has never answered may not have started yet.
  */
-const findContacts = ({ id, leaderId, peers }: Status, before: Status, silent: Set<string>): ReadonlyArray<Found> =>
+const findContacts = ({ id, leaderId, peers }: Outline, before: Outline, silent: Set<string>): ReadonlyArray<Found> =>
   peers.flatMap((peer): ReadonlyArray<Found> => {
     const { ageMs, id: about, problem } = peer
     if (problem === undefined) {
@@ -76,7 +77,7 @@ const changeOf = (id: string, before: Member["role"] | undefined, now: Member["r
     : `${id} joined, and does not vote yet`
 }
 
-const findMembers = (before: Status, now: Status): ReadonlyArray<Found> => {
+const findMembers = (before: Outline, now: Outline): ReadonlyArray<Found> => {
   const { configurationIndex: index } = now
   if (index === before.configurationIndex) return []
   const [earlier, later] = [before, now].map(({ configuration }) =>
@@ -88,7 +89,7 @@ const findMembers = (before: Status, now: Status): ReadonlyArray<Found> => {
     .map((id) => ({ kind: "Members", index, text: changeOf(id, earlier.get(id), later.get(id)) }))
 }
 
-const findSnapshot = (before: Status, { id, snapshot: { last: { index } } }: Status): ReadonlyArray<Found> => {
+const findSnapshot = (before: Outline, { id, snapshot: { last: { index } } }: Outline): ReadonlyArray<Found> => {
   if (index <= before.snapshot.last.index) return []
   const from = before.receiving?.from
   return [{
@@ -99,7 +100,7 @@ const findSnapshot = (before: Status, { id, snapshot: { last: { index } } }: Sta
 }
 
 /** Returns what has happened between two statuses of a server. */
-export const compare = (before: Status, now: Status, silent: Set<string>): ReadonlyArray<Found> => [
+export const compare = (before: Outline, now: Outline, silent: Set<string>): ReadonlyArray<Found> => [
   ...findContacts(now, before, silent),
   ...findLeader(before, now),
   ...findMembers(before, now),
@@ -130,7 +131,7 @@ class Recorder {
     return this.#events
   }
 
-  add({ id: server, term, timeMs: nowMs }: Status, { agoMs = 0, ...found }: Found): void {
+  add({ id: server, term, timeMs: nowMs }: Outline, { agoMs = 0, ...found }: Found): void {
     const id = `${server}-${this.#startedMs}-${++this.#count}`
     const event: ServerEvent = { id, server, timeMs: nowMs - Math.round(agoMs), term, ...found }
     const same = this.#events.filter(({ kind }) => kind === found.kind)
@@ -147,23 +148,27 @@ export const record = Effect.fnUntraced(
   function*(node: RaftNode["Service"]): Effect.fn.Return<Recorded, never, Scope.Scope> {
     const recorder = new Recorder(yield* Clock.currentTimeMillis)
     const silent = new Set<string>()
-    let before = yield* node.status
+    const outline = outlineOf(node)
+    let before = yield* outline
     recorder.add(before, { kind: "Started", text: `${before.id} started` })
-    const look = Effect.map(node.status, (now) => {
+    const look = Effect.map(outline, (now) => {
       if (!now.isStopped) { for (const found of compare(before, now, silent)) recorder.add(now, found) }
       before = now
     })
     const { counts } = yield* node.measures
+    const election = Latch.makeUnsafe()
     let seen = 0
-    let checks = 0
-    const check = Effect.suspend(() => {
-      const changes = counts.elections + counts.leaderChanges
-      if (changes === seen && ++checks < checksMax) return Effect.void
-      seen = changes
-      checks = 0
-      return look
-    })
-    yield* Effect.forkScoped(Effect.forever(Effect.andThen(Effect.sleep(checkEveryMs), check)))
+    yield* node.watching?.watch(() => {
+      if (counts.elections + counts.leaderChanges !== seen) election.openUnsafe()
+      seen = counts.elections + counts.leaderChanges
+    }) ?? Effect.void
+    const afterElection = election.await.pipe(
+      Effect.andThen(Effect.sleep(afterElectionMs)),
+      Effect.andThen(election.close),
+      Effect.andThen(look)
+    )
+    yield* Effect.forkScoped(Effect.forever(afterElection))
+    yield* Effect.forkScoped(Housekeeping.every(compareEveryMs, look))
     const status = Effect.map(node.status, (status) => {
       const lastEvent = recorder.events.at(-1)?.id
       return lastEvent === undefined ? status : { ...status, lastEvent }

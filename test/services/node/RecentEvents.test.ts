@@ -64,12 +64,15 @@ it.effect("notices an election at once, and when the leader before it stopped an
   Effect.gen(function*() {
     const fake = FakeNode.make("n2")
     fake.status = { ...fake.status, role: "Follower", leaderId: "n1", term: 5, peers: [contact()] }
-    const { events } = yield* RecentEvents.record(fake.service)
+    let onTurn = () => {}
+    const watching = { watch: (watcher: () => void) => Effect.sync(() => onTurn = watcher) } as never
+    const { events } = yield* RecentEvents.record({ ...fake.service, watching })
     yield* TestClock.adjust(300)
     const peers = [{ ...contact("ConnectionRefused"), ageMs: 250 }]
     fake.status = { ...fake.status, role: "Leader", leaderId: "n2", term: 6, timeMs: 1000, peers }
     fake.measures.counts.led(6, "n2")
-    yield* TestClock.adjust(100)
+    onTurn()
+    yield* TestClock.adjust(50)
     assert.deepStrictEqual((yield* events).slice(1).map(({ kind, timeMs }) => [kind, timeMs]), [
       ["Unreachable", 750],
       ["Leader", 1000]

@@ -4,42 +4,41 @@
  * there.
  */
 import * as Effect from "effect/Effect"
-import type * as Scope from "effect/Scope"
 import type { Event } from "../../../domain/Event.ts"
 import type { NodeId } from "../../../domain/NodeId.ts"
+import type { NodeState } from "../../../domain/NodeState.ts"
 import type { NodeTransport } from "../../adapters/NodeTransport.ts"
-import type { Leadership } from "./Leadership.ts"
+import { isSettled } from "./Leadership.ts"
 
 interface Parts {
   readonly id: NodeId
   readonly transport: NodeTransport
-  readonly leadership: Leadership
   readonly offer: (event: Event) => void
-  /** The interval between checks, in milliseconds. A change may have to wait for another one. */
-  readonly everyMs: number
+  readonly run: (work: Effect.Effect<void>) => void
 }
 
-/**
- * Follows address changes until the scope closes. Does nothing over a transport without addresses.
- */
-export const follow = (
-  { everyMs, id, leadership, offer, transport }: Parts
-): Effect.Effect<void, never, Scope.Scope> => {
-  const { moved } = transport
-  if (moved === undefined) return Effect.void
+interface AddressChanges {
+  readonly observe: (state: NodeState, nowMs: number) => void
+}
+
+/** Returns `undefined` for a transport without addresses. */
+export const make = ({ id, offer, run, transport: { moved } }: Parts): AddressChanges | undefined => {
+  if (moved === undefined) return undefined
   let logged = ""
-  const look = Effect.suspend(() => {
-    const addresses = moved()
-    if (addresses.size === 0) return Effect.void
-    offer({ _tag: "Moved", addresses })
-    const text = Array.from(addresses, ([member, url]) => `${member}=${url}`).join(" ")
-    if (text === logged) return Effect.void
-    logged = text
-    return Effect.annotateLogs(Effect.logInfo("writes new addresses of members into the configuration"), {
-      node: id,
-      addresses: text
-    })
-  })
-  const work = Effect.forever(Effect.andThen(look, Effect.sleep(everyMs)))
-  return Effect.asVoid(Effect.forkScoped(leadership.whileLeading(() => work)))
+  let dueMs = -Infinity
+  return {
+    observe: (state, nowMs) => {
+      if (nowMs < dueMs || !isSettled(state)) return
+      // The core may refuse the change because another one is under way, so the leader repeats it.
+      dueMs = nowMs + state.settings.electionTimeoutMsMax
+      const addresses = moved()
+      if (addresses.size === 0) return
+      offer({ _tag: "Moved", addresses })
+      const text = Array.from(addresses, ([member, url]) => `${member}=${url}`).join(" ")
+      if (text === logged) return
+      logged = text
+      const line = Effect.logInfo("writes new addresses of members into the configuration")
+      run(Effect.annotateLogs(line, { node: id, addresses: text }))
+    }
+  }
 }

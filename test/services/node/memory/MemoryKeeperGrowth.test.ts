@@ -14,9 +14,10 @@ const setup = Effect.fnUntraced(function*(sizeBytes: number, live: number) {
   const heap = new FakeHeap()
   const copyWork = new CopyWork(undefined)
   const snapshot = { sizeBytes, last: { index: 1 } }
+  const state = { id: "n1", lastApplied: 2, snapshot, log: {} }
   const keeper = new MemoryKeeper({
     machine: { nodeHooks: { stateInHeap: { copyBytes: () => 0, drop: () => done.push("drop") } } },
-    state: () => ({ id: "n1", lastApplied: 2, snapshot }),
+    state: () => state,
     now: () => 0,
     options: {},
     partList: [],
@@ -28,6 +29,8 @@ const setup = Effect.fnUntraced(function*(sizeBytes: number, live: number) {
   keeper.rooms.announce = () => Effect.void
   heap.collect(live)
   yield* Effect.forEach(keeper.loops, (loop) => Effect.forkChild(loop))
+  // A node has a turn for each heartbeat.
+  yield* Effect.forkChild(Effect.forever(Effect.delay(Effect.sync(() => keeper.observe(state as never)), 50)))
   yield* TestClock.adjust(1000)
   return { copyWork, done, heap, keeper, snapshot }
 })

@@ -7,10 +7,11 @@ export class FakeHeap implements Heap {
   #outside = 0
   #collected = this.atStart
   usedShare = 0.99
-  readonly used = () => ({
-    heap: this.usedShare * this.max.heap,
-    process: this.usedShare * this.max.heap + this.#outside
-  })
+  measurements = 0
+  readonly used = () => {
+    this.measurements++
+    return { heap: this.usedShare * this.max.heap, process: this.usedShare * this.max.heap + this.#outside }
+  }
 
   littered = 0
   readonly litter = () => void this.littered++
