@@ -17,15 +17,26 @@ const nodeOptions = ["--max-old-space-size=96", "--max-semi-space-size=4"]
 const program = join(import.meta.dirname, "keysServer.ts")
 const patiently = { schedule: Schedule.spaced(100), times: 300 }
 
-/** This many keys exceed the heap. */
-const keysMax = 100_000
+interface Load {
+  /** The length of each reply. */
+  readonly digits: number
+  readonly batch: number
+  /** This many keys exceed the heap. */
+  readonly keysMax: number
+}
+
+/** With short replies, the index of the keys takes the largest share, and it is outside the heap. */
+const loads: ReadonlyArray<Load> = [
+  { digits: 2000, batch: 200, keysMax: 100_000 },
+  { digits: 1, batch: 1000, keysMax: 3_000_000 }
+]
 
 let names = 0
 
 /** Sends a batch of new keys, and returns how many of them the leader has accepted. */
-const grow = Effect.gen(function*() {
+const grow = Effect.fnUntraced(function*({ batch, digits }: Load) {
   const tickets = yield* Tickets.client
-  const draw = Effect.suspend(() => tickets.Draw({ key: `key ${names++}` })).pipe(
+  const draw = Effect.suspend(() => tickets.Draw({ key: `key ${names++}`, digits })).pipe(
     Effect.as(true),
     Effect.catch(({ outcome, reason }) =>
       Effect.sync(() => {
@@ -34,15 +45,15 @@ const grow = Effect.gen(function*() {
       })
     )
   )
-  return (yield* Effect.replicateEffect(draw, 200, { concurrency: "unbounded" })).filter(Boolean).length
+  return (yield* Effect.replicateEffect(draw, batch, { concurrency: "unbounded" })).filter(Boolean).length
 })
 
 /** Grows until five batches in a row are refused, because a server may find room again. */
-const fill = Effect.gen(function*() {
+const fill = Effect.fnUntraced(function*(load: Load) {
   let accepted = 0
   for (let refusals = 0; refusals < 5;) {
-    assert.isBelow(names, keysMax, "new keys are never refused")
-    const added = yield* grow
+    assert.isBelow(accepted, load.keysMax, "new keys are never refused")
+    const added = yield* grow(load)
     accepted += added
     refusals = added > 0 ? 0 : refusals + 1
     if (added === 0) yield* Effect.sleep(100)
@@ -50,13 +61,13 @@ const fill = Effect.gen(function*() {
   return accepted
 })
 
-const fillAndExpire = Effect.fnUntraced(function*(node: LocalCluster.LocalNode) {
+const fillAndExpire = Effect.fnUntraced(function*(node: LocalCluster.LocalNode, load: Load) {
   const tickets = yield* Tickets.client
-  const first = Effect.map(tickets.Draw({ key: "first" }), Number)
+  const first = Effect.map(tickets.Draw({ key: "first", digits: load.digits }), Number)
   const keys = Effect.map(LocalCluster.status(node.url), (status): number => Object(status).ownMachines[0].keys ?? 0)
 
   assert.strictEqual(yield* first, 1)
-  const full = 1 + (yield* fill)
+  const full = 1 + (yield* fill(load))
   assert.isAbove(full, 5000)
   assert.deepStrictEqual([yield* first, yield* tickets.Drawn(), yield* keys], [1, full, full])
 
@@ -66,24 +77,24 @@ const fillAndExpire = Effect.fnUntraced(function*(node: LocalCluster.LocalNode) 
   yield* Effect.andThen(node.stop("SIGKILL"), node.start)
   // This also waits for the server, so that no new key gets an unknown outcome.
   assert.strictEqual(yield* first, 1)
-  const refilled = full + (yield* fill)
+  const refilled = full + (yield* fill(load))
   assert.deepStrictEqual([yield* first, yield* tickets.Drawn(), yield* keys], [1, refilled, refilled])
 
   const age = Effect.sync(() => process.kill(node.pid() ?? assert.fail("no process"), "SIGUSR2"))
   assert.strictEqual(yield* Effect.repeat(Effect.andThen(age, keys), { ...patiently, until: (left) => left === 0 }), 0)
-  const added = yield* Effect.repeat(grow, { ...patiently, until: (count) => count > 0 })
+  const added = yield* Effect.repeat(grow(load), { ...patiently, until: (count) => count > 0 })
   assert.isAbove(added, 0, "new keys are still refused after all have expired")
   assert.strictEqual(yield* first, refilled + added + 1)
 })
 
-it.live(
-  "a server with a heap full of keys answers known ones, restarts, and becomes free when they expire",
-  () =>
+it.live.each(loads)(
+  "a server with a heap full of keys answers known ones, restarts, and becomes free when they expire ($digits digits)",
+  (load) =>
     Effect.gen(function*() {
       const cluster = yield* LocalCluster.make({ size: 1, root: yield* temporaryDirectory, nodeOptions, program })
       const node = cluster.nodes[0] ?? assert.fail("no node")
       const client = RaftClientHttp.layer({ endpoints: cluster.urls, deadlineMs: 60_000 })
-      yield* fillAndExpire(node).pipe(
+      yield* fillAndExpire(node, load).pipe(
         Effect.provide(Layer.provide(Tickets.layerClient(), client)),
         Effect.onError(() => Effect.logError(node.output().slice(-3000)))
       )
