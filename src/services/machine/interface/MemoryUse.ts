@@ -11,6 +11,8 @@ export interface MemoryUser {
   readonly hasChanged?: () => boolean
   /** Estimates the further heap that writing or reading a snapshot takes, from the state alone. */
   readonly copyBytes: () => number
+  /** Returns the buffers that reading a snapshot holds outside of the heap, until it has ended. */
+  readonly bufferBytes?: () => number
   /** Frees the state. No read begins until its next `restore` has ended. */
   readonly drop?: () => void
   /** Called only when room is short. `bytesMax` is the limit for all states together. */

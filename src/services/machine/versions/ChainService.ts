@@ -106,6 +106,7 @@ const admissionOf = (running: RunningVersion, hasEvents: boolean): Admission => 
 const memoryOf = (running: RunningVersion): NonNullable<NodeHooks["stateInHeap"]> => ({
   // A plain object is its own tree.
   copyBytes: () => isJsonText(running.current.definition.schemas.state) ? 0 : running.current.held.size.objectBytes,
+  bufferBytes: () => running.keys.bytes,
   drop: () => {
     // The snapshot of a machine that has not begun has no state to restore.
     if (running.number !== running.current.definition.version) return

@@ -9,14 +9,16 @@ import { reducer, StateMachine } from "../../../../src/services/StateMachine.ts"
 import { FakeHeap } from "./fakeHeap.ts"
 
 /** Starts a keeper after the replay of one entry, which has left `live` bytes in the heap. */
-const setup = Effect.fnUntraced(function*(sizeBytes: number, live: number) {
+const setup = Effect.fnUntraced(function*(sizeBytes: number, live: number, keyBytes = 0) {
   const done: Array<string> = []
   const heap = new FakeHeap()
   const copyWork = new CopyWork(undefined)
   const snapshot = { sizeBytes, last: { index: 1 } }
   const state = { id: "n1", lastApplied: 2, snapshot, log: {} }
   const keeper = new MemoryKeeper({
-    machine: { nodeHooks: { stateInHeap: { copyBytes: () => 0, drop: () => done.push("drop") } } },
+    machine: {
+      nodeHooks: { stateInHeap: { copyBytes: () => 0, bufferBytes: () => keyBytes, drop: () => done.push("drop") } }
+    },
     state: () => state,
     now: () => 0,
     options: {},
@@ -46,6 +48,11 @@ it.effect("a server measures its machines once if its start has filled much of t
   Effect.gen(function*() {
     assert.deepStrictEqual((yield* setup(10, 600_000)).done, ["snapshot"])
     assert.deepStrictEqual((yield* setup(10, 100_000)).done, [])
+  }))
+
+it.effect("a container keeps room for the buffers from which a start reads the keys", () =>
+  Effect.gen(function*() {
+    assert.deepInclude((yield* setup(10, 100_000, 1_000_000)).keeper.limit(), { used: 1_100_000, isOfContainer: true })
   }))
 
 it.effect("hashing that began on a small state does not hide its growth", () =>
