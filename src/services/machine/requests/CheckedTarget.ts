@@ -27,7 +27,7 @@ export interface Channel<E1, E2, E3, E4> {
 
 type Connect = <E1, E2, E3, E4>(target: Target<E1, E2, E3, E4>, machine: string | undefined) => Channel<E1, E2, E3, E4>
 
-/** The functions belong to `target`. */
+/** Calls the given functions with `target` as their `this`. */
 const withoutEnvelopes = <E1, E2, E3, E4>(
   { propose, read, readStale, subscribe }: Target<E1, E2, E3, E4>,
   target: object,
