@@ -25,7 +25,7 @@ interface Load {
   readonly keysMax: number
 }
 
-/** With short replies, the index of the keys takes the largest share, and it is outside the heap. */
+/** With short replies, the index outside of the heap has its largest share of the memory. */
 const loads: ReadonlyArray<Load> = [
   { digits: 2000, batch: 200, keysMax: 100_000 },
   { digits: 1, batch: 1000, keysMax: 3_000_000 }

@@ -1,6 +1,6 @@
 /**
  * Records what has happened at a server since it started, so that operators can see why the leader
- * has changed. It compares successive outlines of the status, so the node needs no record of its own.
+ * has changed. It compares successive outlines of the status.
  */
 import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
