@@ -2,6 +2,7 @@
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 import * as References from "effect/References"
+import * as Result from "effect/Result"
 import * as Stream from "effect/Stream"
 import type { LogIndex } from "../../domain/Entry.ts"
 import { renumbered, type Renumbering } from "../../domain/Numbering.ts"
@@ -22,7 +23,7 @@ import type { Check, Stored } from "../machine/interface/CommandChecks.ts"
 import type { Format } from "../machine/interface/Extensions.ts"
 import type { StateMachine } from "../machine/interface/MachineService.ts"
 import { type MemoryUser, userOf } from "../machine/interface/MemoryUse.ts"
-import type { Hosted } from "../machine/interface/NodeHooks.ts"
+import type { Declarations, Hosted } from "../machine/interface/NodeHooks.ts"
 import type { ApplyToStore, Committed } from "../machine/interface/Requests.ts"
 import { type OwnMachine, ownMachine } from "../status/OwnMachine.ts"
 import type { Head } from "./NamedContent.ts"
@@ -76,6 +77,7 @@ const storedFor = (
 export class NamedMachine implements Hosted {
   readonly name: string
   readonly machine: StateMachine["Service"]
+  readonly declarations: Declarations | undefined
   readonly #memory: MemoryUser | undefined
   /** Opens with the machine. */
   readonly ready = Latch.makeUnsafe()
@@ -102,6 +104,7 @@ export class NamedMachine implements Hosted {
     this.#memory = userOf(this.machine, () => this.#snapshotBytes, () => this.#hasChanged)
     const reader = this.#format && new CommandGuard.Reader(this.#format, this.machine, name)
     this.#reader = reader
+    this.declarations = this.machine.format && this.#openings
     this.#assumedIndex = reader?.checks.seesClientBytes ? Infinity : 0
     this.#beforeApply = reader?.checks.guard((commands) => {
       const writers = this.#opened?.writers ?? []
@@ -118,9 +121,27 @@ export class NamedMachine implements Hosted {
     return this.#opened
   }
 
-  get declared(): SchemaLayout | undefined {
+  get #declared(): SchemaLayout | undefined {
     const writer = this.#opened?.writers[0]
     return (writer?.version ?? 1) === this.#version ? writer?.form : undefined
+  }
+
+  get #openings(): Declarations {
+    const level = (): number => this.#opened?.level ?? 0
+    return {
+      areOpenings: true,
+      level,
+      version: () => this.#version,
+      applied: () => this.#declared,
+      isUnsure: () => false,
+      encode: (command) =>
+        NamedRequests.encodeOpening({ name: this.name, level: level(), command, ...SchemaNotes.ofVersion(this.#version) }),
+      decode: (bytes) => {
+        if (!NamedRequests.isOpening(bytes)) return undefined
+        const opening = Result.getOrUndefined(Result.try(() => NamedRequests.decodeOpening(bytes)))
+        return opening?.name === this.name && (opening.version ?? 1) === this.#version ? opening.command : undefined
+      }
+    }
   }
 
   /** A format without schemas can't show the parts that a command uses. */
@@ -203,7 +224,7 @@ export class NamedMachine implements Hosted {
     return {
       name: this.name,
       level,
-      ...(this.#running && { command: this.#declarable(this.#running.command, this.declared) }),
+      ...(this.#running && { command: this.#declarable(this.#running.command, this.#declared) }),
       ...SchemaNotes.ofVersion(this.#version),
       ...(initial === undefined ? {} : { initial })
     }

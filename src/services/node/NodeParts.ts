@@ -159,7 +159,7 @@ export const make = Effect.fnUntraced(function*(
     ...base,
     ...monitors,
     ...copying,
-    missedCommands: MissedCommands.make(base, schemas),
+    missedCommands: MissedCommands.make(base),
     levels,
     timelines,
     subscriptions,

@@ -4,6 +4,7 @@
  */
 import * as Effect from "effect/Effect"
 import type { LogIndex } from "../../../domain/Entry.ts"
+import * as Levels from "../../../domain/Levels.ts"
 import type { StorageError } from "../../Storage.ts"
 import * as SchemaChanges from "../encoding/SchemaChanges.ts"
 import * as SchemaNotes from "../encoding/SchemaNotes.ts"
@@ -12,6 +13,7 @@ import * as VersionEntries from "../encoding/VersionEntries.ts"
 import { type Check, type CommandChecks, type CommandReader, direct, type Stored } from "../interface/CommandChecks.ts"
 import type { Format } from "../interface/Extensions.ts"
 import type { StateMachine } from "../interface/MachineService.ts"
+import type { Declarations } from "../interface/NodeHooks.ts"
 import type { Committed } from "../interface/Requests.ts"
 import type { UpgradeHooks } from "../interface/UpgradeHooks.ts"
 import * as CommandLevels from "./CommandLevels.ts"
@@ -176,9 +178,9 @@ export class CommandGuard {
   #stored: Uint8Array | undefined
   #hasOtherWriters = false
   /** The version of the machine that the notes were last compared with. */
-  version = 1
+  #version = 1
   /** The layout of the latest declaration, or else of the first program that ran here. */
-  declared: SchemaNotes.Writer["form"] | undefined
+  #declared: SchemaNotes.Writer["form"] | undefined
 
   constructor(options: Options) {
     this.#options = options
@@ -188,8 +190,8 @@ export class CommandGuard {
     const { reader } = options
     this.#beforeApply = reader.checks.guard((commands) => {
       // The machine itself stops at a command of a version that it lacks.
-      if (reader.formatOf(this.version) === undefined) return
-      reader.check(commands, this.#notes.writers, this.version, this.#notes.assumedIndex ?? 0)
+      if (reader.formatOf(this.#version) === undefined) return
+      reader.check(commands, this.#notes.writers, this.#version, this.#notes.assumedIndex ?? 0)
     })
   }
 
@@ -203,25 +205,38 @@ export class CommandGuard {
   })
 
   get #format(): Format {
-    return this.#options.reader.formatOf(this.version) ?? this.#options.format
+    return this.#options.reader.formatOf(this.#version) ?? this.#options.format
   }
 
   /**
    * True if leaders may have used another schema than this program's. A new leader must then
    * declare its own before its first command.
    */
-  get isUnsure(): boolean {
-    if (this.#options.reader.formatOf(this.version) === undefined) return false
+  get #isUnsure(): boolean {
+    if (this.#options.reader.formatOf(this.#version) === undefined) return false
     return this.#hasOtherWriters || (this.#notes.isUnsure && this.#options.reader.checks.takesDeclarations)
   }
 
   #note(notes: SchemaNotes.Notes): void {
-    this.version = this.#options.reader.running
+    this.#version = this.#options.reader.running
     const { command } = this.#format
-    const writers = SchemaNotes.writersAt(notes.writers, Infinity, this.version)
+    const writers = SchemaNotes.writersAt(notes.writers, Infinity, this.#version)
     this.#notes = notes
-    this.declared = writers[0]?.form
+    this.#declared = writers[0]?.form
     this.#hasOtherWriters = !writers.every(({ form }) => SchemaNotes.isSame(form, command))
+  }
+
+  readonly #declarations: Declarations = {
+    areOpenings: false,
+    level: ({ levels }) => Levels.latest(levels),
+    version: () => this.#version,
+    applied: () => this.#declared,
+    isUnsure: () => this.#isUnsure,
+    encode: (layout) => SchemaNotes.declare(layout, this.#version),
+    decode: (bytes) => {
+      const { form, version = 1 } = SchemaNotes.declared(bytes) ?? {}
+      return version === this.#version ? form : undefined
+    }
   }
 
   /** The machine with these checks. */
@@ -229,6 +244,7 @@ export class CommandGuard {
     const { machine } = this.#options
     return {
       ...machine,
+      nodeHooks: { ...machine.nodeHooks, declarations: this.#declarations },
       apply: this.#apply,
       restore: (content) => Effect.andThen(machine.restore(content), this.#followVersion)
     }
@@ -237,7 +253,7 @@ export class CommandGuard {
   /** Notes the schemas of a version when it first runs. The leader then declares its own. */
   readonly #followVersion = Effect.suspend((): Effect.Effect<void> => {
     const version = this.#options.reader.running
-    if (version === this.version) return Effect.void
+    if (version === this.#version) return Effect.void
     const notes = this.#notes
     this.#note(notes)
     const { command: form, state } = this.#format
@@ -272,7 +288,7 @@ export class CommandGuard {
     Effect.suspend(() => {
       const declared = SchemaNotes.declared(command)
       // A new leader may declare its schema before it has applied a switch.
-      if (declared === undefined || (declared.version ?? 1) !== this.version) return Effect.void
+      if (declared === undefined || (declared.version ?? 1) !== this.#version) return Effect.void
       const writers = SchemaNotes.withWriter(this.#notes.writers, { from: index + 1, ...declared, isAlone: true })
       this.#note({ ...this.#notes, writers, isUnsure: false })
       return this.#trySave

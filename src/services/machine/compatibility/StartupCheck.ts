@@ -141,8 +141,6 @@ interface Opened<A> {
 
 /** The checks of schemas that go on while the node runs. */
 export interface Schemas {
-  /** Is `undefined` for a machine without a schema. */
-  readonly guard: Pick<CommandGuard.CommandGuard, "declared" | "isUnsure" | "version"> | undefined
   /** The version of each machine in the snapshot, by its name. */
   readonly storedVersions: ReadonlyMap<string, number>
   /** Must run before this new server takes part in an existing cluster. */
@@ -235,7 +233,6 @@ const openWithoutFormat = Effect.fnUntraced(function*<A>(
     machine: machine.machines === undefined ? owning(machine) : machine,
     ...yield* openNamed(machine, storage, recovered, restore),
     schemas: {
-      guard: undefined,
       storedVersions: NeededVersions.running(machine),
       onJoining: Effect.void,
       refusalOf: (command) => machine.machines?.refusalOf(command)
@@ -298,7 +295,6 @@ export const open = Effect.fnUntraced(function*<A>(
     recovered: log,
     restored,
     schemas: {
-      guard,
       storedVersions: NeededVersions.running(machine),
       onJoining: guard.onJoining,
       refusalOf: refusalsOf(format, supportedLevel(machine))

@@ -1,14 +1,19 @@
 /** Lists the machines of a node. A machine that runs alone is a list of one. */
 import { constFalse, constTrue, identity } from "effect/Function"
+import * as Log from "../../../domain/Log.ts"
+import type { NodeState } from "../../../domain/NodeState.ts"
 import { ownMachine } from "../../status/OwnMachine.ts"
+import type { SchemaLayout } from "../encoding/SchemaLayout.ts"
+import { commandIn } from "../encoding/SchemaNotes.ts"
 import type { Service } from "./MachineService.ts"
 import { userOf } from "./MemoryUse.ts"
-import type { Hosted, HostedMachines } from "./NodeHooks.ts"
+import type { Declarations, Hosted, HostedMachines } from "./NodeHooks.ts"
 
 /** Describes a machine that has the whole log and the whole snapshot. */
 export const alone = (machine: Service): Hosted => ({
   name: "",
   machine,
+  declarations: machine.nodeHooks?.declarations,
   isOpen: constTrue,
   isUndeclared: constFalse,
   addressed: identity,
@@ -25,4 +30,16 @@ export const hostedBy = (machine: Service): HostedMachines => {
   if (machine.nodeHooks?.hosted !== undefined) return machine.nodeHooks.hosted
   const only = alone(machine)
   return { all: [only], find: () => only, requestIn: identity }
+}
+
+/** Returns the last layout that the log declares after the applied entries, if there is one. */
+export const unappliedLayout = ({ decode }: Declarations, { lastApplied, log }: NodeState): SchemaLayout | undefined => {
+  // The log of a new cluster begins at a huge index, before the machine has applied anything.
+  for (let index = log.lastIndex; index > Math.max(lastApplied, log.prev.index); index--) {
+    const entry = Log.entryAt(log, index)
+    const command = entry && commandIn(entry)
+    const layout = command && decode(command)
+    if (layout !== undefined) return layout
+  }
+  return undefined
 }

@@ -4,21 +4,17 @@
  */
 import type { Configuration } from "../../../domain/Configuration.ts"
 import type { Proposal } from "../../../domain/Event.ts"
-import * as Levels from "../../../domain/Levels.ts"
-import * as Log from "../../../domain/Log.ts"
 import type { NodeId } from "../../../domain/NodeId.ts"
 import type { LeaderState, NodeState } from "../../../domain/NodeState.ts"
 import { Agreement, declarable, type Member, type Verdict } from "../../machine/compatibility/Agreement.ts"
 import { layoutOf } from "../../machine/compatibility/AnnouncedLayouts.ts"
 import type { Schemas } from "../../machine/compatibility/StartupCheck.ts"
 import { isBookkeeping } from "../../machine/encoding/Bookkeeping.ts"
-import { encodeOpening } from "../../machine/encoding/NamedRequests.ts"
 import * as Reply from "../../machine/encoding/Reply.ts"
 import type { SchemaLayout } from "../../machine/encoding/SchemaLayout.ts"
-import * as SchemaNotes from "../../machine/encoding/SchemaNotes.ts"
 import * as TimeEntries from "../../machine/encoding/TimeEntries.ts"
-import { hostedBy } from "../../machine/interface/HostedMachines.ts"
-import type { Hosted, HostedMachines } from "../../machine/interface/NodeHooks.ts"
+import { hostedBy, unappliedLayout } from "../../machine/interface/HostedMachines.ts"
+import type { Declarations, Hosted, HostedMachines } from "../../machine/interface/NodeHooks.ts"
 import { nearest } from "../../machine/requests/Layouts.ts"
 import { listToUpgrade } from "../cluster/FeatureLevels.ts"
 import { isSettled } from "../cluster/Leadership.ts"
@@ -44,28 +40,16 @@ interface Known {
   agreement?: Agreement
 }
 
-/** Returns the last declaration that a machine which runs alone has yet to apply. */
-const unapplied = ({ lastApplied, log }: NodeState, version: number): SchemaLayout | undefined => {
-  // The log of a new cluster begins at a huge index, before the machine has applied anything.
-  for (let index = log.lastIndex; index > Math.max(lastApplied, log.prev.index); index--) {
-    const entry = Log.entryAt(log, index)
-    const command = entry && SchemaNotes.commandIn(entry)
-    const declared = command && SchemaNotes.declared(command)
-    if (declared !== undefined && (declared.version ?? 1) === version) return declared.form
-  }
-  return undefined
-}
+/** A machine with schemas. */
+type Typed = Hosted & { readonly declarations: Declarations }
 
-const isAlone = ({ name }: Hosted): boolean => name === ""
-
-const levelOf = ({ levels }: NodeState, hosted: Hosted): number =>
-  isAlone(hosted) ? Levels.latest(levels) : hosted.opened?.level ?? 0
+const isTyped = (hosted: Hosted | undefined): hosted is Typed => hosted?.declarations !== undefined
 
 export class SchemaDeclarations implements Source {
   readonly refusalOf: Schemas["refusalOf"]
   readonly #parts: Parts
   readonly #hosted: HostedMachines
-  readonly #typed: ReadonlyArray<Hosted>
+  readonly #typed: ReadonlyArray<Typed>
   readonly #known = new Map<Hosted, Known>()
   /** The level that each machine had before this server could raise it. */
   readonly #firstLevels = new Map<Hosted, number>()
@@ -81,12 +65,15 @@ export class SchemaDeclarations implements Source {
   #refused: Uint8Array | undefined
 
   constructor(parts: Parts) {
-    const { guard, refusalOf } = parts.schemas
-    this.refusalOf = refusalOf
+    this.refusalOf = parts.schemas.refusalOf
     this.#parts = parts
     this.#hosted = hostedBy(parts.machine)
-    this.#typed = this.#hosted.all.filter((one) => (isAlone(one) ? guard : one.machine.format) !== undefined)
-    for (const one of this.#typed.filter(isAlone)) this.#firstLevels.set(one, levelOf(parts.state(), one))
+    this.#typed = this.#hosted.all.filter(isTyped)
+    for (const one of this.#typed) if (!one.declarations.areOpenings) this.#noteLevel(parts.state(), one)
+  }
+
+  #noteLevel(state: NodeState, hosted: Typed): void {
+    if (!this.#firstLevels.has(hosted)) this.#firstLevels.set(hosted, hosted.declarations.level(state))
   }
 
   /** Returns true while an opening would repeat an outdated layout. */
@@ -94,11 +81,11 @@ export class SchemaDeclarations implements Source {
     term === this.#term && this.#appendedIndex > lastApplied
 
   needsBatch(state: LeaderState): boolean {
-    for (const one of this.#typed) if (!this.#firstLevels.has(one)) this.#firstLevels.set(one, levelOf(state, one))
+    for (const one of this.#typed) this.#noteLevel(state, one)
     const [hosted] = this.#typed
-    if (hosted === undefined || !isAlone(hosted)) return false
+    if (hosted === undefined || hosted.declarations.areOpenings) return false
     const { latest } = state.configuration
-    // Its snapshots have no layout, so a new member needs a declaration.
+    // The snapshots of a machine that runs alone have no layout, so a new member needs a declaration.
     if (latest !== this.#configuration && this.#configuration !== undefined) {
       this.#lookAtMembers(state)
       this.#mustRepeat = this.#agreementOf(state, hosted, this.#knownOf(state, hosted))?.isComplete === false
@@ -130,23 +117,21 @@ export class SchemaDeclarations implements Source {
     if (members.length !== before.length || members.some((one, i) => one !== before[i])) this.#members = members
   }
 
-  #knownOf(state: LeaderState, hosted: Hosted): Known {
+  #knownOf(state: LeaderState, hosted: Typed): Known {
     const { term } = state
-    const version =
-      (isAlone(hosted) ? this.#parts.schemas.guard?.version : hosted.machine.nodeHooks?.versions?.running())
-        ?? 1
+    const version = hosted.declarations.version()
     let known = this.#known.get(hosted)
     if (known?.term !== term || known.version !== version) {
-      known = { term, version, latest: isAlone(hosted) ? unapplied(state, version) : undefined, hasDeclared: false }
+      known = { term, version, latest: unappliedLayout(hosted.declarations, state), hasDeclared: false }
       this.#known.set(hosted, known)
     }
     return known
   }
 
-  #agreementOf({ id: leader }: LeaderState, hosted: Hosted, known: Known): Agreement | undefined {
+  #agreementOf({ id: leader }: LeaderState, hosted: Typed, known: Known): Agreement | undefined {
     const { agreement, version } = known
     const members = this.#members
-    const declared = known.latest ?? (isAlone(hosted) ? this.#parts.schemas.guard : hosted)?.declared
+    const declared = known.latest ?? hosted.declarations.applied()
     if (agreement?.facts.members === members && agreement.facts.declared === declared) return agreement
     const own = layoutOf(hosted, version)
     const versionSchemas = hosted.machine.nodeHooks?.versionSchemas
@@ -155,14 +140,13 @@ export class SchemaDeclarations implements Source {
     return known.agreement = new Agreement({ hosted, version, schema, own, declared, leader, members })
   }
 
-  #judge(state: LeaderState, agreement: Agreement, bytes: Uint8Array): Verdict {
-    const { hosted } = agreement.facts
+  #judge(state: LeaderState, hosted: Typed, agreement: Agreement, bytes: Uint8Array): Verdict {
     const command = hosted.commandIn(bytes)
     if (command === undefined || isBookkeeping(command)) return undefined
     const { levels } = hosted.machine
     const level = levels?.neededFor(command) ?? 0
     // No server applies it.
-    if (level > levelOf(state, hosted)) return undefined
+    if (level > hosted.declarations.level(state)) return undefined
     // An earlier level says nothing about the fields that its commands have gained since.
     const usedLevel = levels?.risesOnDemand === true ? this.#firstLevels.get(hosted) ?? Infinity : 0
     return agreement.judge(command, level > usedLevel)
@@ -171,12 +155,12 @@ export class SchemaDeclarations implements Source {
   tooNew(state: LeaderState, command: Uint8Array): TooNew {
     if (this.#typed.length === 0) return undefined
     const hosted = this.#hosted.find(command)
-    if (hosted === undefined || !this.#typed.includes(hosted)) return undefined
+    if (!isTyped(hosted)) return undefined
     if (!this.#isFresh || state.term !== this.#term) this.#lookAtMembers(state)
     const agreement = this.#agreementOf(state, hosted, this.#knownOf(state, hosted))
     this.#isFresh = agreement?.isComplete !== false
     if (agreement?.isComplete !== false) return undefined
-    const verdict = this.#judge(state, agreement, command)
+    const verdict = this.#judge(state, hosted, agreement, command)
     if (verdict?.part === undefined) return undefined
     const refusal = this.#refusal(state, verdict.part, verdict._tag === "Refuse" ? verdict.servers : undefined)
     if (refusal instanceof Uint8Array) this.#refused = command
@@ -207,26 +191,23 @@ export class SchemaDeclarations implements Source {
   /** Judges the commands again, because they may have arrived before this server began to lead. */
   #layoutFor(
     state: LeaderState,
-    hosted: Hosted,
+    hosted: Typed,
     known: Known,
     commands: ReadonlyArray<Proposal>
   ): SchemaLayout | "TooEarly" | undefined {
-    if (!isAlone(hosted) && !isSettled(state)) {
-      return commands.some(({ bytes }) => hosted.commandIn(bytes) !== undefined) ? "TooEarly" : undefined
-    }
+    const { declarations } = hosted
     const agreement = this.#agreementOf(state, hosted, known)
     let layout: SchemaLayout | undefined
     if (agreement?.isComplete === false) {
       for (const { bytes } of commands) {
-        const verdict = this.#judge(state, agreement, bytes)
+        const verdict = this.#judge(state, hosted, agreement, bytes)
         if (verdict === undefined) continue
         if (verdict._tag === "Refuse" || (verdict.part && this.#refusal(state, verdict.part))) return "TooEarly"
         if (layout !== agreement.facts.own) layout = verdict.layout
       }
     }
-    // Beside the store, `MachineOpenings.ts` writes the first declaration of a leader.
-    if (layout !== undefined || !isAlone(hosted) || (known.hasDeclared && !this.#mustRepeat)) return layout
-    const isUnsure = this.#mustRepeat || this.#parts.schemas.guard?.isUnsure === true || known.latest !== undefined
+    if (layout !== undefined || declarations.areOpenings || (known.hasDeclared && !this.#mustRepeat)) return layout
+    const isUnsure = this.#mustRepeat || declarations.isUnsure() || known.latest !== undefined
     const own = isUnsure ? layoutOf(hosted, known.version) : undefined
     return own && declarable(own, agreement?.facts.declared)
   }
@@ -238,14 +219,16 @@ export class SchemaDeclarations implements Source {
     this.#isFresh = false
     if (this.#due.size > 0) this.#due.clear()
     for (const hosted of this.#typed) {
+      if (hosted.declarations.areOpenings && !isSettled(state)) {
+        if (commands.some(({ bytes }) => hosted.commandIn(bytes) !== undefined)) return "TooEarly"
+        continue
+      }
       const known = this.#knownOf(state, hosted)
-      const command = this.#layoutFor(state, hosted, known, commands)
-      if (command === "TooEarly") return command
-      if (command === undefined) continue
-      this.#due.set(known, command)
-      const { version } = known
-      const opening = { name: hosted.name, level: levelOf(state, hosted), command, ...SchemaNotes.ofVersion(version) }
-      entries.push({ bytes: isAlone(hosted) ? SchemaNotes.declare(command, version) : encodeOpening(opening) })
+      const layout = this.#layoutFor(state, hosted, known, commands)
+      if (layout === "TooEarly") return layout
+      if (layout === undefined) continue
+      this.#due.set(known, layout)
+      entries.push({ bytes: hosted.declarations.encode(layout) })
     }
     return entries
   }

@@ -3,21 +3,17 @@
  * core then catches up by a snapshot instead (`domain/UnreadableEntries.ts`).
  */
 import * as Effect from "effect/Effect"
-import * as Result from "effect/Result"
 import type { LogIndex } from "../../../domain/Entry.ts"
-import * as Log from "../../../domain/Log.ts"
 import type { AppendEntries } from "../../../domain/Message.ts"
 import type { NodeState } from "../../../domain/NodeState.ts"
 import { maySkip } from "../../../domain/UnreadableEntries.ts"
 import { isWrapped } from "../../machine/compatibility/AnnouncedLayouts.ts"
 import * as CommandLevels from "../../machine/compatibility/CommandLevels.ts"
-import type { Schemas } from "../../machine/compatibility/StartupCheck.ts"
-import { decodeOpening, isOpening, type Opening } from "../../machine/encoding/NamedRequests.ts"
 import { between, covers } from "../../machine/encoding/SchemaChanges.ts"
 import type { SchemaLayout } from "../../machine/encoding/SchemaLayout.ts"
 import { areSame, commandIn } from "../../machine/encoding/SchemaNotes.ts"
 import { isFramed } from "../../machine/encoding/ValueCodec.ts"
-import { hostedBy } from "../../machine/interface/HostedMachines.ts"
+import { hostedBy, unappliedLayout } from "../../machine/interface/HostedMachines.ts"
 import type { Hosted } from "../../machine/interface/NodeHooks.ts"
 import type { NodeBase, NodePart } from "../NodePart.ts"
 
@@ -39,32 +35,15 @@ const testOf = (hosted: Hosted, declared: SchemaLayout | undefined): ((bytes: Ui
   }
 }
 
-/** Returns each machine's last opening in the part of the log that is not applied yet. */
-const unappliedOpenings = ({ lastApplied, log }: NodeState): ReadonlyMap<string, Opening> => {
-  const openings = new Map<string, Opening>()
-  for (let index = Math.max(lastApplied, log.prev.index) + 1; index <= log.lastIndex; index++) {
-    const entry = Log.entryAt(log, index)
-    const command = entry && commandIn(entry)
-    if (command === undefined || !isOpening(command)) continue
-    const opening = Result.getOrUndefined(Result.try(() => decodeOpening(command)))
-    if (opening !== undefined) openings.set(opening.name, opening)
-  }
-  return openings
-}
-
 export interface MissedCommands extends NodePart {
   /** Returns the first entry of the message that this program can't read. */
   readonly findUnreadable: (message: AppendEntries) => LogIndex | undefined
 }
 
 /** Returns `undefined` for the usual program, which reads every command. */
-export const make = ({ id, machine, run, state }: NodeBase, { guard }: Schemas): MissedCommands | undefined => {
-  const openings = machine.machines && unappliedOpenings(state())
-  const declaredFor = ({ declared, machine: { nodeHooks }, name }: Hosted): SchemaLayout | undefined => {
-    if (name === "") return guard?.declared
-    const { command = declared, version = 1 } = openings?.get(name) ?? {}
-    return version === nodeHooks?.versions?.running() ? command : declared
-  }
+export const make = ({ id, machine, run, state }: NodeBase): MissedCommands | undefined => {
+  const declaredFor = ({ declarations }: Hosted): SchemaLayout | undefined =>
+    declarations && (unappliedLayout(declarations, state()) ?? declarations.applied())
   const tests = hostedBy(machine).all.flatMap((hosted) => testOf(hosted, declaredFor(hosted)) ?? [])
   if (tests.length === 0) return undefined
   let reported: NodeState["skipping"]
