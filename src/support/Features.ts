@@ -31,6 +31,8 @@ export const firstLevel = {
   idempotencyKeys: 8,
   /** A machine stores the positions of its consumers (`ConsumerEntries.ts`). */
   consumers: 8,
+  /** The leader's checks decide about a command, not those of each server (`LeaderTrust.ts`). */
+  leaderChecks: 9,
 
   // The key-value store
 

@@ -73,7 +73,7 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "machines",
     bug: "a new leader takes commands before it knows the schema that its predecessor has declared",
     file: "src/services/node/own-entries/SchemaDeclarations.ts",
-    find: "!isAlone(hosted) && !isSettled(state)",
+    find: "hosted.declarations.areOpenings && !isSettled(state)",
     replace: "false",
     caughtBy: "tests",
     tests: ["test/services/node/own-entries/SchemaDeclarations.test.ts"],

@@ -180,7 +180,7 @@ const describe = (parts: Parts): NamedMachines => ({
     }
     return undefined
   },
-  problemWith: (commands) => {
+  problemWith: (commands, trustedFrom = Infinity) => {
     const opened = new Map<string, Opened | undefined>([...parts].map(([name, part]) => [name, part.opened]))
     for (const { command, index } of commands) {
       if (NamedRequests.isOpening(command)) {
@@ -190,7 +190,7 @@ const describe = (parts: Parts): NamedMachines => ({
       }
       const part = NamedRequests.find(parts, command)
       const present = part && opened.get(part.name)
-      const problem = present && part?.problem(NamedRequests.requestIn(command), present)
+      const problem = present && part?.problem(NamedRequests.requestIn(command), present, index > trustedFrom)
       if (problem !== undefined) return `the command of entry ${index} for the state machine ${part?.name} ${problem}`
     }
     return undefined

@@ -135,7 +135,12 @@ export class NamedMachine implements Hosted {
       applied: () => this.#declared,
       isUnsure: () => false,
       encode: (command) =>
-        NamedRequests.encodeOpening({ name: this.name, level: level(), command, ...SchemaNotes.ofVersion(this.#version) }),
+        NamedRequests.encodeOpening({
+          name: this.name,
+          level: level(),
+          command,
+          ...SchemaNotes.ofVersion(this.#version)
+        }),
       decode: (bytes) => {
         if (!NamedRequests.isOpening(bytes)) return undefined
         const opening = Result.getOrUndefined(Result.try(() => NamedRequests.decodeOpening(bytes)))
@@ -241,10 +246,10 @@ export class NamedMachine implements Hosted {
   }
 
   /** Returns the reason why this program must not apply a command of the log, if there is one. */
-  problem(command: Uint8Array, { writers }: Pick<Opened, "writers">): string | undefined {
+  problem(command: Uint8Array, { writers }: Pick<Opened, "writers">, isTrusted: boolean): string | undefined {
     const reader = this.#reader
     if (!reader?.checks.seesClientBytes || (writers.length > 0 && reader.isSafe(writers))) return undefined
-    return reader.problem(command, writers)
+    return reader.problem(command, writers, isTrusted)
   }
 
   /** Does the same where the bytes alone don't tell, given all commands after the present state. */
@@ -261,9 +266,10 @@ export class NamedMachine implements Hosted {
 
   /** See `StartupCheck.Schemas.refusalOf`. */
   refusalOf(command: Uint8Array): Uint8Array | undefined {
-    return this.#format === undefined || this.#format.isReadable(command) || !this.isReadyFor(this.levelFor(command))
-      ? undefined
-      : Reply.unreadable
+    if (this.#format === undefined || this.#format.isReadable(command)) return undefined
+    // The opening that a command waits for may get before it, and no server would check it then.
+    const failsChecks = (): boolean => this.#running?.lenient?.reread(command) !== undefined
+    return this.isReadyFor(this.levelFor(command)) || failsChecks() ? Reply.unreadable : undefined
   }
 
   /** Commands before the opening, and those of a later level, change nothing on any server. */

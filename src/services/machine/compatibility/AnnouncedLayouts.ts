@@ -1,12 +1,17 @@
 /**
- * Lets servers tell each other the layouts of their commands. A layout travels in a name among the
- * server's machines, so it arrives with the connection, and earlier versions of Titan ignore it.
+ * Lets servers tell each other the layouts of their commands, and their checks. These travel in
+ * names among the server's machines, so they arrive with the connection, and earlier versions of
+ * Titan ignore them.
  *
  * ```
  * name = "titan/commands/" · machine · "/" · version · "/" · deflated JSON in base64, or its hash
+ *      | "titan/checks/" · machine · "/" · version · "/" · deflated JSON in base64
  * ```
  */
 import * as Result from "effect/Result"
+import * as Schema from "effect/Schema"
+import * as Version from "effect/Version"
+import * as CheckPlaces from "../encoding/CheckPlaces.ts"
 import { SchemaLayout } from "../encoding/SchemaLayout.ts"
 import { jsonBytes } from "../encoding/SchemaNotes.ts"
 import { hostedBy } from "../interface/HostedMachines.ts"
@@ -27,6 +32,24 @@ const inflatedBytesMax = 4 << 20
 
 const json = jsonBytes(SchemaLayout)
 
+const Checks = Schema.Struct({
+  /** The version of Effect, which names and defines the checks. */
+  effect: Schema.String,
+  places: Schema.Record(Schema.String, Schema.Array(Schema.String))
+})
+
+const checksJson = jsonBytes(Checks)
+
+const pack = (bytes: Uint8Array): string =>
+  process.getBuiltinModule("node:zlib").deflateRawSync(bytes).toString("base64")
+
+const unpack = (text: string): Uint8Array =>
+  process.getBuiltinModule("node:zlib").inflateRawSync(Buffer.from(text, "base64"), {
+    maxOutputLength: inflatedBytesMax
+  })
+
+const checksPrefixOf = (name: string, version: number): string => `titan/checks/${name}/${version}/`
+
 const prefixOf = (name: string, version: number): string => `titan/commands/${name}/${version}/`
 
 const hashOf = (layout: SchemaLayout): string =>
@@ -36,10 +59,24 @@ const hashOf = (layout: SchemaLayout): string =>
 export const layoutOf = ({ machine: { format, nodeHooks } }: Hosted, version: number): SchemaLayout | undefined =>
   (nodeHooks?.versions === undefined ? format : nodeHooks.versions.formatOf(version))?.command
 
+/** A check that refuses a result or an event makes its command fail, so these count too. */
+export const placesOf = ({ machine }: Hosted, version: number): CheckPlaces.CheckPlaces | undefined => {
+  const { schemas } = machine.nodeHooks?.versionSchemas?.all.find((one) => one.version === version) ?? {}
+  if (schemas === undefined) return undefined
+  const { command, event, result } = schemas
+  return CheckPlaces.of({ command: command.ast, result: result.ast, ...(event && { event: event.ast }) })
+}
+
 export const isWrapped = ({ machine }: Hosted): boolean => machine.format?.checks?.seesClientBytes === false
 
 /** A server announces this name if its program keeps the events of a version. */
 export const eventsName = (name: string, version: number): string => `titan/events/${name}/${version}`
+
+const namesOfChecks = (hosted: Hosted): ReadonlyArray<string> =>
+  (hosted.machine.nodeHooks?.versionSchemas?.all ?? []).map(({ version }) => {
+    const checks = { effect: Version.getCurrentVersion(), places: placesOf(hosted, version) ?? {} }
+    return checksPrefixOf(hosted.name, version) + pack(checksJson.encode(checks))
+  })
 
 export const of = (machine: Service): Announcement => {
   const announcement: Record<string, number> = {}
@@ -52,13 +89,30 @@ export const of = (machine: Service): Announcement => {
     for (let version = newest; version >= oldest; version--) {
       const layout = layoutOf(one, version)
       if (layout === undefined) continue
-      const packed = process.getBuiltinModule("node:zlib").deflateRawSync(json.encode(layout)).toString("base64")
+      const packed = pack(json.encode(layout))
       const text = packed.length <= left ? packed : hashOf(layout)
       left -= text.length
       announcement[prefixOf(one.name, version) + text] = Number(isWrapped(one))
     }
   }
+  // The leader needs the layouts for every addition, so the checks get only the room that is left.
+  for (const name of hostedBy(machine).all.flatMap(namesOfChecks)) {
+    if (name.length > left) continue
+    left -= name.length
+    announcement[name] = 1
+  }
   return announcement
+}
+
+/** Returns `undefined` if the server has not announced its checks. */
+export const findChecks = (
+  announcement: Announcement,
+  name: string,
+  version: number
+): typeof Checks.Type | undefined => {
+  const prefix = checksPrefixOf(name, version)
+  const text = Object.keys(announcement).find((one) => one.startsWith(prefix))?.slice(prefix.length)
+  return text === undefined ? undefined : Result.getOrUndefined(Result.try(() => checksJson.decode(unpack(text))))
 }
 
 /** Returns `undefined` if the server's layout is unknown. */
@@ -72,9 +126,6 @@ export const find = (
   const key = Object.keys(announcement).find((one) => one.startsWith(prefix))
   if (key === undefined) return undefined
   const text = key.slice(prefix.length)
-  const { inflateRawSync } = process.getBuiltinModule("node:zlib")
-  const unpack = (): SchemaLayout =>
-    json.decode(inflateRawSync(Buffer.from(text, "base64"), { maxOutputLength: inflatedBytesMax }))
-  const layout = text === hashOf(own) ? own : Result.getOrUndefined(Result.try(unpack))
+  const layout = text === hashOf(own) ? own : Result.getOrUndefined(Result.try(() => json.decode(unpack(text))))
   return layout && { layout, isWrapped: announcement[key] === 1 }
 }

@@ -116,9 +116,9 @@ export class Reader implements CommandReader {
    * known, it only tries to decode the command. Bytes that no schema can have produced are a
    * client's mistake: every version refuses them and changes nothing. The same holds for commands
    * of a feature level that this program does not support, because they are in the log only if the
-   * cluster has refused them.
+   * cluster has refused them. `isTrusted` is given for a command that is not the next to apply.
    */
-  problem(command: Uint8Array, writers: Writers): string | undefined {
+  problem(command: Uint8Array, writers: Writers, isTrusted?: boolean): string | undefined {
     const { content, level } = CommandLevels.read(command)
     if (level > this.#levelMax || !isFramed(content)) return undefined
     const changes = writers.map(this.#changesFrom)
@@ -129,7 +129,8 @@ export class Reader implements CommandReader {
       return this.#isConverted(command, writers) ? undefined : `would be read as a different command: ${misread}`
     }
     if (writers.length > 0 && changes.every(SchemaChanges.areNone)) return undefined
-    const again = this.#formatFor(writers).reread(command)
+    const { lenient, reread } = this.#formatFor(writers)
+    const again = reread(command) ?? (isTrusted ?? lenient?.isInForce() ? lenient?.reread(command) : undefined)
     const lost = first("lost")
     if (again === undefined) return `cannot be read: ${first("refused") ?? lost ?? "its schema refuses it"}`
     return lost === undefined || SchemaNotes.areSame(again, command) ? undefined : `would be read only in part: ${lost}`

@@ -10,7 +10,9 @@
  */
 import * as Effect from "effect/Effect"
 import * as Configuration from "../../../domain/Configuration.ts"
+import type { LogIndex } from "../../../domain/Entry.ts"
 import * as Levels from "../../../domain/Levels.ts"
+import { hasFeature } from "../../../support/Features.ts"
 import { type Recovered, type Storage, StorageError } from "../../Storage.ts"
 import { owning } from "../decorators/OwnedResults.ts"
 import * as Reply from "../encoding/Reply.ts"
@@ -28,13 +30,22 @@ import { keepState, refused, type Restore, restoring } from "./StateRestoring.ts
 const keepCommands =
   `Keep all parts of the old schema, and add new ones as optional fields or as new members of a union. Or declare the change with upgrade (docs/change-machines.md). Or ${CommandGuard.replaceCommands}`
 
+const levelsOf = ({ entries, snapshot: { level } }: Recovered): Levels.Levels =>
+  Levels.appended(level === undefined ? [] : [level], entries)
+
+/** Returns the index from which only the leader's checks count (`LeaderTrust.ts`). */
+const trustedFrom = (levels: Levels.Levels, ofTitan: (logged: number) => number): LogIndex =>
+  levels.find(({ level }) => hasFeature({ level: ofTitan(level) }, "leaderChecks"))?.index ?? Infinity
+
 /** Lists the commands of clients that follow the snapshot and can be checked. */
 function* unappliedIn(
-  { entries, snapshot }: Recovered,
+  recovered: Recovered,
   known: ReadonlyArray<SchemaNotes.Writer>,
   hasNotes: boolean,
   reader: CommandGuard.Reader
 ): Generator<Stored> {
+  const { entries, snapshot } = recovered
+  const trustedIndex = trustedFrom(levelsOf(recovered), Levels.ofTitan)
   let writers = known
   let version = reader.running
   for (const entry of entries) {
@@ -48,7 +59,7 @@ function* unappliedIn(
       writers = SchemaNotes.withWriter(writers, { from: index + 1, ...declared, isAlone: true })
     } else if (switched !== undefined) version = Math.max(version, switched.version)
     else if (present.length > 0 || (hasNotes && version === reader.running)) {
-      yield { committed: { index, term, command }, writers: present }
+      yield { committed: { index, term, command }, writers: present, isTrusted: index > trustedIndex }
     }
   }
 }
@@ -117,8 +128,8 @@ const openNamed = Effect.fnUntraced(function*<A>(
   const restored = yield* refusing(restore(machine))
   if (machines === undefined) return { recovered, restored }
   yield* NeededVersions.check(machine, recovered)
-  const { entries, snapshot: { last, level } } = recovered
-  const levels = Levels.appended(level === undefined ? [] : [level], entries)
+  const { entries, snapshot: { last } } = recovered
+  const levels = levelsOf(recovered)
   const unapplied = entries.flatMap((entry) => {
     const { index, term } = entry
     const command = index > last.index ? SchemaNotes.commandIn(entry) : undefined
@@ -126,7 +137,8 @@ const openNamed = Effect.fnUntraced(function*<A>(
       ? []
       : [{ index, term, command }]
   })
-  const problem = (yield* refusing(Effect.sync(() => machines.problemWith(unapplied))))
+  const trustedIndex = trustedFrom(levels, Levels.ofMachine)
+  const problem = (yield* refusing(Effect.sync(() => machines.problemWith(unapplied, trustedIndex))))
     ?? (yield* machines.rehearse?.(unapplied) ?? Effect.undefined)
   if (problem !== undefined) return yield* refused(problem, keepCommands)
   return { recovered: yield* withoutTail(storage, recovered, machines.mayMisread()), restored }

@@ -119,6 +119,7 @@ class CheckedWrapper implements CommandChecks {
 export const adopted = (given: Service): Service => {
   const machine = completed(given)
   const { format, nodeHooks } = machine
+  if (format?.apply !== machine.apply) nodeHooks?.onWrapped?.()
   if (format?.gate === undefined) return machine
   format.gate.isHidden = false
   if (format.apply === machine.apply) return machine

@@ -86,7 +86,7 @@ export const literalText = (literal: unknown): string => `${typeof literal} ${St
 /**
  * Returns the literals that distinguish a member of a union from the others, such as its `_tag`.
  */
-const listTags = (ast: SchemaAST.AST): ReadonlyArray<string> => {
+export const listTags = (ast: SchemaAST.AST): ReadonlyArray<string> => {
   const parts = ast._tag === "Objects"
     ? ast.propertySignatures.map(({ name, type }) => [name, type] as const)
     : ast._tag === "Arrays"
@@ -255,7 +255,7 @@ const checkText = (check: SchemaAST.Check<never>): ReadonlyArray<string> => {
 }
 
 /** Returns the checks of a schema. `isInt` implies `isFinite`. */
-const listChecks = (ast: SchemaAST.AST): ReadonlyArray<string> =>
+export const listChecks = (ast: SchemaAST.AST): ReadonlyArray<string> =>
   (ast.checks ?? []).flatMap((check) => checkText(check as SchemaAST.Check<never>))
     .flatMap((check) => check.startsWith("isInt") ? [check, check.replace("isInt", "isFinite")] : [check])
 

@@ -15,17 +15,27 @@ export interface Gate {
   admit: ((commands: ReadonlyArray<Committed>) => Effect.Effect<ReadonlyArray<Committed>>) | undefined
 }
 
+/** Reads the commands that only this program's checks refuse (`LeaderTrust.ts`). */
+export interface LenientReading {
+  /** Returns true if the machine would apply such a command now. */
+  readonly isInForce: () => boolean
+  /** Like `Format.reread`. Always returns `undefined` for a wrapped machine. */
+  readonly reread: (command: Uint8Array) => Uint8Array | undefined
+}
+
 /** A command of the log, and the schemas that it may have been written with. */
 export interface Stored {
   readonly committed: Committed
   readonly writers: ReadonlyArray<Writer>
+  /** True if the command follows the feature level from which only its leader's checks count. */
+  readonly isTrusted?: boolean
 }
 
 /** See `CommandGuard.Reader`. */
 export interface CommandReader {
   isSafe(writers: ReadonlyArray<Writer>): boolean
   isEncoded(command: Uint8Array): boolean
-  problem(command: Uint8Array, writers: ReadonlyArray<Writer>): string | undefined
+  problem(command: Uint8Array, writers: ReadonlyArray<Writer>, isTrusted?: boolean): string | undefined
 }
 
 /** Throws if the machine must not apply these commands. */
@@ -48,9 +58,9 @@ export const direct: CommandChecks = {
   seesClientBytes: true,
   takesDeclarations: true,
   checkStored: Effect.fnUntraced(function*(reader: CommandReader, commands: Iterable<Stored>) {
-    for (const { committed: { command, index }, writers } of commands) {
+    for (const { committed: { command, index }, isTrusted, writers } of commands) {
       if (index % 1000 === 999) yield* Effect.yieldNow
-      const problem = reader.problem(command, writers)
+      const problem = reader.problem(command, writers, isTrusted)
       if (problem !== undefined) return `the command of entry ${index} ${problem}`
     }
     return undefined

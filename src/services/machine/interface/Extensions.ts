@@ -7,7 +7,7 @@ import type { ProposeError, Role, SubscriptionFailed } from "../../errors/RaftEr
 import type { Limit } from "../../status/Limit.ts"
 import type { MachineStatus } from "../../status/MachineStatus.ts"
 import type { SchemaLayout } from "../encoding/SchemaLayout.ts"
-import type { CommandChecks, Gate } from "./CommandChecks.ts"
+import type { CommandChecks, Gate, LenientReading } from "./CommandChecks.ts"
 import type { WordsFor } from "./MachineNames.ts"
 import type { ApplyToStore, Committed, RequestKind } from "./Requests.ts"
 import type { StateHashing } from "./StateHashing.ts"
@@ -260,9 +260,13 @@ export interface NamedMachines {
   ) => Uint8Array | undefined
   /**
    * Returns the reason why this program would lose or misread one of these commands after the
-   * present state. Throws a `StorageError` if it lacks a machine.
+   * present state. Throws a `StorageError` if it lacks a machine. From `trustedFrom` on, a command
+   * needs to pass only the checks of its leader.
    */
-  readonly problemWith: (commands: ReadonlyArray<Pick<Committed, "index" | "command">>) => string | undefined
+  readonly problemWith: (
+    commands: ReadonlyArray<Pick<Committed, "index" | "command">>,
+    trustedFrom?: LogIndex
+  ) => string | undefined
   /**
    * Does the same for machines whose `apply` is wrapped.
    *
@@ -340,6 +344,8 @@ export interface Format {
   readonly isReadable: (command: Uint8Array) => boolean
   /** Decodes a command and encodes it again. Returns `undefined` if the schema refuses it. */
   readonly reread: (command: Uint8Array) => Uint8Array | undefined
+  /** @internal */
+  readonly lenient?: LenientReading
   /** `undefined` if the machine writes snapshots in its own format. */
   readonly state?: SchemaLayout
   /**

@@ -33,7 +33,10 @@ export const hostedBy = (machine: Service): HostedMachines => {
 }
 
 /** Returns the last layout that the log declares after the applied entries, if there is one. */
-export const unappliedLayout = ({ decode }: Declarations, { lastApplied, log }: NodeState): SchemaLayout | undefined => {
+export const unappliedLayout = (
+  { decode }: Declarations,
+  { lastApplied, log }: NodeState
+): SchemaLayout | undefined => {
   // The log of a new cluster begins at a huge index, before the machine has applied anything.
   for (let index = log.lastIndex; index > Math.max(lastApplied, log.prev.index); index--) {
     const entry = Log.entryAt(log, index)

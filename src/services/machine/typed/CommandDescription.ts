@@ -5,11 +5,17 @@ import { withKeyOf } from "../encoding/KeyEntries.ts"
 import { describe } from "../encoding/SchemaLayout.ts"
 import type { Codec } from "../encoding/ValueCodec.ts"
 import type { Format } from "../interface/Extensions.ts"
+import type { LeaderTrust } from "./LeaderTrust.ts"
+
+const reread = <C>({ decode, encode }: Codec<C>, bytes: Uint8Array): Uint8Array | undefined =>
+  Result.getOrUndefined(Result.try(() => withKeyOf(bytes, encode(decode(bytes)))))
 
 export const makeFormat = <C>(
   apply: Format["apply"],
   schemas: { readonly command: Schema.Codec<C, unknown> },
-  { command }: { readonly command: Codec<C> }
+  { command }: { readonly command: Codec<C> },
+  lenient: { readonly command: Codec<C> },
+  trust: LeaderTrust
 ): Format => ({
   apply,
   command: describe(schemas.command),
@@ -21,5 +27,9 @@ export const makeFormat = <C>(
       return false
     }
   },
-  reread: (bytes) => Result.getOrUndefined(Result.try(() => withKeyOf(bytes, command.encode(command.decode(bytes)))))
+  reread: (bytes) => reread(command, bytes),
+  lenient: {
+    isInForce: () => trust.holds,
+    reread: (bytes) => trust.isPossible ? reread(lenient.command, bytes) : undefined
+  }
 })

@@ -20,6 +20,7 @@ import type { Observer } from "../state/StateContent.ts"
 import type { TreeSize } from "../state/Tree.ts"
 import type { Consumers } from "../subscriptions/Consumers.ts"
 import type { EventHistory } from "../subscriptions/EventHistory.ts"
+import { appliedAnyway, type LeaderTrust, type Lenient } from "./LeaderTrust.ts"
 import type { ResultSum } from "./ResultSum.ts"
 import type { Timers } from "./Timers.ts"
 import { decoded, shortOfResources } from "./TypedMachine.ts"
@@ -95,12 +96,14 @@ export interface Shared {
   readonly history: EventHistory
   readonly consumers: Consumers
   readonly keys: KeyTable
+  readonly trust: LeaderTrust
 }
 
 interface Parts<S, C, R> extends Shared, Pick<Reducer<S, C, R, never, never>, "initial" | "apply"> {
   readonly version: number
   readonly keyedTags: ReadonlySet<string> | undefined
   readonly codecs: Pick<Codecs<C, R, never, never>, "command" | "result">
+  readonly lenient: Lenient<C, R>
   readonly usesTime: boolean
   readonly timers: Timers<C>
 }
@@ -146,16 +149,30 @@ export class CommandRunner<S, C, R> {
     return { version: this.#parts.version, isTimer: bytes !== at.command, bytes, state: this.state, ...run }
   }
 
+  /** True once the state may have a value that this program's checks refuse. */
+  get hasTrusted(): boolean {
+    return this.#warnings.has(appliedAnyway)
+  }
+
+  /** Decodes a command that the schema has refused, if the leader's checks count instead. */
+  #trusted(bytes: Uint8Array, at: EntryId): { readonly value: C } | undefined {
+    // Other bytes are the node's own entries, or no encoded value at all.
+    if (!isFramed(CommandLevels.read(bytes).content)) return undefined
+    const { lenient, trust } = this.#parts
+    const command = trust.holds ? decoded(lenient.command, bytes, at) : undefined
+    if (command === undefined) this.#unreadable.push(at.index)
+    else this.#warnings.add(appliedAnyway)
+    return command
+  }
+
   /** `bytes` are those of the entry, or else of a timer that it fires. */
   #execute(bytes: Uint8Array, at: Committed, failures: Array<Failure>): Uint8Array {
     const { apply, codecs, history, keyedTags, timers, usesTime } = this.#parts
     const { index, term } = at
-    const command = decoded(codecs.command, bytes, at)
-    if (command === undefined) {
-      // Other bytes are the node's own entries, or no encoded value at all.
-      if (isFramed(CommandLevels.read(bytes).content)) this.#unreadable.push(index)
-      return Reply.unreadable
-    }
+    const checked = decoded(codecs.command, bytes, at)
+    const command = checked ?? this.#trusted(bytes, at)
+    if (command === undefined) return Reply.unreadable
+    const lenient = checked === undefined ? this.#parts.lenient : undefined
     if (
       keyedTags?.size && bytes === at.command && !KeyEntries.isKeyed(bytes) && keyedTags.has(Object(command.value)._tag)
     ) {
@@ -164,17 +181,17 @@ export class CommandRunner<S, C, R> {
     const before = this.state
     const place = usesTime ? { index, term, timeMs: timers.timeMs ?? 0 } : at
     try {
-      const next: Applied<S, C, R> = this.audit === undefined
+      const next: Applied<S, C, R> = this.audit === undefined || lenient !== undefined
         ? apply(before, command.value, place)
         : this.#audited(this.audit, command.value, bytes, place)
-      const reply = Reply.of(codecs.result, next.result)
+      const reply = Reply.of((lenient ?? codecs).result, next.result)
       const events = next.events === undefined || !this.rules.hasTimersAndEvents
         ? undefined
-        : history.encode(next.events)
+        : history.encode(next.events, lenient?.event)
       if (next.events !== undefined && !history.hasEvents) this.#warnings.add(warnings.events)
       if (next.timers !== undefined && !usesTime) this.#warnings.add(warnings.timers)
       // This is the last step that may throw, and it then changes nothing.
-      if (next.timers !== undefined && usesTime) timers.change(next.timers)
+      if (next.timers !== undefined && usesTime) timers.change(next.timers, lenient?.command)
       if (events !== undefined) history.add(events)
       this.state = next.state
       this.results?.add(index, reply)

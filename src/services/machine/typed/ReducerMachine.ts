@@ -8,6 +8,7 @@ import * as ConsumerEntries from "../encoding/ConsumerEntries.ts"
 import * as ReducerContent from "../encoding/ReducerContent.ts"
 import { describe, hasOptionalParts } from "../encoding/SchemaLayout.ts"
 import { ordered, sorted } from "../encoding/StateEncoding.ts"
+import type { Codec } from "../encoding/ValueCodec.ts"
 import type { Admission, Format, Inspection } from "../interface/Extensions.ts"
 import type { Service } from "../interface/MachineService.ts"
 import type { StateHashing } from "../interface/StateHashing.ts"
@@ -26,6 +27,7 @@ import * as UnstableKeys from "../state/UnstableKeys.ts"
 import { makeFormat } from "./CommandDescription.ts"
 import { CommandRunner, type Shared } from "./CommandRunner.ts"
 import type { Definition } from "./Definition.ts"
+import { type Lenient, lenientCodecs } from "./LeaderTrust.ts"
 import * as StateInspection from "./StateInspection.ts"
 import { Timers } from "./Timers.ts"
 import * as TypedGrowth from "./TypedGrowth.ts"
@@ -74,12 +76,13 @@ const initialOf = <S, C, R>(
 const sortedTimers = <C>(
   timers: Timers<C>,
   schema: Schema.Codec<C, unknown>,
+  { decode }: Codec<C>,
   isPlain: boolean
 ): Pick<Timers<C>, "name" | "capture"> => {
-  if (isPlain) return { name: timers.name, capture: () => timers.capture(unorderedJson) }
+  if (isPlain) return { name: timers.name, capture: () => timers.capture((bytes) => unorderedJson(decode(bytes))) }
   if (!hasOptionalParts(schema) && !UnstableKeys.areIn(schema)) return timers
   const { encode } = makeContent(schema)
-  return { name: timers.name, capture: () => timers.capture((command) => encode(command, sorted)) }
+  return { name: timers.name, capture: () => timers.capture((bytes) => encode(decode(bytes), sorted)) }
 }
 
 /**
@@ -93,7 +96,8 @@ const hashFormat = ({ command, state }: Readonly<Record<"command" | "state", Sch
 const hashingOf = <S, C, R, Q, A>(
   { content, schemas, usesTime }: Definition<S, C, R, Q, A>,
   held: CommandRunner<S, C, R>,
-  timers: Timers<C>
+  timers: Timers<C>,
+  lenient: Lenient<C, R, A>
 ): Version["hashing"] => ({
   version: JSON.stringify([hashFormat(schemas), describe(schemas.state), describe(schemas.command), usesTime]),
   replay: () =>
@@ -112,7 +116,7 @@ const hashingOf = <S, C, R, Q, A>(
   ),
   captureSorted: Effect.sync(() =>
     ReducerContent.write(
-      [sortedTimers(timers, schemas.command, isJsonText(schemas.state))],
+      [sortedTimers(timers, schemas.command, lenient.command, isJsonText(schemas.state))],
       content.writeSortedCopy(held.state, held.rules.encodings.hashedCopy)
     )
   )
@@ -137,16 +141,19 @@ export const make = (definition: Definition, shared: Shared): Version => {
   const { codecs, content, declared, isFullFor, reducer, schemas, usesTime, version } = definition
   const timers = new Timers(codecs.command, describe(schemas.command))
   const keyedTags = schemas[KeyedCommands.rule]?.tags
-  const held = new CommandRunner({ ...reducer, ...shared, codecs, usesTime, timers, version, keyedTags })
+  const lenient = lenientCodecs(schemas)
+  const held = new CommandRunner({ ...reducer, ...shared, codecs, lenient, usesTime, timers, version, keyedTags })
   const unstableKey = UnstableKeys.find(schemas)
-  const hashing = hashingOf(definition, held, timers)
-  const format = makeFormat(held.apply, schemas, codecs)
+  const hashing = hashingOf(definition, held, timers, lenient)
+  const format = makeFormat(held.apply, schemas, codecs, lenient, shared.trust)
+  // The answer may repeat a value of a command that the checks refuse, which older clients accept.
+  const encodeAnswer = (value: unknown): Uint8Array => (held.hasTrusted ? lenient : codecs).answer.encode(value)
   return {
     definition,
     unstableKey,
     held,
     timers,
-    answer: responding(codecs, (query) => {
+    answer: responding({ ...codecs, answer: { ...codecs.answer, encode: encodeAnswer } }, (query) => {
       const { audit, state } = held
       return audit === undefined
         ? reducer.respond(state, query)

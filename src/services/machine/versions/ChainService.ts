@@ -177,7 +177,9 @@ export const make = (chain: Chain, running: RunningVersion = new RunningVersion(
     inspect: inspectionOf(running),
     nodeHooks: {
       unfitStates: () => Arr.fromNullishOr(running.current.held.unfit.latest),
+      onWrapped: running.trust.hooks.onWrapped,
       onTitanLevel: (level, index) => {
+        running.trust.hooks.onTitanLevel(level, index)
         const rules = rulesAt(level)
         for (const { held } of all) {
           held.rules = rules

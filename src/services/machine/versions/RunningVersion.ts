@@ -18,6 +18,7 @@ import { KeyTable } from "../keys/KeyTable.ts"
 import { Consumers } from "../subscriptions/Consumers.ts"
 import { EventHistory } from "../subscriptions/EventHistory.ts"
 import type { Chain } from "../typed/Definition.ts"
+import { LeaderTrust } from "../typed/LeaderTrust.ts"
 import * as ReducerMachine from "../typed/ReducerMachine.ts"
 import * as VersionConversion from "./VersionConversion.ts"
 
@@ -35,6 +36,7 @@ export class RunningVersion {
   readonly history: EventHistory
   readonly consumers: Consumers
   readonly keys = new KeyTable()
+  readonly trust = new LeaderTrust()
   readonly all: Arr.NonEmptyReadonlyArray<Version>
   /** The oldest version stands in while `number` is 1 and the program lacks that version. */
   current: Version
@@ -53,7 +55,8 @@ export class RunningVersion {
     const consumers = new Consumers(history)
     this.history = history
     this.consumers = consumers
-    this.all = Arr.map(chain, (definition) => ReducerMachine.make(definition, { history, consumers, keys: this.keys }))
+    const shared = { history, consumers, keys: this.keys, trust: this.trust }
+    this.all = Arr.map(chain, (definition) => ReducerMachine.make(definition, shared))
     this.current = this.all[0]
   }
 

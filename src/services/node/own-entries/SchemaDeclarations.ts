@@ -85,7 +85,7 @@ export class SchemaDeclarations implements Source {
     const [hosted] = this.#typed
     if (hosted === undefined || hosted.declarations.areOpenings) return false
     const { latest } = state.configuration
-    // The snapshots of a machine that runs alone have no layout, so a new member needs a declaration.
+    // Snapshots have no layout for a machine that runs alone, so a new member needs a declaration.
     if (latest !== this.#configuration && this.#configuration !== undefined) {
       this.#lookAtMembers(state)
       this.#mustRepeat = this.#agreementOf(state, hosted, this.#knownOf(state, hosted))?.isComplete === false

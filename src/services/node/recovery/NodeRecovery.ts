@@ -36,6 +36,8 @@ export interface Recovered {
   readonly replayed: CheckedReplay.Replayed
   /** The first configuration in the storage. */
   readonly first: Configuration
+  /** Adapts the disk to this program. Run it once no check can refuse the program any more. */
+  readonly accept: Effect.Effect<void, StorageError>
 }
 
 /** The time of a write is no stall of the machine. */
@@ -76,7 +78,7 @@ export const recover = Effect.fnUntraced(function*(
   const adapted = NodeMachine.adapt(machine)
   const expected = restored.isInitial ? undefined : yield* CheckedReplay.findExpected(storage, recovered)
   const replayed = yield* CheckedReplay.run(adapted, restored, recovered, expected)
-  yield* held.release
+  if (restored.isInitial) yield* held.release
   // Replace the placeholder that an earlier version of `titan recover` wrote, because other servers
   // need the state itself.
   const snapshot = restored.isInitial
@@ -103,7 +105,7 @@ export const recover = Effect.fnUntraced(function*(
   })
   const commitIndex = Math.max(made.commitIndex, replayed.restored.last.index)
   const state = yield* verdict.recall({ ...made, commitIndex }, machine.stateHashing)
-  const started: Recovered = { state, machine: adapted, schemas, replayed, first }
+  const started: Recovered = { state, machine: adapted, schemas, replayed, first, accept: held.release }
   if (recovered.damage === undefined || !NodeState.needsSnapshot(state)) return started
   if (NodeState.listPeers(state).length === 0) {
     const message =

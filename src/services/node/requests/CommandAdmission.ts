@@ -1,7 +1,14 @@
 /** Decides whether a node takes a command: by its size, the load, levels, room and quotas. */
 import type { Sequenced } from "../../../domain/Entry.ts"
 import * as NodeState from "../../../domain/NodeState.ts"
-import { DiskFull, type OutcomeUnknown, Overloaded, type ProposeError, Stopped } from "../../errors/RaftErrors.ts"
+import {
+  DiskFull,
+  NotLeader,
+  type OutcomeUnknown,
+  Overloaded,
+  type ProposeError,
+  Stopped
+} from "../../errors/RaftErrors.ts"
 import { unreadable } from "../../machine/encoding/Reply.ts"
 import type { Reservation } from "../../machine/interface/NodeHooks.ts"
 import type { Received } from "../../machine/requests/Reception.ts"
@@ -92,6 +99,10 @@ export type Admission =
   }
 
 const refuse = (error: Refusal): Admission => ({ _tag: "Refuse", error })
+const notLeader = (state: NodeState.NodeState): NotLeader => {
+  const leader = NodeState.knownLeader(state)
+  return new NotLeader(leader === undefined ? {} : { leader })
+}
 const accepted: Admission = { _tag: "Accept", ifUnreadable: undefined }
 
 /** If `received` has `voided`, the translation has replaced the command by one that none reads. */
@@ -117,9 +128,10 @@ export const make = (parts: Parts): Admit => {
     const problem = commandRefusal(command, origin)
     if (problem !== undefined) return refuse(problem)
     const state = turns.state()
-    // The core refuses the command, and names the leader.
-    if (!NodeState.isLeader(state)) return accepted
     const answer = isVoided ? undefined : ownEntries.refusalOf(command)
+    // The core refuses the command, and names the leader. But this server may win an election
+    // before that, and the others rely on a leader's checks.
+    if (!NodeState.isLeader(state)) return answer === undefined ? accepted : refuse(notLeader(state))
     if (answer !== undefined) return { _tag: "Answer", answer }
     const tooNew = levels.refusalOf(state, command) ?? ownEntries.tooNew(state, command)
     // The level is about to rise, so the client tries again.

@@ -1,0 +1,78 @@
+/**
+ * Compares the parts that two programs share within one version of a machine. A type or a check
+ * decides which commands succeed, so servers that differ in one would compute different states.
+ */
+import * as Version from "effect/Version"
+import type { CheckPlaces } from "../encoding/CheckPlaces.ts"
+import { between } from "../encoding/SchemaChanges.ts"
+import type { SchemaLayout } from "../encoding/SchemaLayout.ts"
+import type { Hosted } from "../interface/NodeHooks.ts"
+import * as AnnouncedLayouts from "./AnnouncedLayouts.ts"
+
+export type Comparison =
+  | { readonly _tag: "Same" }
+  /** The other program lacks the version, or converts commands, or has other `levels`. */
+  | { readonly _tag: "Unknown" }
+  /** The change isn't certain if it may be a change within Effect, such as a corrected pattern. */
+  | { readonly _tag: "Changed"; readonly change: string; readonly isCertain: boolean }
+
+type Checks = ReadonlyArray<string>
+
+const isOfNumbers = (check: string): boolean => /^is(Int|Finite)(\(|$)/.test(check)
+
+const without = (checks: Checks, others: Checks): Checks => checks.filter((check) => !others.includes(check))
+
+/**
+ * Returns the checks that only `first` has. A layout shows whole numbers, so the leader holds back
+ * a fraction like any other addition (`Agreement.ts`), and `Int` may become `Number`.
+ */
+const onlyIn = (first: Checks, second: Checks): Checks => {
+  const hasWholeNumbers = [...first, ...second].some((check) => check.startsWith("isInt"))
+  return without(first, second).filter((check) => !(hasWholeNumbers && isOfNumbers(check)))
+}
+
+const inWords = (checks: Checks): string => checks.join(" and ") || "no check"
+
+const changedPlace = (theirs: CheckPlaces, own: CheckPlaces): string | undefined => {
+  for (const [path, here] of Object.entries(own)) {
+    const there = theirs[path] ?? here
+    const gone = onlyIn(there, here)
+    const added = onlyIn(here, there)
+    if (gone.length + added.length > 0) return `${path} has ${inWords(gone)} there, and ${inWords(added)} here`
+  }
+  return undefined
+}
+
+/** Returns the checks that `to` lacks, unless they may belong to a part that it lacks too. */
+const lacked = (from: SchemaLayout, to: SchemaLayout): Checks =>
+  between(from, to, "command").lost !== undefined
+    ? []
+    : onlyIn(from.checks, to.checks).filter((check) => !check.startsWith("conversion"))
+
+/** Servers before 0.7.0 announce only a list of checks, without their places. */
+const changedList = (theirs: SchemaLayout, own: SchemaLayout): string | undefined => {
+  const gone = lacked(theirs, own)
+  const added = lacked(own, theirs)
+  return gone.length + added.length === 0
+    ? undefined
+    : `a field of its commands has ${inWords([...new Set(gone)])} there, and ${inWords([...new Set(added)])} here`
+}
+
+/** `levels` is the number of the other program's `levels`. */
+export const compare = (hosted: Hosted, announcement: AnnouncedLayouts.Announcement, levels: number): Comparison => {
+  const { declarations, machine, name } = hosted
+  const version = declarations?.version() ?? 1
+  const own = AnnouncedLayouts.layoutOf(hosted, version)
+  const other = own && AnnouncedLayouts.find(announcement, name, version, own)
+  if (own === undefined || other === undefined) return { _tag: "Unknown" }
+  if (other.isWrapped || AnnouncedLayouts.isWrapped(hosted)) return { _tag: "Unknown" }
+  const misread = between(other.layout, own, "command").misread ?? between(own, other.layout, "command").misread
+  if (misread !== undefined) return { _tag: "Changed", change: misread, isCertain: true }
+  // A new entry of `levels` holds back the commands that a looser check admits.
+  if (levels !== (machine.levels?.supported ?? 0)) return { _tag: "Unknown" }
+  const checks = AnnouncedLayouts.findChecks(announcement, name, version)
+  const places = AnnouncedLayouts.placesOf(hosted, version)
+  const change = checks && places ? changedPlace(checks.places, places) : changedList(other.layout, own)
+  const isCertain = checks === undefined || checks.effect === Version.getCurrentVersion()
+  return change === undefined ? { _tag: "Same" } : { _tag: "Changed", change, isCertain }
+}

@@ -1,0 +1,86 @@
+/**
+ * Lists the checks of a schema by their places, so that two programs can compare them field by
+ * field. A layout (`SchemaLayout.ts`) only has a list of all checks, in which the check of a new
+ * field looks like a changed one.
+ */
+import * as SchemaAST from "effect/SchemaAST"
+import { listChecks, listTags, resolved } from "./SchemaLayout.ts"
+
+/** The sorted checks at each place, such as `command.items[…].cents`. */
+export type CheckPlaces = Readonly<Record<string, ReadonlyArray<string>>>
+
+/** Schemas that contain each other can have any number of places. The outer ones come first. */
+const placesMax = 5000
+
+interface Place {
+  readonly path: string
+  /** Both sides of a transformation have the same place. */
+  readonly schemas: ReadonlyArray<SchemaAST.AST>
+  /** The schemas around this place, at which a recursive schema ends. */
+  readonly outer: ReadonlySet<SchemaAST.AST>
+}
+
+type Step = readonly [step: string, schema: SchemaAST.AST]
+
+const isLiteral = ({ _tag }: SchemaAST.AST): boolean => _tag === "Literal" || _tag === "Enum"
+
+/** `optional(A)` and `NullOr(A)` leave `A` at its place, so that its checks stay comparable. */
+const membersOf = ({ types }: SchemaAST.Union): ReadonlyArray<Step> => {
+  const members = types.map(resolved).filter(({ _tag }) => _tag !== "Null" && _tag !== "Undefined")
+  return members.map((member) => {
+    const tags = listTags(resolved(SchemaAST.toEncoded(member)))
+    if (tags.length > 0) return [` { ${tags.join(", ")} }`, member]
+    return [members.length === 1 || isLiteral(member) || member._tag === "Union" ? "" : ` { ${member._tag} }`, member]
+  })
+}
+
+/** Returns the parts of a schema. A part with an empty step has the same place. */
+const stepsOf = (ast: SchemaAST.AST): ReadonlyArray<Step> => {
+  switch (ast._tag) {
+    case "Objects":
+      return [
+        ...ast.propertySignatures.map(({ name, type }): Step => [`.${String(name)}`, type]),
+        ...ast.indexSignatures.flatMap(({ parameter, type }): Array<Step> => [["[key]", parameter], ["[…]", type]])
+      ]
+    case "Arrays":
+      return [...ast.elements.map((type, i): Step => [`[${i}]`, type]), ...ast.rest.map((type): Step => ["[…]", type])]
+    case "Union":
+      return membersOf(ast)
+    case "Declaration":
+      // The only parameter of a class has its fields.
+      return ast.typeParameters.map((type, i, all) => [all.length === 1 ? "" : `<${i}>`, type])
+    default:
+      return []
+  }
+}
+
+/** Returns all schemas at a place, and the places within it. */
+const expand = ({ outer, path, schemas }: Place): readonly [ReadonlyArray<SchemaAST.AST>, ReadonlyArray<Place>] => {
+  const here = new Set(schemas.map(resolved))
+  const inner = new Map<string, Array<SchemaAST.AST>>()
+  for (const ast of here) {
+    for (const { to } of ast.encoding ?? []) here.add(resolved(to))
+    for (const [step, part] of stepsOf(ast)) {
+      if (step === "") here.add(resolved(part))
+      else inner.set(step, [...inner.get(step) ?? [], part])
+    }
+  }
+  const isRepeated = [...here].some((ast) => outer.has(ast))
+  const around = new Set([...outer, ...here])
+  return [
+    [...here],
+    isRepeated ? [] : [...inner].map(([step, parts]) => ({ path: path + step, schemas: parts, outer: around }))
+  ]
+}
+
+/** Leaves out places with literals, because the leader compares these by their layouts. */
+export const of = (roots: Readonly<Record<string, SchemaAST.AST>>): CheckPlaces => {
+  const found: Record<string, ReadonlyArray<string>> = {}
+  const places = Object.entries(roots).map(([path, ast]): Place => ({ path, schemas: [ast], outer: new Set() }))
+  for (const place of places) {
+    const [schemas, inner] = expand(place)
+    if (!schemas.some(isLiteral)) found[place.path] = [...new Set(schemas.flatMap(listChecks))].toSorted()
+    places.push(...inner.slice(0, placesMax - places.length))
+  }
+  return found
+}

@@ -1,0 +1,140 @@
+import { assert, describe, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as Schema from "effect/Schema"
+import * as Stream from "effect/Stream"
+import * as TestClock from "effect/testing/TestClock"
+import { adopted } from "../../../../src/services/machine/decorators/WrappedMachine.ts"
+import * as Reply from "../../../../src/services/machine/encoding/Reply.ts"
+import * as StateMachine from "../../../../src/services/StateMachine.ts"
+import { firstLevel } from "../../../../src/support/Features.ts"
+import * as TestCluster from "../../../../src/testing/TestCluster.ts"
+import { quietly } from "../../../layers/storageDirectory.ts"
+import { warnings } from "../../../layers/warnings.ts"
+
+const run = TestCluster.whileTimePasses
+
+const Loose = Schema.String.check(Schema.makeFilter((mail: string) => mail.includes("@")))
+const Strict = Schema.String.check(Schema.makeFilter((mail: string) => /@.+\./.test(mail)))
+
+const schemasOf = (Mail: typeof Loose) => ({
+  command: Schema.Struct({ mail: Mail, isReminder: Schema.Boolean }),
+  result: Mail,
+  query: Schema.Void,
+  answer: Schema.Array(Mail)
+})
+
+/** The address is in the result, in an event, in a timer and in the answer. */
+const shop = (Mail: typeof Loose) =>
+  StateMachine.make({
+    ...schemasOf(Mail),
+    event: Mail,
+    state: Schema.Array(Schema.String),
+    initial: [],
+    usesTime: true,
+    apply: (mails, { isReminder, mail }, { timeMs }) => ({
+      state: [...mails, mail],
+      result: mail,
+      events: [mail],
+      timers: isReminder ? {} : { [mail]: { atMs: timeMs + 1000, command: { mail, isReminder: true } } }
+    }),
+    respond: (mails) => mails
+  })
+
+const order = { mail: "cy@intranet", isReminder: false }
+const orderBytes = StateMachine.codec(schemasOf(Loose).command).encode(order)
+
+describe.each([{ name: undefined }, { name: "shop" }])("an edited filter of the machine $name", ({ name }) => {
+  const hosting = (Mail: typeof Loose) =>
+    name === undefined ? { stateMachine: shop(Mail).layer } : { machines: { [name]: shop(Mail).layer } }
+  const mailsAt = (cluster: TestCluster.TestCluster, id: string) =>
+    Effect.map(run(shop(Loose).on(cluster.node(id), name).readStale()), ({ answer }) => answer)
+
+  it.effect("loses no command that the leader has accepted, with its event and its timer", () =>
+    Effect.gen(function*() {
+      const cluster = yield* TestCluster.make({ size: 3, seed: 1, ...hosting(Loose) })
+      const { propose } = shop(Loose).on(cluster.client, name)
+      yield* run(propose({ mail: "ada@example.org", isReminder: true }))
+      const { lines, logged } = warnings()
+      for (const id of ["n2", "n3"]) yield* logged(cluster.restartWith(id, hosting(Strict)))
+      yield* TestClock.adjust("2 seconds")
+      yield* run(cluster.client.transferLeadership("n1"))
+      assert.strictEqual(yield* run(propose(order)), order.mail)
+      yield* TestClock.adjust("10 seconds")
+      assert.lengthOf(lines.filter((line) => line.includes("that the leader has accepted")), 2)
+      // The replay of the log has the command too.
+      yield* quietly(cluster.restartWith("n1", hosting(Strict)))
+      yield* TestClock.adjust("10 seconds")
+      for (const id of cluster.ids) {
+        assert.deepStrictEqual(yield* mailsAt(cluster, id), ["ada@example.org", order.mail, order.mail])
+        const kept = yield* run(
+          Stream.runCollect(Stream.take(shop(Loose).on(cluster.node(id), name).events({ after: 0 }), 3))
+        )
+        assert.deepStrictEqual(kept.at(-1)?.events, [order.mail])
+        assert.deepStrictEqual((yield* cluster.node(id).status).comparison?.diverged, [])
+      }
+    }))
+
+  it.effect("still refuses a command that fails the leader's own filter, also before the first leader", () =>
+    Effect.gen(function*() {
+      const cluster = yield* TestCluster.make({ size: 3, seed: 1, ...hosting(Strict) })
+      for (let attempt = 0; attempt < 2; attempt++) {
+        const refusal = yield* run(Effect.flip(shop(Loose).on(cluster.client, name).propose(order)))
+        assert.deepInclude<object>(refusal, { _tag: "Malformed", outcome: "not-applied" })
+        yield* TestClock.adjust("2 seconds")
+      }
+      for (const id of cluster.ids) assert.deepStrictEqual(yield* mailsAt(cluster, id), [])
+    }))
+
+  it.effect("that has got in beside a dead majority stops no server, and no later start", () =>
+    quietly(Effect.gen(function*() {
+      const [Long, Short] = [12, 3].map((letters) => Schema.String.check(Schema.isMinLength(letters)))
+      const cluster = yield* TestCluster.make({ size: 3, seed: 1, ...hosting(Long ?? Loose) })
+      const { propose } = shop(Loose).on(cluster.client, name)
+      yield* run(propose({ mail: "ada@example.org", isReminder: true }))
+      cluster.network.partition([["n1"], ["n2", "n3"]])
+      yield* cluster.restartWith("n1", hosting(Short ?? Loose))
+      cluster.network.heal()
+      yield* TestClock.adjust("2 seconds")
+      yield* run(cluster.client.transferLeadership("n1"))
+      yield* run(shop(Short ?? Loose).on(cluster.client, name).propose({ ...order, isReminder: true }))
+      yield* cluster.restartWith("n2", hosting(Long ?? Loose))
+      yield* TestClock.adjust("2 seconds")
+      for (const id of cluster.ids) assert.deepStrictEqual(yield* mailsAt(cluster, id), ["ada@example.org", order.mail])
+    })))
+})
+
+describe("a committed command that the filter refuses", () => {
+  const ownState = Layer.succeed(
+    StateMachine.StateMachine,
+    StateMachine.protocol(schemasOf(Strict)).serve({
+      apply: ({ mail }) => mail,
+      respond: () => [],
+      snapshot: Effect.succeed(Stream.empty),
+      restore: Stream.runDrain
+    })
+  )
+
+  const isApplied = Effect.fnUntraced(function*(level: number, isWrapped: boolean) {
+    const inner = yield* StateMachine.StateMachine
+    const machine = adopted(isWrapped ? { ...inner, apply: (commands) => inner.apply(commands) } : inner)
+    machine.nodeHooks?.onTitanLevel?.(level, 1)
+    const [reply] = yield* machine.apply([{ index: 2, term: 1, command: orderBytes }])
+    return reply?.[0] === Reply.understood
+  })
+
+  it.effect.each(
+    [
+      [firstLevel.leaderChecks - 1, false, false],
+      [firstLevel.leaderChecks, false, true],
+      [firstLevel.leaderChecks, true, false]
+    ] as const
+  )(
+    "at a level, and behind a wrapper or not, is applied or not: %j",
+    ([level, isWrapped, expected]) =>
+      quietly(Effect.gen(function*() {
+        assert.strictEqual(yield* Effect.provide(isApplied(level, isWrapped), shop(Strict).layer), expected)
+        assert.strictEqual(yield* Effect.provide(isApplied(level, isWrapped), ownState), expected)
+      }))
+  )
+})
