@@ -17,6 +17,7 @@ import { canaries as databases } from "./canaries-databases.ts"
 import { canaries as deliveries } from "./canaries-deliveries.ts"
 import { canaries as driver } from "./canaries-driver.ts"
 import { canaries as edges } from "./canaries-edges.ts"
+import { canaries as edits } from "./canaries-edits.ts"
 import { canaries as expiry } from "./canaries-expiry.ts"
 import { canaries as input } from "./canaries-input.ts"
 import { canaries as joining } from "./canaries-joining.ts"
@@ -123,6 +124,7 @@ const single: ReadonlyArray<Canary> = [
   ...access,
   ...machines,
   ...deliveries,
+  ...edits,
   ...databases,
   ...edges
 ]
