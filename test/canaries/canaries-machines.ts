@@ -209,5 +209,27 @@ export const canaries: ReadonlyArray<Canary> = [
     caughtBy: "tests",
     tests: ["test/services/node/comparisons/Comparisons.test.ts"],
     property: /passes on the entries/
+  },
+  {
+    id: "HS3",
+    rule: "machines",
+    bug: "servers whose schemas differ by an addition are not compared",
+    file: "src/services/node/comparisons/ComparisonRounds.ts",
+    find: "this.#mixed = findMixed(reports)",
+    replace: "this.#mixed = findMixed([])",
+    caughtBy: "tests",
+    tests: ["test/services/node/comparisons/Trial.test.ts"],
+    property: /never becomes ready with a filled new field/
+  },
+  {
+    id: "HS4",
+    rule: "machines",
+    bug: "a restarted server is ready before its first comparison",
+    file: "src/services/status/Readiness.ts",
+    find: "...trial(status),",
+    replace: "...trial({ ...status, awaitsComparison: false }),",
+    caughtBy: "tests",
+    tests: ["test/services/node/comparisons/Trial.test.ts"],
+    property: /never becomes ready with a fixed handler/
   }
 ]

@@ -7,7 +7,7 @@ import { isReached, usedShare, withParts } from "../../services/status/Limit.ts"
 import { databasesIn } from "../../services/status/MachineStatus.ts"
 import { describeStalledWork } from "../../services/status/Readiness.ts"
 import type { ServerStatus } from "../../services/status/ServerStatus.ts"
-import { describeDifference } from "../../services/status/StateComparison.ts"
+import { adviceFor, describeDifference } from "../../services/status/StateComparison.ts"
 import { counted, duration, listed } from "../../services/text/Wording.ts"
 import { findUnshared } from "./ArchiveProgress.ts"
 import * as Availability from "./Availability.ts"
@@ -43,11 +43,19 @@ const stalledCommits = (statuses: Statuses): Findings => {
   return ifAny("commitsStalled", idsOf(stalled), { time: duration(ms) })
 }
 
+const suspicionOf = ({ comparison }: ServerStatus): string | undefined => comparison?.suspicion
+
 const differingStates = (name: "diverged" | "disputed", statuses: Statuses): Findings => {
   const of = ({ comparison }: ServerStatus): ReadonlyArray<string> => comparison?.[name].map(describeDifference) ?? []
-  return [...new Set(statuses.flatMap(of))].map((difference) =>
-    finding(name, idsOf(statuses.filter((status) => of(status).includes(difference))), { difference })
-  )
+  return [...new Set(statuses.map(suspicionOf))].flatMap((suspicion) => {
+    const alike = statuses.filter((status) => suspicionOf(status) === suspicion)
+    return [...new Set(alike.flatMap(of))].map((difference) =>
+      finding(name, idsOf(alike.filter((status) => of(status).includes(difference))), {
+        difference,
+        advice: adviceFor(name, suspicion)
+      })
+    )
+  })
 }
 
 /** Deletes reach a follower through the log, so they free nothing while it is behind. */
@@ -75,7 +83,7 @@ const ownTrouble = (status: ServerStatus, isLed: boolean): Findings => {
   if (!notReady || (work !== undefined && notReady.endsWith(work)) || (!isLed && typeof leaderlessMs === "number")) {
     return stall
   }
-  const name = failedCheck === "log" || failedCheck === "databases" ? "catchingUp" : "notReady"
+  const name = ["log", "databases", "trial"].includes(failedCheck ?? "") ? "catchingUp" : "notReady"
   return [finding(name, [id], { reason: notReady.startsWith(id) ? notReady : `${id}: ${notReady}` }), ...stall]
 }
 

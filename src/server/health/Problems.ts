@@ -11,7 +11,6 @@
  */
 import { slowWriteMs } from "../../domain/DiskWaits.ts"
 import { faults } from "../../services/errors/CertificateProblems.ts"
-import { disputeAdvice, repairAdvice } from "../../services/status/StateComparison.ts"
 import { copyAdvice } from "../../services/text/CopiedServers.ts"
 import { listed } from "../../services/text/Wording.ts"
 import * as BackupProblems from "./BackupProblems.ts"
@@ -241,13 +240,13 @@ export const problems = {
   diverged: {
     ...fail("state machine", "not-ready"),
     text: "the state of {servers} differs from the majority in {difference}",
-    advice: repairAdvice,
+    advice: "{advice}",
     alerts: ["TitanStateDiverged"]
   },
   disputed: {
     ...fail("state machine", "not-ready"),
     text: "the state of {servers} differs from other servers in {difference}, and no majority agrees",
-    advice: disputeAdvice,
+    advice: "{advice}",
     alerts: ["TitanStatesDisputed"]
   },
   limitNear: {

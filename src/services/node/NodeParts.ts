@@ -145,7 +145,7 @@ export const make = Effect.fnUntraced(function*(
   const { compactor, disk } = snapshots
   const copyWork = new CopyWork(options.ignoreMemory ? undefined : heap)
   const forCopies = { ...base, copyWork, hashing: machine.stateHashing, takeSnapshot: Effect.ignore(compactor.take) }
-  const comparisons = new Comparisons(forCopies)
+  const comparisons = new Comparisons({ ...forCopies, progress })
   const memory = heap && new MemoryKeeper({ ...forCopies, subscriptions, compactor }, heap)
   const canCopy = (): boolean => !snapshots.holdsCopy() && !copyWork.isRunning()
   const notes = machine.nodeHooks?.hasFixedRules === true ? undefined : storage.checksumNotes

@@ -17,7 +17,7 @@ import { hasLasted } from "./LeaderlessClock.ts"
 import { isStoreFull, whenStoreFull } from "./Limit.ts"
 import { databasesIn } from "./MachineStatus.ts"
 import type { Stall, Status } from "./NodeStatus.ts"
-import { divergedText, repairAdvice } from "./StateComparison.ts"
+import { adviceFor, disputedText, divergedText } from "./StateComparison.ts"
 
 export interface Check {
   readonly name: string
@@ -188,10 +188,19 @@ const databases = (status: Status): ReadonlyArray<Check> => {
 }
 
 /** Leaves out the name of the machine, because `/readyz` needs no token. */
-const comparison = (status: Status): ReadonlyArray<Check> =>
-  (status.comparison?.diverged ?? []).slice(0, 1).map(({ index }) =>
-    check("comparison", `${divergedText} at index ${index}; ${repairAdvice}`, "")
-  )
+const comparison = (status: Status): ReadonlyArray<Check> => {
+  const { disputed = [], diverged = [], suspicion } = status.comparison ?? {}
+  const problems = [
+    ...diverged.map(({ index }) => `${divergedText} at index ${index}; ${adviceFor("diverged", suspicion)}`),
+    // A deployment must also stop if a dead member leaves the dispute undecided.
+    ...suspicion === "OwnProgram" && disputed.length > 0 ? [`${disputedText}; ${adviceFor("disputed", suspicion)}`] : []
+  ]
+  return problems.slice(0, 1).map((problem) => check("comparison", problem, ""))
+}
+
+/** A deployment goes on once its server is ready, so a changed handler must show before that. */
+const trial = ({ awaitsComparison, id }: Status): ReadonlyArray<Check> =>
+  awaitsComparison === true ? [check("trial", `${id} is comparing its state with the other servers`, "")] : []
 
 /** A server whose disk or state machine has failed accepts nothing more until a restart. */
 const node = ({ id, isStopped }: Status): Check =>
@@ -235,6 +244,7 @@ export const ready = (status: Status): ReadonlyArray<Check> => [
   commits(status),
   log(status),
   ...databases(status),
+  ...trial(status),
   disk(status),
   ...store(status)
 ]

@@ -149,6 +149,8 @@ export const sharedFields = {
   machineVersions: Schema.optionalKey(Schema.Array(VersionStatus)),
   /** The latest comparison of this server's state with those of the others, since its start. */
   comparison: Schema.optionalKey(StateComparison),
+  /** True while a restarted server is not ready because it waits for its first comparison. */
+  awaitsComparison: Schema.optionalKey(Schema.Boolean),
   /**
    * The commands that this server has answered since it started, and the sum of their times from
    * the call to the result, in seconds. Two values give the mean time between them.

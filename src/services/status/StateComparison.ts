@@ -19,9 +19,16 @@ export const StateComparison = Schema.Struct({
   /** The machines in which it differs from a majority of the voters. It then serves no clients. */
   diverged: Schema.Array(Difference),
   /** The machines in which it differs from other servers, while no majority agrees. */
-  disputed: Schema.Array(Difference)
+  disputed: Schema.Array(Difference),
+  /**
+   * The probable cause of a difference, if it has followed a restart: "OwnProgram" if this server
+   * has restarted, and "OtherPrograms" if those have from which it differs.
+   */
+  suspicion: Schema.optionalKey(Schema.String)
 })
 export type StateComparison = typeof StateComparison.Type
+
+export type Suspicion = "OwnProgram" | "OtherPrograms"
 
 /** Example: "the state machine seats at index 12". */
 export const describeDifference = ({ index, machine }: Difference): string =>
@@ -29,8 +36,29 @@ export const describeDifference = ({ index, machine }: Difference): string =>
 
 export const divergedText = "this server's state differs from the majority"
 
+export const disputedText = "the states of the servers differ, and no majority agrees"
+
 export const repairAdvice =
   "to repair it, check that it runs the same handlers as the others, run titan snapshot take, stop the server, move the *.snapshot files out of its data directory, and start it again (docs/operations/recover.md#diverged)"
 
 export const disputeAdvice =
   "start any voters that are down, and check that apply uses no clock or random numbers. Then choose the state to keep, and repair the other servers (docs/operations/recover.md#diverged)"
+
+const changedHandlers = "(docs/change-machines.md#if-a-handler-changes-by-mistake)"
+
+const ownProgramAdvice =
+  `a handler has probably changed, because the difference has followed the server's restart. Stop the deployment, and keep the other servers running. Run titan snapshot take, stop the server, move the *.snapshot files out of its data directory, and start it with the former program. Then declare the change as the next version ${changedHandlers}`
+
+const otherProgramsAdvice = {
+  diverged:
+    `a handler has probably changed on the other servers, because they have restarted since this one. It may be the only one with the results that clients were given, so don't repair or upgrade it yet. Stop the deployment, stop the server, and copy its data directory. Then choose the state to keep ${changedHandlers}`,
+  disputed:
+    `a handler has probably changed on another server, which has restarted since. Stop the deployment, and repair only the server that is not ready ${changedHandlers}`
+}
+
+/** Says what to do about a server's difference. */
+export const adviceFor = (kind: "diverged" | "disputed", suspicion: string | undefined): string => {
+  if (suspicion === "OwnProgram") return ownProgramAdvice
+  if (suspicion === "OtherPrograms") return otherProgramsAdvice[kind]
+  return kind === "diverged" ? repairAdvice : disputeAdvice
+}

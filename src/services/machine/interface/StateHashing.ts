@@ -3,6 +3,14 @@ import type * as Effect from "effect/Effect"
 import type * as Stream from "effect/Stream"
 import { unnamed } from "../../status/StateComparison.ts"
 
+/** A copy of the values that are present, which can be compared with those of another schema. */
+export interface PresentValues {
+  /** Says with which other schemas; see `state/StateOutline.ts`. */
+  readonly outline: Readonly<Record<string, string>>
+  /** Dies if the bytes would depend on the schema after all. */
+  readonly content: Stream.Stream<Uint8Array>
+}
+
 /** Lets a server compare a replay with its own past, also if the commands have another schema. */
 export interface ReplayHashing {
   /** Covers the commands that have succeeded, and so no text of an error. */
@@ -37,6 +45,12 @@ export interface StateHashing {
    * @internal
    */
   readonly captureSorted?: Effect.Effect<Stream.Stream<Uint8Array>>
+  /**
+   * Like `capture`, for a comparison with servers that have another `version`.
+   *
+   * @internal
+   */
+  readonly capturePresent?: Effect.Effect<PresentValues | undefined>
   /**
    * Returns false below the feature level from which states are compared.
    *

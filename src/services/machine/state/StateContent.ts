@@ -44,9 +44,9 @@ export interface StateContent<S> {
   readonly read: <E>(content: Stream.Stream<Uint8Array, E>, observe?: Observer) => Effect.Effect<S, E>
   /**
    * Writes the state's copy through `encoding` as `unordered`. A restarted server has only what
-   * a snapshot keeps, which must not raise an alarm.
+   * a snapshot keeps, which must not raise an alarm. `observe` runs at least if a part is unfit.
    */
-  readonly writeSortedCopy: (state: S, encoding: Encoding) => Stream.Stream<Uint8Array>
+  readonly writeSortedCopy: (state: S, encoding: Encoding, observe?: Observer) => Stream.Stream<Uint8Array>
 }
 
 /** Annotates a schema that encodes any state as JSON text. Such a state is its own tree. */
@@ -213,7 +213,8 @@ function* sortedCopy<S>(
   schema: Schema.Constraint,
   { read, write }: StateContent<S>,
   state: S,
-  encoding: Encoding
+  encoding: Encoding,
+  observe: Observer | undefined
 ): SlicedWork.Steps<Stream.Stream<Uint8Array>> {
   if (encoding.keepsUnfit && isJsonText(schema)) return write(state, unordered)
   if (encoding.keepsUnfit && isPlainSchema(schema.ast)) {
@@ -222,7 +223,7 @@ function* sortedCopy<S>(
     const isKept = run.unfit === 0 && run.dropped === 0 && run.isIrregular !== true
     if (isKept) return streamed(TreeWriter.pieces(tree, run.lists, true, true))
   }
-  return Stream.unwrap(Effect.map(read(write(state, encoding)), (copy) => write(copy, unordered)))
+  return Stream.unwrap(Effect.map(read(write(state, encoding)), (copy) => write(copy, unordered, observe)))
 }
 
 export const make = <S>(schema: Schema.Codec<S, unknown>): StateContent<S> => {
@@ -265,8 +266,8 @@ export const make = <S>(schema: Schema.Codec<S, unknown>): StateContent<S> => {
         if (observe !== undefined) yield* observe(yield* SlicedWork.run(finding(schema, state, run)), lists.size)
         return state
       })),
-    writeSortedCopy: (state, encoding) =>
-      Stream.unwrap(Effect.suspend(() => SlicedWork.run(sortedCopy(schema, content, state, encoding))))
+    writeSortedCopy: (state, encoding, observe) =>
+      Stream.unwrap(Effect.suspend(() => SlicedWork.run(sortedCopy(schema, content, state, encoding, observe))))
   }
   return content
 }

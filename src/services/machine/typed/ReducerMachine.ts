@@ -20,16 +20,18 @@ import {
   hasPreciseValues,
   isJsonText,
   make as makeContent,
+  type Observer,
   type StateContent,
   unorderedJson
 } from "../state/StateContent.ts"
+import * as StateOutline from "../state/StateOutline.ts"
 import * as UnstableKeys from "../state/UnstableKeys.ts"
 import { makeFormat } from "./CommandDescription.ts"
 import { CommandRunner, type Shared } from "./CommandRunner.ts"
 import type { Definition } from "./Definition.ts"
 import { type Lenient, lenientCodecs } from "./LeaderTrust.ts"
 import * as StateInspection from "./StateInspection.ts"
-import { Timers } from "./Timers.ts"
+import { type Timer, Timers } from "./Timers.ts"
 import * as TypedGrowth from "./TypedGrowth.ts"
 import { responding } from "./TypedMachine.ts"
 
@@ -40,7 +42,7 @@ export interface Version {
   readonly answer: (query: Uint8Array) => Uint8Array
   readonly admission: Admission
   readonly audit: NonNullable<Service["audit"]>
-  readonly hashing: Required<Pick<StateHashing, "version" | "capture" | "captureSorted" | "replay">>
+  readonly hashing: Required<Pick<StateHashing, "version" | "capture" | "captureSorted" | "capturePresent" | "replay">>
   readonly inspect: Inspection
   readonly format: Format
   readonly unstableKey: UnstableKeys.UnstableKey | undefined
@@ -92,13 +94,38 @@ const sortedTimers = <C>(
 const hashFormat = ({ command, state }: Readonly<Record<"command" | "state", Schema.Constraint>>): number =>
   isJsonText(state) ? 3 : hasOptionalParts(state) || hasOptionalParts(command) ? 2 : 1
 
+/** Another program's checks may accept an unfit part, which then has other bytes. */
+const refuseUnfit: Observer = (found) => found === undefined ? Effect.void : Effect.die(found.problem)
+
+function* schedule(timers: ReadonlyArray<Timer>): Generator<Uint8Array> {
+  for (const group of ReducerContent.inGroups(timers, ({ name }) => name.length)) {
+    yield unorderedJson(group.map(({ atMs, name }) => [name, atMs]))
+  }
+}
+
+/**
+ * Leaves out the time and the commands of timers, which depend on `usesTime` and on the schema of
+ * commands. Raise the number when the bytes of an equal state, or the outline, change.
+ */
+const presentValuesOf = <S, C, R, Q, A>(
+  { content, schemas, version }: Definition<S, C, R, Q, A>,
+  held: CommandRunner<S, C, R>,
+  timers: Timers<C>
+): Version["hashing"]["capturePresent"] =>
+  Effect.sync(() => {
+    const outline = StateOutline.of(schemas.state, JSON.stringify([1, version, isJsonText(schemas.state)]))
+    const state = content.writeSortedCopy(held.state, held.rules.encodings.hashedCopy, refuseUnfit)
+    const part = { name: timers.name, capture: () => schedule(timers.all()) }
+    return outline && { outline, content: ReducerContent.write([part], state) }
+  })
+
 /** Events are left out: they follow from the states, and servers may keep different ones. */
 const hashingOf = <S, C, R, Q, A>(
   { content, schemas, usesTime }: Definition<S, C, R, Q, A>,
   held: CommandRunner<S, C, R>,
   timers: Timers<C>,
   lenient: Lenient<C, R, A>
-): Version["hashing"] => ({
+): Omit<Version["hashing"], "capturePresent"> => ({
   version: JSON.stringify([hashFormat(schemas), describe(schemas.state), describe(schemas.command), usesTime]),
   replay: () =>
     held.results && {
@@ -144,7 +171,10 @@ export const make = (definition: Definition, shared: Shared): Version => {
   const lenient = lenientCodecs(schemas)
   const held = new CommandRunner({ ...reducer, ...shared, codecs, lenient, usesTime, timers, version, keyedTags })
   const unstableKey = UnstableKeys.find(schemas)
-  const hashing = hashingOf(definition, held, timers, lenient)
+  const hashing = {
+    ...hashingOf(definition, held, timers, lenient),
+    capturePresent: presentValuesOf(definition, held, timers)
+  }
   const format = makeFormat(held.apply, schemas, codecs, lenient, shared.trust)
   // The answer may repeat a value of a command that the checks refuse, which older clients accept.
   const encodeAnswer = (value: unknown): Uint8Array => (held.hasTrusted ? lenient : codecs).answer.encode(value)

@@ -131,7 +131,8 @@ const hashingOf = (running: RunningVersion): StateHashing => ({
   isReady: () => running.current.held.rules.comparesStates,
   replay: () => running.current.hashing.replay(),
   capture: Effect.suspend(() => running.current.hashing.capture),
-  captureSorted: Effect.suspend(() => running.current.hashing.captureSorted)
+  captureSorted: Effect.suspend(() => running.current.hashing.captureSorted),
+  capturePresent: Effect.suspend(() => running.current.hashing.capturePresent)
 })
 
 const inspectionOf = (running: RunningVersion): Inspection => ({

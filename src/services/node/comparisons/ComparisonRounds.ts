@@ -4,20 +4,25 @@ import * as Configuration from "../../../domain/Configuration.ts"
 import type { NodeId } from "../../../domain/NodeId.ts"
 import { isLeader, listPeers, type NodeState } from "../../../domain/NodeState.ts"
 import * as Timer from "../../time/Timer.ts"
-import { hasMismatch, Report } from "./ComparisonVerdict.ts"
+import { findMixed, hasMismatch, Report } from "./ComparisonVerdict.ts"
 
 const Round = Schema.Struct({
   term: Schema.Int,
   serial: Schema.Int,
   index: Schema.Int,
-  /** A thorough round also hashes without order. Only such a round can find a difference. */
-  isThorough: Schema.Boolean
+  /** A thorough round also hashes without order. Only then can servers of one schema differ. */
+  isThorough: Schema.Boolean,
+  /** The machines whose schemas differ between servers, and whose present values are hashed too. */
+  mixed: Schema.optionalKey(Schema.Array(Schema.String))
 })
 export type Round = typeof Round.Type
 
 export const Note = Schema.Union([
-  /** A follower's state has changed, or it has started, and no round has covered that. */
-  Schema.TaggedStruct("Wanted", { isFirst: Schema.Boolean }),
+  /**
+   * A follower's state has changed, or it has started, and no round has covered that. If it
+   * `isWaiting`, it is not ready until it has been compared.
+   */
+  Schema.TaggedStruct("Wanted", { isFirst: Schema.Boolean, isWaiting: Schema.optionalKey(Schema.Boolean) }),
   Schema.TaggedStruct("Begun", { round: Round }),
   Schema.TaggedStruct("Hashed", { round: Round, report: Report }),
   Schema.TaggedStruct("Ended", { round: Round, reports: Schema.Array(Report) })
@@ -27,6 +32,9 @@ export type Note = typeof Note.Type
 /** Returns a positive number if `a` is later than `b`, and 0 for the same round. */
 export const order = (a: Round, b: Round | undefined): number =>
   b === undefined ? 1 : a.term - b.term || a.serial - b.serial
+
+/** A dead member delays the first comparison of a restarted server by so much in each round. */
+const hurriedPatienceMs = 100
 
 interface Parts {
   readonly now: () => number
@@ -40,7 +48,11 @@ export class ComparisonRounds {
   readonly #reports = new Map<NodeId, Report>()
   #round: Round | undefined
   #hasEnded = false
+  #isHurried = false
   #hadMismatch = false
+  #mixed: ReadonlyArray<string> = []
+  /** The servers that are not ready until a round has ended. */
+  readonly #waiting = new Set<NodeId>()
   /** Ends a round without the members that are silent. */
   readonly timer: Timer.Timer
 
@@ -57,12 +69,31 @@ export class ComparisonRounds {
   /** Names the end of the log, which no server can have passed yet. */
   begin(): void {
     const { log, term } = this.#parts.state()
-    const round = { term, serial: (this.#round?.serial ?? 0) + 1, index: log.lastIndex, isThorough: this.#hadMismatch }
+    const serial = (this.#round?.serial ?? 0) + 1
+    const mixed = this.#mixed.length > 0 && { mixed: this.#mixed }
+    const round: Round = { term, serial, index: log.lastIndex, isThorough: this.#hadMismatch, ...mixed }
     this.#round = round
     this.#hasEnded = false
+    this.#isHurried = false
     this.#reports.clear()
     this.timer.arm(Infinity)
     this.#tellAll({ _tag: "Begun", round })
+  }
+
+  /** Begins a round at once, or invites a server that has started after the running one. */
+  hurryFor(id: NodeId): void {
+    this.#waiting.add(id)
+    if (!this.isRunning || this.#round === undefined) return this.begin()
+    if (!this.#reports.has(id)) this.#parts.send(id, { _tag: "Begun", round: this.#round })
+    else this.#shortenPatience()
+  }
+
+  #shortenPatience(): void {
+    const { id } = this.#parts.state()
+    const needed = [id, ...this.#waiting].map((one) => this.#reports.get(one))
+    if (this.#waiting.size === 0 || this.#isHurried || needed.includes(undefined)) return
+    this.#isHurried = true
+    this.timer.arm(this.#parts.now() + hurriedPatienceMs + 2 * (needed[0]?.costMs ?? 0))
   }
 
   /** A late report ends the round again, so that a slow server is compared too. */
@@ -71,8 +102,9 @@ export class ComparisonRounds {
     if (order(round, this.#round) !== 0 || this.#reports.has(report.id)) return
     this.#reports.set(report.id, report)
     const isComplete = Configuration.members(configuration.latest).every((member) => this.#reports.has(member))
-    if (isComplete || this.#hasEnded) this.#end()
-    else if (report.id === id) this.timer.arm(this.#parts.now() + settings.electionTimeoutMsMax + 2 * report.costMs)
+    if (isComplete || this.#hasEnded) return this.#end()
+    if (report.id === id) this.timer.arm(this.#parts.now() + settings.electionTimeoutMsMax + 2 * report.costMs)
+    this.#shortenPatience()
   }
 
   #end(): void {
@@ -83,8 +115,16 @@ export class ComparisonRounds {
     if (round?.term !== state.term || !isLeader(state)) return
     const reports = [...this.#reports.values()]
     this.#hadMismatch = hasMismatch(reports)
-    if (this.#hadMismatch && !round.isThorough) this.begin()
-    else this.#tellAll({ _tag: "Ended", round, reports })
+    this.#mixed = findMixed(reports)
+    const isNewlyMixed = this.#mixed.some((machine) => !round.mixed?.includes(machine))
+    if (isNewlyMixed || (this.#hadMismatch && !round.isThorough)) {
+      // Each repetition only adds work, so that they come to an end.
+      this.#hadMismatch ||= round.isThorough
+      this.#mixed = [...new Set([...this.#mixed, ...round.mixed ?? []])]
+      return this.begin()
+    }
+    this.#waiting.clear()
+    this.#tellAll({ _tag: "Ended", round, reports })
   }
 
   #tellAll(note: Note): void {

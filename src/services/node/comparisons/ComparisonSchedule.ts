@@ -7,6 +7,9 @@ import * as Timer from "../../time/Timer.ts"
 /** The pause for each millisecond of hashing, which therefore takes 0.5 % of one core. */
 const restPerMs = 200
 
+/** The pace while a server is on trial (`Trial.ts`). Hashing then takes 2 % of one core. */
+const duringTrial = { restPerMs: 50, intervalMs: 250 } as const
+
 /** A follower asks so often for one state, because its leader may have comparisons turned off. */
 const asksMax = 5
 
@@ -27,6 +30,7 @@ export class ComparisonSchedule {
   readonly #seen: { index: LogIndex; leaderId?: NodeId | undefined; asks: number } = { index: -1, asks: 0 }
   #isArmed = false
   #isWanted = false
+  #hasTrial = false
   #restUntilMs = -Infinity
   readonly timer: Timer.Timer
 
@@ -42,7 +46,7 @@ export class ComparisonSchedule {
     seen.index = state.lastApplied
     seen.leaderId = leaderId
     seen.asks = 0
-    if (!this.#isArmed) this.#arm(state.settings.compareIntervalMs)
+    if (!this.#isArmed) this.#arm(this.#intervalMs)
   }
 
   /** Notes a follower's request. An urgent one ends the pause. */
@@ -54,12 +58,24 @@ export class ComparisonSchedule {
   }
 
   onHashed(costMs: number): void {
-    this.#restUntilMs = Math.max(this.#restUntilMs, this.#parts.now()) + restPerMs * costMs
+    this.#restUntilMs = Math.max(this.#restUntilMs, this.#parts.now()) + this.#restPerMs * costMs
   }
 
   /** The slowest server sets the pace. */
-  onEnded(costsMs: ReadonlyArray<number>): void {
-    this.#restUntilMs = Math.max(this.#restUntilMs, this.#parts.now() + restPerMs * Math.max(...costsMs))
+  onEnded(costsMs: ReadonlyArray<number>, hasTrial: boolean): void {
+    const begins = hasTrial && !this.#hasTrial
+    this.#hasTrial = hasTrial
+    const restUntilMs = this.#parts.now() + this.#restPerMs * Math.max(...costsMs)
+    this.#restUntilMs = begins ? restUntilMs : Math.max(this.#restUntilMs, restUntilMs)
+    if (begins) this.#arm(this.#intervalMs)
+  }
+
+  get #restPerMs(): number {
+    return this.#hasTrial ? duringTrial.restPerMs : restPerMs
+  }
+
+  get #intervalMs(): number {
+    return Math.min(this.#parts.state().settings.compareIntervalMs, this.#hasTrial ? duringTrial.intervalMs : Infinity)
   }
 
   #arm(delayMs: number): void {
@@ -76,7 +92,7 @@ export class ComparisonSchedule {
     if (this.#parts.now() < this.#restUntilMs) return this.#arm(1)
     const isBusy = this.#parts.isBusy()
     if (!isBusy && this.#seen.asks++ >= asksMax) return
-    this.#arm(state.settings.compareIntervalMs)
+    this.#arm(this.#intervalMs)
     if (isBusy) return
     this.#isWanted = false
     this.#parts.ask(leaderId)

@@ -4,17 +4,30 @@ import type { Configuration } from "../../../domain/Configuration.ts"
 import type { LogIndex } from "../../../domain/Entry.ts"
 import type { NodeId } from "../../../domain/NodeId.ts"
 import * as Quorum from "../../../domain/Quorum.ts"
+import { areComparable } from "../../machine/state/StateOutline.ts"
 import { Difference, type StateComparison } from "../../status/StateComparison.ts"
 
 const MachineHash = Schema.Struct({
   machine: Schema.String,
-  /** Hashes of different versions say nothing about each other. */
+  /** `exact` and `content` of different versions say nothing about each other. */
   version: Schema.String,
   exact: Schema.String,
   /** Ignores order in a thorough round, and equals `exact` in any other. */
-  content: Schema.String
+  content: Schema.String,
+  /** The hash of `PresentValues`, in a round that has found several versions of this machine. */
+  present: Schema.optionalKey(
+    Schema.Struct({ outline: Schema.Record(Schema.String, Schema.String), values: Schema.String })
+  )
 })
 export type MachineHash = typeof MachineHash.Type
+
+/** Tells which server has changed its program last (`Trial.ts`). */
+const Seniority = Schema.Struct({
+  isOnTrial: Schema.Boolean,
+  /** The time since this process first had the same state as others. */
+  agreedMs: Schema.optionalKey(Schema.Finite)
+})
+export type Seniority = typeof Seniority.Type
 
 export const Report = Schema.Struct({
   id: Schema.String,
@@ -25,7 +38,9 @@ export const Report = Schema.Struct({
   /** True if the server would take the leader's snapshot to get the same order. */
   mayReplace: Schema.Boolean,
   /** The versions of Effect and Node. A server of 0.5.0 neither sends nor forwards them. */
-  runtime: Schema.optionalKey(Schema.String)
+  runtime: Schema.optionalKey(Schema.String),
+  /** A server of 0.6.0 neither sends nor forwards it. */
+  seniority: Schema.optionalKey(Seniority)
 })
 export type Report = typeof Report.Type
 
@@ -43,6 +58,30 @@ export const hasMismatch = (reports: Reports): boolean =>
     hashes.some((hash) => counterparts(reports, hash).some(({ exact }) => exact !== hash.exact))
   )
 
+/** Returns the machines whose hashes have several versions, because their schemas differ. */
+export const findMixed = (reports: Reports): ReadonlyArray<string> => {
+  const all = reports.flatMap(({ hashes }) => hashes)
+  const mixed = all.filter((a) => all.some((b) => a.machine === b.machine && a.version !== b.version))
+  return [...new Set(mixed.map(({ machine }) => machine))]
+}
+
+/** Returns `undefined` if the hashes say nothing about each other. */
+const areEqual = (a: MachineHash, b: MachineHash): boolean | undefined => {
+  if (a.machine !== b.machine) return undefined
+  if (a.version === b.version) return a.content === b.content
+  const isComparable = a.present && b.present && areComparable(a.present.outline, b.present.outline)
+  return isComparable ? a.present.values === b.present.values : undefined
+}
+
+const agrees = ({ hashes }: Report, hash: MachineHash): boolean =>
+  hashes.some((other) => areEqual(hash, other) === true)
+
+const opposing = (reports: Reports, hash: MachineHash): ReadonlyArray<MachineHash> =>
+  reports.flatMap(({ hashes }) => hashes.filter((other) => areEqual(hash, other) === false))
+
+export const differsIn = (machine: string, a: Report, b: Report): boolean =>
+  a.hashes.some((hash) => hash.machine === machine && opposing([b], hash).length > 0)
+
 /** Returns the result for each server that has reported. */
 export const judge = (
   configuration: Configuration,
@@ -53,7 +92,7 @@ export const judge = (
     Quorum.tally(configuration, new Map(some.map(({ id }) => [id, true]))) === "won"
   const agreed = new Set(
     reports.flatMap(({ hashes }) => hashes).filter((hash) =>
-      isMajority(reports.filter((report) => counterpart(report, hash)?.content === hash.content))
+      isMajority(reports.filter((report) => agrees(report, hash)))
     )
   )
   const found = ({ machine }: MachineHash): Difference => ({ machine, index })
@@ -62,15 +101,13 @@ export const judge = (
   const undecided = ({ diverged, hashes }: Report): ReadonlyArray<MachineHash> =>
     hashes.filter((hash) => !agreed.has(hash) && !diverged.some(({ machine }) => machine === hash.machine))
   const outvoted = (report: Report): ReadonlyArray<MachineHash> =>
-    undecided(report).filter((hash) => counterparts(reports, hash).some((other) => agreed.has(other)))
+    undecided(report).filter((hash) => opposing(reports, hash).some((other) => agreed.has(other)))
   const trusted = reports.filter((report) => earlier(report).length === 0)
   // Each server may be outvoted in another machine, and a majority must go on serving.
   const isDecisive = isMajority(trusted.filter((report) => outvoted(report).length === 0))
   return new Map(reports.map((report) => {
     const lost = isDecisive ? outvoted(report) : []
-    const disputed = undecided(report).filter((hash) =>
-      !lost.includes(hash) && counterparts(trusted, hash).some(({ content }) => content !== hash.content)
-    )
+    const disputed = undecided(report).filter((hash) => !lost.includes(hash) && opposing(trusted, hash).length > 0)
     return [report.id, { index, diverged: [...earlier(report), ...lost.map(found)], disputed: disputed.map(found) }]
   }))
 }

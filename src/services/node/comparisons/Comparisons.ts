@@ -14,11 +14,12 @@ import * as Struct from "effect/Struct"
 import { isReplacing } from "../../../domain/Divergence.ts"
 import type { Event } from "../../../domain/Event.ts"
 import type { NodeId } from "../../../domain/NodeId.ts"
-import { hasDiverged, listPeers, mustMove, type NodeState } from "../../../domain/NodeState.ts"
+import { hasDiverged, isLeader, listPeers, mustMove, type NodeState } from "../../../domain/NodeState.ts"
 import type { Note as EncodedNote } from "../../adapters/NodeTransport.ts"
 import { comparable, type StateHashing } from "../../machine/interface/StateHashing.ts"
+import type { LogProgress } from "../../status/LogProgress.ts"
 import type { Status } from "../../status/NodeStatus.ts"
-import { divergedText } from "../../status/StateComparison.ts"
+import { divergedText, storeName } from "../../status/StateComparison.ts"
 import { type Storage, StorageError } from "../../Storage.ts"
 import type { Applier } from "../apply/Applier.ts"
 import * as PeerNotes from "../cluster/PeerNotes.ts"
@@ -30,6 +31,7 @@ import { findReordered, judge, type Report } from "./ComparisonVerdict.ts"
 import type { OwnVerdict } from "./OwnVerdict.ts"
 import * as Runtime from "./Runtime.ts"
 import { type Hashed, StateHashes, stopped } from "./StateHashes.ts"
+import { Trial } from "./Trial.ts"
 
 /** Another hash function, or another meaning of the notes, needs another name. */
 export const topic = PeerNotes.topic("hashes", Note)
@@ -68,6 +70,7 @@ const lastReported = (phase: Phase): Reported | undefined => {
 interface Parts extends NodeBase {
   readonly verdict: OwnVerdict
   readonly copyWork: CopyWork
+  readonly progress: Pick<LogProgress, "report">
   readonly hashing: StateHashing | undefined
 }
 
@@ -77,6 +80,7 @@ export class Comparisons implements NodePart {
   readonly #rounds: ComparisonRounds
   readonly #hashes: StateHashes
   readonly #schedule: ComparisonSchedule
+  readonly #trial: Trial
   /** The servers that have diverged, until they restart. */
   readonly #suspects = new Set<NodeId>()
   #running: { readonly fork: (work: Effect.Effect<void>) => void; readonly visit: Applier["visit"] } | undefined
@@ -97,11 +101,20 @@ export class Comparisons implements NodePart {
       isBusy: () => this.#rounds.isRunning || this.#hashing > 0,
       ask: (leaderId) => this.#ask(leaderId)
     })
+    this.#trial = new Trial({
+      ...parts,
+      hasHandlers: () =>
+        this.#need() !== "NothingToCompare" && [...comparable(parts.hashing).keys()].some((name) => name !== storeName),
+      isCatchingUp: (state) => parts.progress.report(state).catchingUp !== undefined,
+      ask: (leaderId) => {
+        if (this.#hashing === 0) this.#send(leaderId, { _tag: "Wanted", isFirst: true, isWaiting: true })
+      }
+    })
     this.#hadNews = !parts.verdict.isClean
   }
 
-  report(): Pick<Status, "comparison"> {
-    return { comparison: this.#parts.verdict.result }
+  report(): Pick<Status, "comparison" | "awaitsComparison"> {
+    return { comparison: this.#parts.verdict.result, ...(this.#trial.isWaiting && { awaitsComparison: true }) }
   }
 
   get hashingSeconds(): number {
@@ -114,6 +127,7 @@ export class Comparisons implements NodePart {
     const loop = Effect.gen({ self: this }, function*() {
       this.#running = { fork: yield* FiberSet.makeRuntime(), visit: this.#parts.applier.visit }
       yield* Effect.forkScoped(this.#rounds.timer.run)
+      yield* Effect.forkScoped(this.#trial.timer.run)
       return yield* this.#schedule.timer.run
     })
     return [loop.pipe(Effect.scoped, Effect.annotateLogs({ node: id }))]
@@ -122,6 +136,7 @@ export class Comparisons implements NodePart {
   /** Called after each turn. */
   observe(state: NodeState): void {
     this.#schedule.observe(state)
+    this.#trial.observe(state)
   }
 
   #receive(from: NodeId, encoded: EncodedNote): void {
@@ -159,7 +174,7 @@ export class Comparisons implements NodePart {
   #onNote(from: NodeId, note: Note): void {
     switch (note._tag) {
       case "Wanted":
-        return this.#onWanted(from, note.isFirst)
+        return this.#onWanted(from, note)
       case "Begun":
         return this.#onBegun(from, note.round)
       case "Hashed":
@@ -169,7 +184,8 @@ export class Comparisons implements NodePart {
     }
   }
 
-  #onWanted(from: NodeId, isFirst: boolean): void {
+  #onWanted(from: NodeId, { isFirst, isWaiting }: Extract<Note, { readonly _tag: "Wanted" }>): void {
+    if (isWaiting && isLeader(this.#parts.state())) return this.#rounds.hurryFor(from)
     if (this.#rounds.isRunning) return
     // A diverged server has restarted, perhaps after its repair.
     this.#schedule.onWanted(isFirst && this.#suspects.delete(from))
@@ -184,7 +200,7 @@ export class Comparisons implements NodePart {
       const isFit = isExact && round.index >= state.aheadIndex && !mustMove(state) && this.#hashing < hashingMax
       if (!isFit) return Effect.sync(() => this.#report(leaderId, round, abstention))
       this.#hashing++
-      return Effect.map(this.#hashes.capture(this.#parts.hashing, round.isThorough), (copies) => {
+      return Effect.map(this.#hashes.capture(this.#parts.hashing, round.isThorough, round.mixed), (copies) => {
         const hashing = this.#parts.copyWork.run("the comparison of states", this.#hashes.hash(copies))
         this.#running?.fork(Effect.map(hashing, (hashed = stopped) => {
           this.#hashing--
@@ -207,7 +223,8 @@ export class Comparisons implements NodePart {
     )
     const report: Report = { ...hashed, id: state.id, diverged, mayReplace }
     this.#phase = { _tag: "Reported", round, report, judged: 0 }
-    this.#send(leaderId, { _tag: "Hashed", round, report: { ...report, runtime: Runtime.current() } })
+    const about = { runtime: Runtime.current(), seniority: this.#trial.seniority }
+    this.#send(leaderId, { _tag: "Hashed", round, report: { ...report, ...about } })
   }
 
   /** True if this server would take the leader's snapshot, but its last attempt has ended. */
@@ -222,16 +239,22 @@ export class Comparisons implements NodePart {
     const nowMs = this.#parts.now()
     const reported = lastReported(this.#phase)
     if (reported === undefined || order(round, reported.round) !== 0 || reports.length <= reported.judged) return
-    const isOwn = (report: Report): boolean => Equal.equals(Struct.omit(report, ["runtime"]), reported.report)
+    const isOwn = (report: Report): boolean =>
+      Equal.equals(Struct.omit(report, ["runtime", "seniority"]), reported.report)
     // The round may have ended without this server, or with the report of its previous process.
     if (reported.report.hashes.length === 0 || !reports.some(isOwn)) return
     reported.judged = reports.length
-    this.#schedule.onEnded(reports.map(({ costMs }) => costMs))
+    const hasTrial = reports.some(({ seniority }) => seniority?.isOnTrial)
+    this.#schedule.onEnded(reports.map(({ costMs }) => costMs), hasTrial)
     const { index, term } = round
     const results = judge(state.configuration.latest, index, reports)
     const own = results.get(state.id)
     if (own !== undefined) {
-      const accept = this.#parts.verdict.accept(own, Runtime.describeMixed(state.id, reports))
+      const suspicion = this.#trial.onJudged(reported.report, reports, own)
+      const accept = this.#parts.verdict.accept(
+        { ...own, ...(suspicion && { suspicion }) },
+        Runtime.describeMixed(state.id, reports)
+      )
       const givesUp = !this.#hasGivenUp && this.#staysReordered(leaderId, reports)
       this.#hasGivenUp ||= givesUp
       this.#running?.fork(givesUp ? Effect.andThen(accept, Effect.annotateLogs(keepsOrder, { index })) : accept)

@@ -10,10 +10,10 @@ import { listPeers, needsSnapshot, type NodeState } from "../../../domain/NodeSt
 import { jsonBytes } from "../../machine/encoding/SchemaNotes.ts"
 import type { StateHashing } from "../../machine/interface/StateHashing.ts"
 import {
+  adviceFor,
   Difference,
-  disputeAdvice,
+  disputedText,
   divergedText,
-  repairAdvice,
   type StateComparison
 } from "../../status/StateComparison.ts"
 import type { Storage } from "../../Storage.ts"
@@ -21,11 +21,17 @@ import type { Storage } from "../../Storage.ts"
 type Notes = Storage["Service"]["verdictNotes"]
 type Differences = ReadonlyArray<Difference>
 
-const format = jsonBytes(Schema.Struct({ diverged: Schema.Array(Difference) }))
+const Stored = Schema.Struct({ diverged: Schema.Array(Difference), suspicion: Schema.optionalKey(Schema.String) })
+type Stored = typeof Stored.Type
+
+const format = jsonBytes(Stored)
+
+const readStored = <E>(read: Effect.Effect<Uint8Array | undefined, E>): Effect.Effect<Stored, unknown> =>
+  Effect.flatMap(read, (bytes) => Effect.try(() => bytes === undefined ? { diverged: [] } : format.decode(bytes)))
 
 /** Reads a stored verdict. */
 export const readVerdict = <E>(read: Effect.Effect<Uint8Array | undefined, E>): Effect.Effect<Differences, unknown> =>
-  Effect.flatMap(read, (bytes) => Effect.try(() => bytes === undefined ? [] : format.decode(bytes).diverged))
+  Effect.map(readStored(read), ({ diverged }) => diverged)
 
 type Standing =
   | { readonly _tag: "Uncompared" }
@@ -36,9 +42,11 @@ type Standing =
 const isClean = (result: StateComparison | undefined): boolean =>
   result === undefined || result.diverged.length + result.disputed.length === 0
 
-const lines = {
-  diverged: `${divergedText}, so it has stopped serving; ${repairAdvice}`,
-  disputed: `the states of the servers differ, and no majority agrees; ${disputeAdvice}`
+const findings = { diverged: `${divergedText}, so it has stopped serving`, disputed: disputedText }
+
+const toStored = (result: StateComparison | undefined): Stored => {
+  const { diverged = [], suspicion } = result ?? {}
+  return { diverged, ...(diverged.length > 0 && suspicion !== undefined && { suspicion }) }
 }
 
 /** Logs the changes of this server's result. */
@@ -47,7 +55,8 @@ const announce = Effect.fnUntraced(
     for (const kind of ["diverged", "disputed"] as const) {
       for (const difference of after?.[kind] ?? []) {
         if (before?.[kind].some(({ machine }) => machine === difference.machine)) continue
-        yield* Effect.annotateLogs(Effect.logError(hint ? `${lines[kind]}. ${hint}` : lines[kind]), difference)
+        const line = `${findings[kind]}; ${adviceFor(kind, after?.suspicion)}`
+        yield* Effect.annotateLogs(Effect.logError(hint ? `${line}. ${hint}` : line), difference)
       }
     }
     if (isClean(after) && !isClean(before)) yield* Effect.logInfo("this server's state no longer differs")
@@ -59,7 +68,7 @@ export class OwnVerdict {
   readonly #writing = Semaphore.makeUnsafe(1)
   #standing: Standing = { _tag: "Uncompared" }
   /** The content of the latest write, or `undefined` after a failure. */
-  #stored: Differences | undefined = []
+  #stored: Stored | undefined = { diverged: [] }
 
   constructor(notes: Notes) {
     this.#notes = notes
@@ -82,26 +91,31 @@ export class OwnVerdict {
    * state is gone, or if no comparison could lift it.
    */
   recall(state: NodeState, hashing: StateHashing | undefined): Effect.Effect<NodeState> {
-    return Effect.flatMap(this.#read(), (diverged) => {
-      this.#stored = diverged
+    return Effect.flatMap(this.#read(), (stored) => {
+      this.#stored = stored
       const canCompare = hashing !== undefined && state.settings.compareIntervalMs > 0 && listPeers(state).length > 0
-      if (diverged === undefined || diverged.length === 0 || !canCompare || needsSnapshot(state)) {
+      if (stored === undefined || stored.diverged.length === 0 || !canCompare || needsSnapshot(state)) {
         return Effect.as(this.#store(), state)
       }
-      this.#standing = { _tag: "Remembered", result: { index: 0, diverged, disputed: [] } }
+      this.#standing = { _tag: "Remembered", result: { index: 0, ...stored, disputed: [] } }
       return Effect.as(announce(undefined, this.result), { ...state, diverged: [state.id] })
     }).pipe(Effect.annotateLogs({ node: state.id }))
   }
 
   /** Takes the result at once, and returns the work that logs and stores it. */
-  accept(result: StateComparison, hint?: string): Effect.Effect<void> {
+  accept(given: StateComparison, hint?: string): Effect.Effect<void> {
     const before = this.result
+    // Later restarts say nothing about the cause of a divergence.
+    const isKnown = before !== undefined && before.diverged.length > 0 && given.diverged.length > 0
+    const result = isKnown
+      ? { index: given.index, disputed: given.disputed, ...toStored({ ...before, diverged: given.diverged }) }
+      : given
     this.#standing = { _tag: "Compared", result }
     return Effect.andThen(announce(before, result, hint), this.#store())
   }
 
-  #read(): Effect.Effect<Differences | undefined> {
-    return readVerdict(this.#notes?.read ?? Effect.undefined).pipe(
+  #read(): Effect.Effect<Stored | undefined> {
+    return readStored(this.#notes?.read ?? Effect.undefined).pipe(
       Effect.catch(() =>
         Effect.as(Effect.logWarning("cannot read the verdict of the last comparison, so it is dropped"), undefined)
       )
@@ -110,10 +124,10 @@ export class OwnVerdict {
 
   #store(): Effect.Effect<void> {
     const notes = this.#notes
-    const latest = (): Differences => this.result?.diverged ?? []
+    const latest = (): Stored => toStored(this.result)
     if (notes === undefined || Equal.equals(latest(), this.#stored)) return Effect.void
     this.#stored = latest()
-    const write = Effect.suspend(() => notes.write(format.encode({ diverged: latest() })))
+    const write = Effect.suspend(() => notes.write(format.encode(latest())))
     return Effect.catch(this.#writing.withPermit(write), ({ message }) => {
       this.#stored = undefined
       return Effect.logWarning(`cannot store the verdict of a comparison, and tries again after the next: ${message}`)

@@ -1,7 +1,7 @@
 /** Hashes copies of the machines' states in slices, and accounts for the time that this takes. */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
-import { comparable, type StateHashing } from "../../machine/interface/StateHashing.ts"
+import { comparable, type PresentValues, type StateHashing } from "../../machine/interface/StateHashing.ts"
 import * as Background from "../../scheduling/Background.ts"
 import type { MachineHash } from "./ComparisonVerdict.ts"
 
@@ -19,6 +19,7 @@ export interface Copy {
   readonly version: string
   readonly exact: Stream.Stream<Uint8Array>
   readonly sorted: Stream.Stream<Uint8Array> | undefined
+  readonly present?: PresentValues | undefined
 }
 
 const sliceBytes = 256 << 10
@@ -37,6 +38,10 @@ const newHash = () => process.getBuiltinModule("node:crypto").createHash("sha256
 
 export const digestOf = (text: string): string => newHash().update(text).digest("base64url")
 
+/** The server is then compared only with those that have its schemas. */
+const orAbstain = <A>(work: Effect.Effect<A>): Effect.Effect<A | undefined> =>
+  Effect.catchDefect(work, () => Effect.undefined)
+
 export class StateHashes {
   readonly #now: () => number
   readonly #lastApplied: () => number
@@ -51,15 +56,22 @@ export class StateHashes {
     this.#now = now
   }
 
-  /** Copies the states. Must run in the apply loop. */
-  capture(hashing: StateHashing | undefined, isThorough: boolean): Effect.Effect<ReadonlyArray<Copy>> {
+  /** Copies the states. Must run in the apply loop. The servers' schemas differ for `mixed`. */
+  capture(
+    hashing: StateHashing | undefined,
+    isThorough: boolean,
+    mixed: ReadonlyArray<string> = []
+  ): Effect.Effect<ReadonlyArray<Copy>> {
     return Effect.gen({ self: this }, function*() {
       const beganMs = this.#now()
       const copies: Array<Copy> = []
       const safely = Effect.catchDefect((defect) => Effect.succeed(Stream.die(defect)))
-      for (const [machine, { capture, captureSorted, version }] of comparable(hashing)) {
+      for (const [machine, { capture, capturePresent, captureSorted, version }] of comparable(hashing)) {
         const sorted = isThorough && captureSorted !== undefined ? yield* safely(captureSorted) : undefined
-        copies.push({ machine, version, exact: yield* safely(capture), sorted })
+        const present = mixed.includes(machine) && capturePresent !== undefined
+          ? yield* orAbstain(capturePresent)
+          : undefined
+        copies.push({ machine, version, exact: yield* safely(capture), sorted, present })
       }
       this.spentMs += this.#now() - beganMs
       return copies
@@ -82,12 +94,14 @@ export class StateHashes {
     })
   }
 
-  #hashCopy({ exact, machine, sorted, version }: Copy): Effect.Effect<ReadonlyArray<MachineHash>> {
+  #hashCopy({ exact, machine, present, sorted, version }: Copy): Effect.Effect<ReadonlyArray<MachineHash>> {
     return Effect.gen({ self: this }, function*() {
       const hash = yield* Effect.annotateLogs(this.#digest(exact), { machine })
       const content = sorted === undefined ? hash : yield* this.#digest(sorted)
       this.#failing.delete(machine)
-      return [{ machine, version: digestOf(version), exact: hash, content }]
+      const hashes: MachineHash = { machine, version: digestOf(version), exact: hash, content }
+      const values = present && (yield* orAbstain(this.#digest(present.content)))
+      return [present && values ? { ...hashes, present: { outline: present.outline, values } } : hashes]
     }).pipe(Effect.catchDefect((defect) => {
       if (this.#failing.has(machine)) return Effect.succeed([])
       this.#failing.add(machine)

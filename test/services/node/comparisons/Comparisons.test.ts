@@ -229,11 +229,14 @@ describe("comparisons", () => {
 
   const mixed = byNode((id) => letters(id, id === "n3" ? Schema.NullOr(Schema.Boolean) : Schema.Boolean).layer)
   it.effect(
-    "leave out a server with another schema",
+    "cover a server whose schema has an addition",
     inCluster({ stateMachine: mixed }, function*(cluster) {
-      yield* Letters.on(cluster.client).propose({ n3: "x" })
+      yield* Letters.on(cluster.client).propose({})
       yield* compared
       yield* assertAgreed(cluster)
+      yield* Letters.on(cluster.client).propose({ n3: "x" })
+      yield* compared
+      assert.deepStrictEqual(yield* alarms(cluster), ["n3 diverged: state machine"])
     })
   )
 

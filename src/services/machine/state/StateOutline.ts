@@ -1,0 +1,116 @@
+/**
+ * Decides whether two schemas give equal states the same sorted tree (`ExactState.sorter`), so that
+ * servers can be compared while one of them has an addition.
+ *
+ * An outline has a form for each place in the schema. A form leaves out the parts that a tree has
+ * only if a handler has put them there: optional fields, and primitive or tagged members of unions.
+ * So two schemas are comparable if the places that both have are of the same form.
+ */
+import * as Result from "effect/Result"
+import * as Schema from "effect/Schema"
+import * as SchemaAST from "effect/SchemaAST"
+import { allParts, describe, listTags, partsOf } from "../encoding/SchemaLayout.ts"
+import { isContainer, typeOf } from "./DeclaredTypes.ts"
+import { isOwnKey } from "./OwnTrees.ts"
+import { isClass } from "./RawValues.ts"
+
+/** Maps a short hash of each place to a short hash of its form. */
+export type StateOutline = Readonly<Record<string, string>>
+
+/** A schema that uses its constants in many places could have millions. */
+const placesMax = 4000
+
+const primitives = new Set<string>(["String", "Number", "Boolean", "BigInt", "Literal", "Enum", "Null", "Undefined"])
+
+const shortHash = (text: string): string =>
+  process.getBuiltinModule("node:crypto").createHash("sha256").update(text).digest("base64url").slice(0, 8)
+
+/** Changes with every part of a schema, on both sides of its transformations. */
+const wholeForm = (ast: SchemaAST.AST): string =>
+  JSON.stringify([
+    describe(Schema.make(ast)),
+    describe(Schema.make(SchemaAST.toType(ast))),
+    allParts(ast).map((part) => [typeOf(part), part.context?.constructorDefault !== undefined])
+  ])
+
+const membersOf = (ast: SchemaAST.AST): ReadonlyArray<SchemaAST.AST> => {
+  if (ast.encoding !== undefined) return [ast]
+  if (ast._tag === "Suspend") return membersOf(ast.thunk())
+  return ast._tag === "Union" ? ast.types.flatMap(membersOf) : [ast]
+}
+
+/** False if a constructor or a snapshot may give the field a value that no handler has set. */
+const staysAbsent = (field: SchemaAST.PropertySignature): boolean => {
+  const { type } = field
+  if (!SchemaAST.isOptional(type) || type.context?.constructorDefault !== undefined || !isOwnKey(field)) return false
+  if (type.encoding === undefined) return true
+  const struct = Schema.make<Schema.Codec<object>>(new SchemaAST.Objects([field], []))
+  const keepsEmpty = (): boolean =>
+    [Schema.decodeSync(struct)({}), Schema.encodeSync(struct)({})].every((one) => Object.keys(one).length === 0)
+  return Result.getOrElse(Result.try(keepsEmpty), () => false)
+}
+
+const fieldsOf = (ast: SchemaAST.AST): SchemaAST.AST => isClass(ast) ? partsOf(ast)[0] ?? ast : ast
+
+class Outliner {
+  readonly forms = new Map<string, string>()
+  /** The enclosing parts with their places, to which a recursive schema returns. */
+  readonly #open = new Map<SchemaAST.AST, string>()
+
+  add(place: string, ast: SchemaAST.AST): void {
+    if (this.forms.size > placesMax) return
+    const others = membersOf(ast).filter(({ _tag, encoding }) => encoding !== undefined || !primitives.has(_tag))
+    const untagged: Array<string> = []
+    for (const member of others) {
+      const tags = listTags(fieldsOf(member)).join()
+      const taken = tags === "" || this.forms.has(`${place}|${tags}`)
+      const name = taken ? `${untagged.length} ${member._tag}` : tags
+      if (taken) untagged.push(name)
+      this.#addMember(`${place}|${name}`, member)
+    }
+    this.forms.set(place, untagged.join())
+  }
+
+  #addMember(place: string, ast: SchemaAST.AST): void {
+    const earlier = this.#open.get(ast)
+    if (earlier !== undefined) return void this.forms.set(place, `as ${earlier}`)
+    this.#open.set(ast, place)
+    this.forms.set(place, `${isClass(ast) ? "class" : typeOf(ast)} ${this.#formOf(place, fieldsOf(ast))}`)
+    this.#open.delete(ast)
+  }
+
+  #formOf(place: string, ast: SchemaAST.AST): string {
+    const isTransparent = ast._tag === "Objects" || ast._tag === "Arrays" || isContainer(ast)
+    if (ast.encoding !== undefined || !isTransparent) return wholeForm(ast)
+    if (ast._tag === "Objects") return this.#structForm(place, ast)
+    const parts = partsOf(ast)
+    for (const [i, part] of parts.entries()) this.add(`${place}[${i}]`, part)
+    if (ast._tag === "Arrays") return JSON.stringify([ast.elements.map(SchemaAST.isOptional), ast.rest.length])
+    // The hashes of the keys decide the order, and even an `undefined` field changes them.
+    return typeOf(ast).startsWith("Hash") ? parts.slice(0, 1).map(wholeForm).join() : ""
+  }
+
+  #structForm(place: string, { indexSignatures, propertySignatures }: SchemaAST.Objects): string {
+    for (const { name, type } of propertySignatures) this.add(`${place}.${JSON.stringify(String(name))}`, type)
+    for (const [i, { type }] of indexSignatures.entries()) this.add(`${place}[${i}]`, type)
+    // A record stores a declared field under another key than an undeclared one.
+    const fixed = propertySignatures.filter((field) => indexSignatures.length > 0 || !staysAbsent(field))
+    return JSON.stringify([
+      fixed.map((field) => [String(field.name), isOwnKey(field) || wholeForm(new SchemaAST.Objects([field], []))])
+        .toSorted(),
+      indexSignatures.map(({ parameter }) => wholeForm(parameter))
+    ])
+  }
+}
+
+/** Outlines of another `context` are never comparable. Returns `undefined` for a huge schema. */
+export const of = (schema: Schema.Constraint, context: string): StateOutline | undefined => {
+  const outliner = new Outliner()
+  outliner.add("state", schema.ast)
+  if (outliner.forms.size > placesMax) return undefined
+  const forms = [["context", context] as const, ...outliner.forms]
+  return Object.fromEntries(forms.map(([place, form]) => [shortHash(place), shortHash(form)]))
+}
+
+export const areComparable = (a: StateOutline, b: StateOutline): boolean =>
+  Object.entries(a).every(([place, form]) => (b[place] ?? form) === form)

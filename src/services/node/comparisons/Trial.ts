@@ -1,0 +1,113 @@
+/**
+ * Treats a restart as the trial of a new program, because no schema shows a changed handler.
+ *
+ * The server is compared before it is ready, and often for some minutes. If it then differs from a
+ * server that has run for longer, its program is the probable cause.
+ */
+import * as Log from "../../../domain/Log.ts"
+import type { NodeId } from "../../../domain/NodeId.ts"
+import { knownLeader, type NodeState } from "../../../domain/NodeState.ts"
+import { type StateComparison, storeName, type Suspicion } from "../../status/StateComparison.ts"
+import * as Timer from "../../time/Timer.ts"
+import { differsIn, findMixed, type Report, type Seniority } from "./ComparisonVerdict.ts"
+
+/** Bounds the wait for the first comparison, because the state may be slow to hash. */
+const waitMsMax = 1500
+
+/** A request may get lost, or meet a round that has begun without this server. */
+const askAgainMs = 100
+
+/** A trial lasts so long after the start, and also while the servers' schemas differ. */
+const trialMs = 600_000
+
+/** Servers whose first agreements are closer have started together. */
+const togetherMs = 1000
+
+const isSenior = (a: Seniority | undefined, b: Seniority | undefined): boolean =>
+  a?.agreedMs !== undefined && b !== undefined && a.agreedMs > (b.agreedMs ?? -Infinity) + togetherMs
+
+interface Parts {
+  readonly now: () => number
+  readonly state: () => NodeState
+  /** True if the server has other members, and a comparable machine with the user's handlers. */
+  readonly hasHandlers: () => boolean
+  readonly isCatchingUp: (state: NodeState) => boolean
+  readonly ask: (leaderId: NodeId) => void
+}
+
+type Wait = { readonly _tag: "CatchingUp" | "Over" } | { readonly _tag: "Asking"; readonly untilMs: number }
+
+export class Trial {
+  readonly #parts: Parts
+  #wait: Wait
+  #endMs: number
+  #isProlonged = false
+  /** Is `undefined` unless this process is known to have had the same state as others. */
+  #agreedAtMs: number | undefined
+  readonly timer: Timer.Timer
+
+  constructor(parts: Parts) {
+    const { log, settings } = parts.state()
+    const isNew = Log.isBlank(log)
+    const isTried = !isNew && settings.compareIntervalMs > 0
+    this.#parts = parts
+    this.#wait = { _tag: isTried ? "CatchingUp" : "Over" }
+    this.#endMs = isTried ? parts.now() + trialMs : -Infinity
+    this.#agreedAtMs = isNew ? parts.now() : undefined
+    this.timer = Timer.make(parts.now, () => this.#onDue())
+  }
+
+  /** True until the first comparison, or until it has taken too long. */
+  get isWaiting(): boolean {
+    return this.#wait._tag !== "Over" && this.#parts.hasHandlers()
+  }
+
+  get seniority(): Seniority {
+    const nowMs = this.#parts.now()
+    return {
+      isOnTrial: (this.#isProlonged || nowMs < this.#endMs) && this.#parts.hasHandlers(),
+      ...(this.#agreedAtMs !== undefined && { agreedMs: Math.round(nowMs - this.#agreedAtMs) })
+    }
+  }
+
+  /** Begins to ask once the server has applied the commands that it has missed. */
+  observe(state: NodeState): void {
+    if (this.#wait._tag !== "CatchingUp" || knownLeader(state) === undefined || this.#parts.isCatchingUp(state)) return
+    const nowMs = this.#parts.now()
+    this.#wait = this.#parts.hasHandlers() ? { _tag: "Asking", untilMs: nowMs + waitMsMax } : { _tag: "Over" }
+    if (this.#wait._tag === "Asking") this.timer.arm(nowMs + 1)
+  }
+
+  #onDue(): void {
+    const nowMs = this.#parts.now()
+    if (this.#wait._tag !== "Asking" || nowMs >= this.#wait.untilMs) return void (this.#wait = { _tag: "Over" })
+    this.timer.arm(nowMs + askAgainMs)
+    const leaderId = knownLeader(this.#parts.state())
+    if (leaderId !== undefined) this.#parts.ask(leaderId)
+  }
+
+  /** Takes the end of a round, and returns the probable cause if this server differs. */
+  onJudged(
+    own: Report,
+    reports: ReadonlyArray<Report>,
+    { disputed, diverged }: StateComparison
+  ): Suspicion | undefined {
+    const others = reports.filter(({ hashes, id }) => id !== own.id && hashes.length > 0)
+    const machines = [...diverged, ...disputed].map(({ machine }) => machine).filter((name) => name !== storeName)
+    const opponents = others.filter((other) =>
+      other.diverged.length === 0 && machines.some((machine) => differsIn(machine, own, other))
+    )
+    const { seniority } = this
+    const isOpposedByNewcomers = opponents.some((other) => other.seniority?.isOnTrial)
+      && opponents.every((other) => isSenior(seniority, other.seniority))
+    // After a restart of all servers none is senior, so that a dispute leaves them ready.
+    const hasFailed = seniority.isOnTrial && !isOpposedByNewcomers
+      && opponents.some((other) => diverged.length > 0 || isSenior(other.seniority, seniority))
+    this.#isProlonged = seniority.isOnTrial && (hasFailed || findMixed(reports).length > 0)
+    if (others.length > 0 && this.#wait._tag === "Asking") this.#wait = { _tag: "Over" }
+    if (machines.length === 0 && others.length > 0) this.#agreedAtMs ??= this.#parts.now()
+    else if (opponents.length > 0 && !isOpposedByNewcomers) this.#agreedAtMs = undefined
+    if (hasFailed) return "OwnProgram"
+    return isOpposedByNewcomers ? "OtherPrograms" : undefined
+  }
+}
