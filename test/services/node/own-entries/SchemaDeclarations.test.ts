@@ -152,12 +152,19 @@ const dueFor = Effect.fnUntraced(function*(program: Program, bytes: Uint8Array, 
   const { format } = yield* Effect.provide(StateMachine.StateMachine, Counter.layer)
   const state = { ...leading().state("n1"), lastApplied: 0, ...given } as LeaderState
   const machine = yield* Effect.provide(StateMachine.StateMachine, program)
+  const declarations = {
+    version: () => 1,
+    level: () => 0,
+    applied: () => format?.command,
+    isUnsure: () => false,
+    decode: () => undefined
+  }
   const parts = {
-    machine,
+    machine: machine.format ? { ...machine, nodeHooks: { ...machine.nodeHooks, declarations } } : machine,
     now: () => 0,
     state: () => state,
     transport: { supportedMachines: () => new Map() },
-    schemas: { guard: machine.format && { version: 1, declared: format?.command } }
+    schemas: {}
   }
   return new SchemaDeclarations(parts as never).entriesDue(state, [{ requestId: 1, bytes, sequenced: undefined }])
 })
