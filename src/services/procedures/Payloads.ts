@@ -1,5 +1,8 @@
 /** Constructs payloads as Effect's `RpcClient` does. */
+import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as Fiber from "effect/Fiber"
 import * as Schema from "effect/Schema"
 import type * as SchemaAST from "effect/SchemaAST"
 import * as SchemaIssue from "effect/SchemaIssue"
@@ -21,20 +24,31 @@ const refuse = (problem: string): Effect.Effect<never, MachineError> =>
  * Returns `undefined` for the usual payload, whose encoding does all that `make` would. A check of
  * the whole payload needs `make`, because the encoding also shows it the tag.
  */
+/** Stands for a payload that its checks refuse once it has the field `_tag`. */
+const hasCountedTag = Symbol()
+
 export const constructorOf = (procedure: Procedure): Constructor | undefined => {
   const { _tag, payloadSchema } = procedure
   const { ast } = payloadSchema
   if (ast.checks === undefined && !allParts(ast).some(isConstructed)) return undefined
   const isRequest = ast.checks && Schema.is(requestOf(procedure))
-  // Runs at the call, so that a retry of its effect repeats the same defaults, such as an id.
-  return (payload) => {
-    try {
-      const made = payloadSchema.make({ ...payload })
-      return isRequest?.({ ...made, _tag }) === false ? refuse(countedTag(_tag)) : Effect.succeed(made)
-    } catch (thrown) {
-      const { cause } = Object(thrown)
-      const problem = SchemaIssue.isIssue(cause) ? new Schema.SchemaError(cause).message : describe(thrown)
-      return refuse(`not a payload of ${_tag}: ${problem}`)
+  const construct = (payload: object | undefined): Effect.Effect<object | void | typeof hasCountedTag, unknown> =>
+    Effect.map(
+      Effect.suspend(() => payloadSchema.makeEffect({ ...payload })),
+      (made) => isRequest?.({ ...made, _tag }) === false ? hasCountedTag : made
+    )
+  const finish = (exit: Exit.Exit<object | void | typeof hasCountedTag, unknown>): ReturnType<Constructor> => {
+    if (Exit.isSuccess(exit)) {
+      return exit.value === hasCountedTag
+        ? refuse(countedTag(_tag))
+        : Effect.succeed(exit.value)
     }
+    const error = Cause.squash(exit.cause)
+    // An asynchronous default goes on in its fiber, whose result every retry gets.
+    if (Cause.isAsyncFiberError(error)) return Effect.flatMap(Fiber.await(error.fiber as Fiber.Fiber<object>), finish)
+    const problem = SchemaIssue.isIssue(error) ? new Schema.SchemaError(error).message : describe(error)
+    return refuse(`not a payload of ${_tag}: ${problem}`)
   }
+  // Runs at the call, so that a retry of its effect repeats the same defaults, such as an id.
+  return (payload) => finish(Effect.runSyncExit(construct(payload)))
 }

@@ -132,6 +132,15 @@ it.effect("a repeated call keeps its defaults, so that a handler can recognize i
     assert.strictEqual(yield* call, yield* call)
   }))
 
+it.effect("a call waits for an asynchronous default, and repeats its value", () =>
+  Effect.gen(function*() {
+    let next = 7
+    const id = Schema.optional(Schema.Int).pipe(Schema.withConstructorDefault(Effect.promise(async () => next++)))
+    const call = (yield* echoing(Schema.Struct({ id }))).Put({})
+    for (const reply of [yield* call, yield* call]) assert.include(reply, `"id":7`)
+    assert.strictEqual(next, 8)
+  }))
+
 it.effect("a check that throws gives a typed error, also beside a default", () =>
   Effect.gen(function*() {
     const url = Schema.String.check(Schema.makeFilter((text) => new URL(text).protocol === "https:"))
