@@ -16,7 +16,19 @@ export interface UnstableKey {
   readonly isCertain: boolean
 }
 
-const withoutHash = /^effect\/schema\/(URL|URLSearchParams|Error|File|FormData)$/
+const withoutHash =
+  /^effect\/(?:schema|http)\/(URL|URLSearchParams|Error|File|FormData|Headers|Cookies?|PersistedFile)$/
+
+const cryptoKeys = /^effect\/crypto\/(\w+Key)$/
+
+/** `Schema.Defect` decodes to errors. It has no name, but one transformation for each set of options. */
+const isDefect = ({ _tag, encoding }: SchemaAST.AST): boolean =>
+  _tag === "Unknown" && encoding !== undefined &&
+  [false, true].some((includeStack) =>
+    [false, true].some((excludeCause) =>
+      Schema.Defect({ includeStack, excludeCause }).ast.encoding?.[0].transformation === encoding[0].transformation
+    )
+  )
 
 /** Effect's network types have hashes of their own, but their schemas have only a name. */
 const networkTypes =
@@ -42,7 +54,8 @@ const typesIn = (given: SchemaAST.AST, seen: Set<SchemaAST.AST>): ReadonlyArray<
   if (seen.has(ast)) return []
   seen.add(ast)
   const id = findRepresentation(ast)?.id ?? ""
-  const builtIn = withoutHash.exec(id)?.[1]
+  const builtIn = (withoutHash.exec(id) ?? cryptoKeys.exec(id))?.[1]
+  if (isDefect(ast)) return [{ text: "Schema.Defect", isCertain: true }]
   if (builtIn !== undefined) return [{ text: `the class ${builtIn}`, isCertain: true }]
   if (ast._tag !== "Declaration" || id.startsWith("effect/")) return partsOf(ast).flatMap((part) => typesIn(part, seen))
   const type = findClass(ast)
@@ -51,9 +64,12 @@ const typesIn = (given: SchemaAST.AST, seen: Set<SchemaAST.AST>): ReadonlyArray<
   return Hash.isHash(type.prototype) ? [] : [{ text: `the class ${name}`, isCertain: true }]
 }
 
+const kindOf = (ast: SchemaAST.AST): string | undefined =>
+  /^effect\/schema\/(HashMap|HashSet)$/.exec(findRepresentation(ast)?.id ?? "")?.[1]
+
 /** Lists the unstable types in the keys of a `HashMap` or `HashSet`, and none for other schemas. */
 export const ofCollection = memoize((ast: SchemaAST.AST): ReadonlyArray<UnstableKey> => {
-  const kind = /^effect\/schema\/(HashMap|HashSet)$/.exec(findRepresentation(ast)?.id ?? "")?.[1]
+  const kind = kindOf(ast)
   const [key] = partsOf(ast)
   if (kind === undefined || key === undefined) return []
   return typesIn(key, new Set()).map(({ isCertain, text }) => ({
@@ -61,6 +77,10 @@ export const ofCollection = memoize((ast: SchemaAST.AST): ReadonlyArray<Unstable
     text: `a ${kind} with ${text} in its keys`
   }))
 })
+
+/** True if a schema has a `HashMap` or `HashSet`, whatever its keys are. */
+export const hasCollection = ({ ast }: Schema.Constraint): boolean =>
+  allParts(ast).some((one) => kindOf(one) !== undefined)
 
 export const areIn = ({ ast }: Schema.Constraint): boolean => allParts(ast).some((one) => ofCollection(one).length > 0)
 

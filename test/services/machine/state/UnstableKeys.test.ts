@@ -1,4 +1,5 @@
 import { assert, it } from "@effect/vitest"
+import * as Aead from "effect/crypto/Aead"
 import * as Hash from "effect/Hash"
 import * as HashSet from "effect/HashSet"
 import * as Schema from "effect/Schema"
@@ -25,6 +26,15 @@ it("a key is unstable if any part is an instance without a hash of its own", () 
   }
   assert.isFalse(isCertain(Schema.instanceOf(AbortController)))
   assert.instanceOf(new Seat({ n: 1 }), Seat)
+})
+
+it("headers, cookies, defects and cryptographic keys are unstable, but other JSON is not", () => {
+  const defect = Schema.Defect({ includeStack: true }).annotate({ title: "cause" })
+  const others = [Schema.Headers, Schema.Cookies, Schema.Cookie, Schema.AeadKey(Aead.aes256Gcm)]
+  for (const key of [Schema.Defect(), Schema.Cause(Schema.Int, defect), ...others]) assert.isTrue(isCertain(key))
+  for (const key of [Schema.Unknown, Schema.fromJsonString(Schema.Unknown), Schema.UrlParams]) {
+    assert.isUndefined(isCertain(key))
+  }
 })
 
 it("sorted bytes don't depend on the hashes of a process", () => {
