@@ -7,6 +7,7 @@ import type { EntryId } from "../../domain/Entry.ts"
 import { AmbientValues } from "../../services/machine/audit/AmbientValues.ts"
 import { elsewheres } from "../../services/machine/audit/StateAudit.ts"
 import * as CommandLevels from "../../services/machine/compatibility/CommandLevels.ts"
+import { conversionFor } from "../../services/machine/compatibility/UpgradeAdvice.ts"
 import { describe } from "../../services/machine/encoding/Reply.ts"
 import * as SchemaChanges from "../../services/machine/encoding/SchemaChanges.ts"
 import * as SchemaLayout from "../../services/machine/encoding/SchemaLayout.ts"
@@ -38,7 +39,7 @@ export const properties = {
 } as const
 
 export const useUpgrade =
-  "Keep the previous machine unchanged in your program, and deploy upgrade(previous, next, { state, command })"
+  "Keep the previous machine unchanged in your program, and deploy upgrade(previous, next) with its conversions"
 
 /** One version of a machine, as the previous program and the next one define it. */
 export interface Twins {
@@ -150,13 +151,15 @@ export const checkSameRules = (twins: Twins, state: unknown, bytes: Uint8Array, 
 }
 
 /** Runs a conversion with the clocks and the luck of several servers. */
-const checkPure = (name: string, { version }: Definition, old: unknown, convert: () => string): void => {
+const checkPure = (name: string, to: Definition, old: unknown, convert: () => string): void => {
   const servers = [undefined, ...elsewheres(0)].map((elsewhere) => new AmbientValues(elsewhere))
   const outcomes = new Set(servers.map((ambient) => ambient.during(() => attempted(convert))))
   const readings = [...servers[0]?.readings.values() ?? []]
   demand(outcomes.size === 1, properties.pure, () =>
     [
-      `the function ${name} of the upgrade to version ${version} has different results for ${lineOf(old)}`,
+      `the function ${conversionFor(to, name)} of the upgrade to version ${to.version} has different results for ${
+        lineOf(old)
+      }`,
       ...readings.map(({ place, source }) => `It calls ${source}()${place === undefined ? "" : ` at ${place}`}`),
       "Every server runs it, so use only its argument. Set times and random values by a command after the switch"
     ].join("\n"))
@@ -196,7 +199,9 @@ export const checkCommandConversion = (
   attempted(convert, (error) =>
     demand(!isBug(isRefusal, error), properties.converts, () =>
       [
-        `the function command of the upgrade to version ${to.version} throws ${describe(error)}`,
+        `the function ${conversionFor(to, "command")} of the upgrade to version ${to.version} throws ${
+          describe(error)
+        }`,
         `command: ${lineOf(old)}`,
         `Fix the function. ${ifOnPurpose}`
       ].join("\n")))
@@ -242,6 +247,6 @@ export const checkKnown = (from: Definition, to: Definition, state: unknown, byt
     properties.known,
     () =>
       `version ${from.version} ignores ${lineOf(from.codecs.command.decode(bytes))}, and its caller sees a success\n`
-      + "Let the function isKnown of the upgrade return false for it"
+      + "Let the function isKnown return false for it"
   )
 }

@@ -8,6 +8,7 @@ import { commandIn } from "../encoding/SchemaNotes.ts"
 import type { Service } from "./MachineService.ts"
 import { userOf } from "./MemoryUse.ts"
 import type { Declarations, Hosted, HostedMachines } from "./NodeHooks.ts"
+import type { VersionSchema } from "./VersionSchemas.ts"
 
 /** Describes a machine that has the whole log and the whole snapshot. */
 export const alone = (machine: Service): Hosted => ({
@@ -31,6 +32,10 @@ export const hostedBy = (machine: Service): HostedMachines => {
   const only = alone(machine)
   return { all: [only], find: () => only, requestIn: identity }
 }
+
+/** Returns the program's newest version of a machine, if it has schemas. */
+export const newestOf = (hosted: Hosted | undefined): VersionSchema | undefined =>
+  hosted?.machine.nodeHooks?.versionSchemas?.all.at(-1)
 
 /** Returns the last layout that the log declares after the applied entries, if there is one. */
 export const unappliedLayout = (

@@ -40,7 +40,10 @@ export const definitionsOf = (machine: unknown): Chain | undefined => Reflect.ge
 export const chainOf = (machine: object): Chain => {
   const chain = definitionsOf(machine)
   if (chain !== undefined) return chain
-  throw new TypeError("upgrade needs two results of StateMachine.make: the previous version, and then the next one")
+  throw new TypeError(
+    "upgrade needs two results of StateMachine.make or of implement: the previous version, and then the next one. "
+      + "For plain objects, use upgrade of titan-raft/promise"
+  )
 }
 
 /** Returns the versions of two machines as one chain, or throws a `TypeError`. */

@@ -9,7 +9,9 @@ import * as Effect from "effect/Effect"
 import type { LogIndex } from "../../../domain/Entry.ts"
 import { refusing } from "../../machine/compatibility/StartupCheck.ts"
 import { refused } from "../../machine/compatibility/StateRestoring.ts"
+import * as UpgradeAdvice from "../../machine/compatibility/UpgradeAdvice.ts"
 import { isFailure } from "../../machine/encoding/Reply.ts"
+import { hostedBy, newestOf } from "../../machine/interface/HostedMachines.ts"
 import { comparable } from "../../machine/interface/StateHashing.ts"
 import type { StateMachine } from "../../StateMachine.ts"
 import { unnamed } from "../../status/StateComparison.ts"
@@ -55,14 +57,18 @@ export const findExpected = Effect.fnUntraced(function*(
   return { ...note, results, path: checksumNotes.path }
 }, Effect.catch(() => Effect.as(unreadable, undefined)))
 
-const adviceFor = (path: string): string =>
-  "Either apply has changed, or it or a schema is not a pure function. Start the version of the program that ran here last, and "
-  + "deploy a new rule with StateMachine.upgrade(previous, next), or upgrade of titan-raft/promise for plain objects. "
-  + `To accept the difference, which may undo acknowledged commands, run this and start again: rm ${shellWord(path)}`
+const adviceFor = (machine: Machine, name: string, path: string): string => {
+  const hosted = hostedBy(machine).all.find((one) => (one.name || unnamed) === name)
+  const call = UpgradeAdvice.callFor(newestOf(hosted))
+  return "Either apply has changed, or it or a schema is not a pure function. Start the version of the program that ran "
+    + `here last${call === undefined ? "" : `, and deploy a new rule with ${call}`}. `
+    + `To accept the difference, which may undo acknowledged commands, run this and start again: rm ${shellWord(path)}`
+}
 
 const report = (
-  { engine, path, runtime }: Expected,
+  { engine, runtime }: Expected,
   found: string,
+  advice: string,
   instability: string | undefined
 ): Effect.Effect<void, StorageError> => {
   const problem = runtime === Runtime.current()
@@ -71,7 +77,7 @@ const report = (
   if (instability !== undefined) return Effect.logWarning(`${problem}. The machine starts, because ${instability}`)
   // `apply` may have kept the text of an error, so a difference under another V8 proves nothing.
   return engine === Checksums.engine()
-    ? Effect.fail(refused(problem, adviceFor(path)))
+    ? Effect.fail(refused(problem, advice))
     : Effect.logWarning(`${problem}. This server starts, because the cause may be its other version of Node`)
 }
 
@@ -110,7 +116,8 @@ export const run = Effect.fnUntraced(function*(
       const instability = comparable(stateHashing).get(name)?.replay?.()?.instability
       const subject = name === unnamed ? "the state machine" : `the state machine ${name}`
       const range = `entries ${base.index + 1} to ${at.index}`
-      return report(expected, `${subject} computes ${what} from ${range} than before this server stopped`, instability)
+      const problem = `${subject} computes ${what} from ${range} than before this server stopped`
+      return report(expected, problem, adviceFor(machine, name, expected.path), instability)
     })
   let states = Checksums.noStates
   if (expected.states.index > base.index) {

@@ -5,19 +5,19 @@ import { listPeers } from "../../../domain/NodeState.ts"
 import { SettingsError } from "../../errors/RaftErrors.ts"
 import * as SharedParts from "../../machine/compatibility/SharedParts.ts"
 import { refused } from "../../machine/compatibility/StateRestoring.ts"
+import * as UpgradeAdvice from "../../machine/compatibility/UpgradeAdvice.ts"
 import { levelIn } from "../../machine/encoding/NamedRequests.ts"
-import { hostedBy } from "../../machine/interface/HostedMachines.ts"
+import { hostedBy, newestOf } from "../../machine/interface/HostedMachines.ts"
 import type { Hosted } from "../../machine/interface/NodeHooks.ts"
 import { announcedName, versionedIn } from "../../machine/interface/UpgradeTargets.ts"
-import * as KeyedCommands from "../../machine/keys/KeyedCommands.ts"
 import type { StorageError } from "../../Storage.ts"
 import type { NodeBase } from "../NodePart.ts"
 
 const waitMsMax = 2000
 
-const explain = (name: string, version: number): string =>
+const explain = (name: string, version: number, options: string): string =>
   `until all servers have version ${version} of the state machine${name && ` "${name}"`}, this program's commands ` +
-  `fail as not applied. If that version adds no command, add "isKnown: () => true" to the options of upgrade. ` +
+  `fail as not applied. If that version adds no command, add "isKnown: () => true" to the options of ${options}. ` +
   "Otherwise let isKnown return false for the new commands"
 
 /** Returns true if more peers may announce their programs soon. */
@@ -25,12 +25,12 @@ const areCalling = ({ now, transport }: NodeBase, untilMs: number): Effect.Effec
   // A peer is also "Unreachable" while the first call to it is under way.
   Effect.map(transport.contacts, (all) => now() < untilMs && all.some(({ problem }) => problem === "Unreachable"))
 
-const adviceFor = ({ machine: { nodeHooks } }: Hosted, version: number): string => {
+const adviceFor = (hosted: Hosted, version: number): string => {
   const atOnce = "While you develop, stop all servers before you start the new program"
-  if (nodeHooks?.versions === undefined) return `Start this server with its former program. ${atOnce}`
-  const isMachine = nodeHooks.versionSchemas?.all.some(({ schemas }) => KeyedCommands.rule in schemas) === true
+  const call = UpgradeAdvice.callFor(newestOf(hosted))
+  if (call === undefined) return `Start this server with its former program. ${atOnce}`
   return `Start this server with its former program. Then make the change in a copy with "version: ${version + 1}", `
-    + `and serve ${isMachine ? "Machine" : "StateMachine"}.upgrade(previous, next) (docs/change-machines.md). `
+    + `and serve ${call} (docs/change-machines.md). `
     + `Leave the schemas of version ${version} as they were, including the constants that both versions use. ${atOnce}`
 }
 
@@ -69,6 +69,8 @@ const checkIsKnown = Effect.fnUntraced(function*(base: NodeBase, untilMs: number
   for (const { name, versions: { running, withoutIsKnown: version = 0 } } of versionedIn(machine)) {
     if (version <= running()) continue
     while (yield* areCalling(base, untilMs)) yield* Effect.sleep(20)
+    const hosted = hostedBy(machine).all.find((one) => one.name === name)
+    const explanation = explain(name, version, UpgradeAdvice.optionsFor(newestOf(hosted)))
     const announced = transport.supportedMachines()
     const peers = listPeers(state())
     const earlier = peers.filter((peer) => {
@@ -78,11 +80,11 @@ const checkIsKnown = Effect.fnUntraced(function*(base: NodeBase, untilMs: number
       return (machines[announcedName(name)] ?? 1) < version
     })
     if (earlier.length > 0) {
-      const message = `an earlier program runs on ${earlier.join(" ")}, and ${explain(name, version)}`
+      const message = `an earlier program runs on ${earlier.join(" ")}, and ${explanation}`
       return yield* new SettingsError({ message })
     }
     if (peers.every((peer) => announced.has(peer))) continue
-    yield* Effect.annotateLogs(Effect.logWarning(explain(name, version)), { node: id })
+    yield* Effect.annotateLogs(Effect.logWarning(explanation), { node: id })
   }
 })
 
