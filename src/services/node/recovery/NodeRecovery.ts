@@ -54,6 +54,7 @@ export const recover = Effect.fnUntraced(function*(
 ): Effect.fn.Return<Recovered, StorageError> {
   const id = storage.identity.nodeId
   yield* BinaryFormat.check()
+  yield* BinaryFormat.checkHashes(given)
   const stored = yield* storage.recover(options.configuration)
   const first = stored.configuration
   const restore = (stateMachine: StateMachine["Service"]): Effect.Effect<Applier.Restored, StorageError> =>
