@@ -1,10 +1,11 @@
-/** Names the versions of Effect and Node, which may decode a time zone or a URL differently. */
+/** Names the versions of Effect and Node, which may decode or compute differently. */
 import * as Version from "effect/Version"
 import type { Report } from "./ComparisonVerdict.ts"
 
 export const current = (): string => `Effect ${Version.getCurrentVersion()} on Node ${process.versions.node}`
 
-export const mayBeCause = "Another version of Effect or Node may decode the same command differently"
+export const mayBeCause = "Another version of Effect or Node may decode the same command differently, or give "
+  + "another last digit for **, Math.pow, Math.exp, Math.log, Math.sin and the like (docs/machine.md#implement-it)"
 
 /** Returns a sentence on the servers' versions, unless they are known to be the same. */
 export const describeMixed = (ownId: string, given: ReadonlyArray<Report>): string | undefined => {
