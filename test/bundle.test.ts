@@ -121,7 +121,46 @@ require(${JSON.stringify(modules["promise"])})
     }), { tags: "slow" })
 })
 
+/** The machine has the installed Effect, and the server has the copy in the bundle. */
+const withMachine = `
+import { Effect, Result, Schema } from "effect"
+import { Rpc } from "effect/rpc"
+import * as Machine from ${JSON.stringify(modules["Machine"])}
+import * as RaftClientHttp from ${JSON.stringify(modules["RaftClientHttp"])}
+import { serve } from ${JSON.stringify(modules["promise"])}
+
+const url = process.env.TITAN_ENDPOINTS
+const counter = (added) =>
+  Machine.make("counter", {
+    commands: [Rpc.make("Add", { payload: { n: Schema.Int, ...added }, success: Schema.Int })],
+    queries: [Rpc.make("Total", { success: Schema.Int })],
+    event: Schema.Int
+  }).implement({ state: Schema.Int, initial: 0 })({
+    Add: (total, { n }) => Result.succeed({ state: total + n, result: total + n }),
+    Total: (total) => Result.succeed(total)
+  })
+
+// The second release has a field that the log doesn't declare yet.
+for (const machine of [counter({}), counter({ note: Schema.optional(Schema.String) })]) {
+  const titan = await serve({ id: "n1", peers: { n1: url }, directory: "data", machines: { counter: machine } })
+  const { client, layerClient } = machine.definition
+  const total = await client.use((one) => one.Add({ n: 2, note: "a" }))
+    .pipe(Effect.provide(layerClient()), Effect.provide(RaftClientHttp.layer({ endpoints: [url] })), Effect.runPromise)
+  const headers = { "content-type": "application/json" }
+  const answer = await fetch(url + "/v1/machines/counter/Add", { method: "POST", headers, body: '{"n":1}' })
+  console.log(total, await answer.text())
+  await titan.close()
+}
+`
+
 describe("a server of titan-raft/promise", () => {
+  it.live("runs a Machine", () =>
+    Effect.gen(function*() {
+      const folder = yield* emptyFolder
+      symlinkSync(join(root, "node_modules"), join(folder, "node_modules"))
+      assert.strictEqual(yield* runMain(folder, withMachine), "2 3\n5 6\n")
+    }), { tags: "slow" })
+
   it.live(
     "serves metrics of queues and the dashboard after its code was removed from the disk",
     () =>

@@ -6,17 +6,17 @@
  * needs it and all members announce it. Until then, every server can go back to its old program.
  */
 import * as Result from "effect/Result"
-import * as Schema from "effect/Schema"
 import type { NodeId } from "../../../domain/NodeId.ts"
 import { between, type Changes, covers } from "../encoding/SchemaChanges.ts"
 import type { SchemaLayout } from "../encoding/SchemaLayout.ts"
 import { areSame } from "../encoding/SchemaNotes.ts"
 import { UnknownParts } from "../encoding/UnknownParts.ts"
-import { type Codec, codec, isFramed } from "../encoding/ValueCodec.ts"
+import { type Codec, isFramed } from "../encoding/ValueCodec.ts"
 import type { Hosted } from "../interface/NodeHooks.ts"
-import type { AnySchema } from "../interface/VersionSchemas.ts"
+import type { VersionSchema } from "../interface/VersionSchemas.ts"
 import * as AnnouncedLayouts from "./AnnouncedLayouts.ts"
 import * as CommandLevels from "./CommandLevels.ts"
+import * as UndefinedFields from "./UndefinedFields.ts"
 
 /**
  * Returns the layout of a leader that keeps its commands within `agreed`. It has the leader's own
@@ -45,6 +45,7 @@ interface Other {
   readonly knowsAll: boolean
   readonly toOwn: Changes
   readonly misread: string | undefined
+  readonly parts: UnknownParts
   readonly find: (value: unknown) => string | undefined
 }
 
@@ -54,13 +55,13 @@ const compared = (own: SchemaLayout, layout: SchemaLayout): Other => {
   const parts = new UnknownParts(own, layout)
   // A server stops at every command of a layout that it may misread.
   const find: Other["find"] = (value) => misread === undefined ? parts.find(value) : `the new types (${misread})`
-  return { layout, knowsAll: covers(layout, own), toOwn, misread, find }
+  return { layout, knowsAll: covers(layout, own), toOwn, misread, parts, find }
 }
 
 export interface Facts {
   readonly hosted: Hosted
   readonly version: number
-  readonly schema: AnySchema
+  readonly versionSchema: VersionSchema
   readonly own: SchemaLayout
   readonly declared: SchemaLayout
   readonly leader: NodeId
@@ -97,11 +98,22 @@ export class Agreement {
     this.isComplete = this.#declared.knowsAll && this.#others.length === 0 && !this.#knowsLess
   }
 
+  get #encodedCodec(): Codec<unknown> {
+    const { maker, schemas } = this.facts.versionSchema
+    return this.#codec ??= maker.encodedCodec(schemas.command)
+  }
+
+  /** Returns a command without the `undefined` fields that the log or a member lacks, if it has any. */
+  withoutUndefined(command: Uint8Array): Uint8Array | undefined {
+    const readers = [this.#declared, ...this.#others].filter(({ misread }) => misread === undefined)
+    return UndefinedFields.leaveOut(command, this.#encodedCodec, readers.map(({ parts }) => parts))
+  }
+
   /** `isVouched` is true if the command's feature level shows that all members know it. */
   judge(command: Uint8Array, isVouched: boolean): Verdict {
-    const { hosted, leader, own, schema } = this.facts
+    const { hosted, leader, own } = this.facts
     const { content } = CommandLevels.read(command)
-    const { decode, encode } = this.#codec ??= codec(Schema.toEncoded(schema))
+    const { decode, encode } = this.#encodedCodec
     const decoded = isFramed(content) ? Result.try(() => decode(content)) : Result.fail(undefined)
     if (Result.isFailure(decoded)) {
       // Only the servers' guards see inside a packed command, and they need the leader's layout.

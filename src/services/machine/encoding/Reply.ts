@@ -81,6 +81,12 @@ export const unreadableBecause = (reason: string): Uint8Array => new TextEncoder
 
 /** Clients don't resend a command after this reply, because it has a reason. */
 export const refusedBySchema: Uint8Array = unreadableBecause(
+  "the leader's schema refuses this command. Its program has other checks than the client's, or its definition "
+    + "takes no idempotency keys. Give the client and the servers the same schemas"
+)
+
+/** Explains a reply without a reason. Leaders up to 0.6.0 send it in place of `refusedBySchema`. */
+export const withoutReason: Uint8Array = unreadableBecause(
   "the servers cannot read this request. Check the machine's name: one in the option machines needs it, and "
     + "servers with the option stateMachine have no names and no store. Or they run another version of the state machine: "
     + "upgrade all servers before you send new kinds of requests"
@@ -199,7 +205,7 @@ export const read = <V>(
       return Effect.fail(new Malformed({ message: `not applied: ${keyReusedText}`, reason: "KeyReused" }))
     default: {
       if (isTooNew(reply)) return Effect.suspend(() => Effect.fail(readTooNew(reply)))
-      const reason = readMessage(reply[0] === unreadable[0] && reply.length > 1 ? reply : refusedBySchema)
+      const reason = readMessage(reply[0] === unreadable[0] && reply.length > 1 ? reply : withoutReason)
       return Effect.fail(new Malformed({ message: `not applied: ${reason}`, reason: "Unreadable" }))
     }
   }

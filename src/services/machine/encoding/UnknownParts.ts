@@ -57,6 +57,7 @@ export class UnknownParts {
   readonly #from: SchemaLayout
   readonly #to: SchemaLayout
   readonly #covered = new Map<number, boolean>()
+  #isPruning = false
 
   /** The caller must rule out that `to` misreads the values of `from`. */
   constructor(from: SchemaLayout, to: SchemaLayout) {
@@ -67,6 +68,19 @@ export class UnknownParts {
   /** Takes the encoded side of a command. A changed part that can't be entered is unknown. */
   find(command: unknown): string | undefined {
     return below("command", this.#walk(0, 0, command))
+  }
+
+  /**
+   * Deletes the optional fields of a decoded command that are `undefined` and that `to` lacks. The
+   * others stay, because a handler may clear a value for them.
+   */
+  prune(command: unknown): void {
+    this.#isPruning = true
+    try {
+      this.#walk(0, 0, command)
+    } finally {
+      this.#isPruning = false
+    }
   }
 
   #walk(from: number, to: number, given: unknown): Path {
@@ -100,10 +114,10 @@ export class UnknownParts {
     const unknown = first(Object.keys(value), (key) => {
       const field = written.fields.find(({ name }) => name === key)
       if (field !== undefined) {
-        return below(
-          `.${key}`,
-          this.#within(field.node, read.fields.find(({ id }) => id === field.id)?.node, value[key])
-        )
+        const same = read.fields.find(({ id }) => id === field.id)
+        const isPruned = this.#isPruning && same === undefined && field.isOptional && value[key] === undefined
+        if (isPruned && Reflect.deleteProperty(value, key)) return undefined
+        return below(`.${key}`, this.#within(field.node, same?.node, value[key]))
       }
       return first(
         written.rest,

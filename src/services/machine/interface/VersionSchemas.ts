@@ -1,7 +1,7 @@
 /** Shows a node the schemas that a typed machine shares with its clients. */
 import type * as Schema from "effect/Schema"
 import type { Role } from "../../errors/RaftErrors.ts"
-import type { Codec } from "../encoding/ValueCodec.ts"
+import type { Codec, CodecMaker } from "../encoding/ValueCodec.ts"
 import type { RequestKind } from "./Requests.ts"
 
 export type AnySchema = Schema.Codec<unknown, unknown>
@@ -11,8 +11,12 @@ export interface VersionSchema {
   readonly version: number
   readonly schemas: Readonly<Record<"command" | "result" | "query" | "answer", AnySchema>> & {
     readonly event?: AnySchema | undefined
+    /** Only the machines of `make` have it. */
+    readonly state?: AnySchema | undefined
   }
   readonly codecs: { readonly command: Codec<unknown> }
+  /** Makes codecs of these schemas. The node of `titan-raft/promise` has another copy of Effect. */
+  readonly maker: CodecMaker
   readonly conversions?: { readonly isKnown?: ((command: unknown) => boolean) | undefined }
   readonly declared?: () => { readonly roleFor?: (kind: RequestKind, request: Uint8Array) => Role | undefined }
 }

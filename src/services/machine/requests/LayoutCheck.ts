@@ -6,12 +6,13 @@ import * as Equal from "effect/Equal"
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import * as CommandLevels from "../compatibility/CommandLevels.ts"
+import * as UndefinedFields from "../compatibility/UndefinedFields.ts"
 import * as Reply from "../encoding/Reply.ts"
 import * as SchemaChanges from "../encoding/SchemaChanges.ts"
 import { describe, partFor, type SchemaLayout } from "../encoding/SchemaLayout.ts"
 import { messages, type Request } from "../encoding/SubscriptionMessages.ts"
 import { UnknownParts } from "../encoding/UnknownParts.ts"
-import { codec, skipsField } from "../encoding/ValueCodec.ts"
+import type { Codec, CodecMaker } from "../encoding/ValueCodec.ts"
 import * as Layouts from "./Layouts.ts"
 
 /** Returns the reason why these bytes must not be used, if there is one. */
@@ -21,6 +22,8 @@ export interface LayoutCheck {
   /** The server's version. */
   readonly version: number
   readonly request: Check
+  /** Returns the form of a command that passes `request`, if there is one. */
+  readonly fitting: (command: Uint8Array) => Uint8Array | undefined
   /** Checks an encoded result, answer or event. Absent if the client reads all of them. */
   readonly reply: Check | undefined
 }
@@ -38,12 +41,17 @@ interface Direction {
   readonly to: SchemaLayout
   /** The client's schema, which shows the part of `from` that a value uses. */
   readonly schema: Layouts.AnySchema
+  readonly maker: CodecMaker
 }
 
-const checkOf = ({ from, name, schema, to }: Direction, conflict: Conflict, isWriter: boolean): Check | undefined => {
+const checkOf = (
+  { from, maker, name, schema, to }: Direction,
+  conflict: Conflict,
+  isWriter: boolean
+): Check | undefined => {
   const ofAll = conflict(SchemaChanges.between(from, to, name))
   if (ofAll === undefined) return undefined
-  const { decode } = codec(Schema.toEncoded(schema))
+  const { decode } = maker.encodedCodec(schema)
   return (bytes) => {
     try {
       const { layout, root } = partFor(from, decode(CommandLevels.read(bytes).content), isWriter)
@@ -58,7 +66,7 @@ const replyCheck = (replies: Direction): Check | undefined => {
   const changes = SchemaChanges.between(replies.from, replies.to, replies.name)
   if (SchemaChanges.areNone(changes)) return undefined
   const check = checkOf(replies, misread, false)
-  const { decode } = codec(replies.schema)
+  const { decode } = replies.maker.codec(replies.schema)
   return (bytes) => {
     const problem = check?.(bytes)
     try {
@@ -107,9 +115,9 @@ const meansTheSame = (
 }
 
 /** A server would ignore a field that it lacks, while other servers or later programs count it. */
-const additionCheck = ({ from, schema, to }: Direction): Check | undefined => {
+const additionCheck = ({ from, maker, schema, to }: Direction): Check | undefined => {
   if (SchemaChanges.between(from, to, "command").lost === undefined) return undefined
-  const { decode } = codec(Schema.toEncoded(schema))
+  const { decode } = maker.encodedCodec(schema)
   const parts = new UnknownParts(from, to)
   return (bytes) => {
     // The leader decides by the level, and names the members that lack it.
@@ -123,9 +131,9 @@ const additionCheck = ({ from, schema, to }: Direction): Check | undefined => {
  * The server's form of `additionCheck`, which clients of 0.5.0 lack. Their envelopes repeat the
  * server's fingerprint, so only the command shows that their schema is another.
  */
-export const unknownFieldCheck = ({ schemas }: Layouts.VersionSchema): Check | undefined => {
+export const unknownFieldCheck = ({ maker, schemas }: Layouts.VersionSchema): Check | undefined => {
   if (!describe(schemas.command).nodes.some(({ _tag }) => _tag === "Struct")) return undefined
-  const isSkipping = skipsField(schemas.command)
+  const isSkipping = maker.skipsField(schemas.command)
   // A command with a mark begins with 0. Its level decides, or its client has made this check.
   return (bytes) =>
     bytes[0] !== 0 && isSkipping(bytes)
@@ -152,7 +160,7 @@ const requestCheck = (
   const writer = isEarly ? Layouts.nearest(versionSchemas, version) : client
   const schema = Layouts.requestSchema(writer, kind)
   const conflict = version === client.version ? misread : misreadOrLost
-  const requests: Direction = { name: kind, from: describe(schema), to, schema }
+  const requests: Direction = { name: kind, from: describe(schema), to, schema, maker: writer.maker }
   const check = checkOf(requests, conflict, true)
   const ofAdditions = kind === "command" && version === client.version ? additionCheck(requests) : undefined
   return (bytes) => {
@@ -163,6 +171,17 @@ const requestCheck = (
     if (problem === undefined) return ofAdditions?.(bytes)
     return `the server would misread this ${kind} (from client to server, ${problem})`
   }
+}
+
+/** Returns a function that leaves out the `undefined` fields that the server lacks, if there are any. */
+const withoutUndefined = (client: Layouts.VersionSchema, kind: Layouts.Kind, to: SchemaLayout) => {
+  const schema = Layouts.requestSchema(client, kind)
+  let codec: Codec<unknown> | undefined
+  let parts: UnknownParts | undefined
+  return (request: Uint8Array): Uint8Array | undefined =>
+    UndefinedFields.leaveOut(request, codec ??= client.maker.encodedCodec(schema), [
+      parts ??= new UnknownParts(describe(schema), to)
+    ])
 }
 
 const adviceFor = (client: number, server: number): string => {
@@ -179,7 +198,7 @@ export const make = (
 ): LayoutCheck => {
   const name = Layouts.replyNames[kind]
   const schema = Layouts.replySchema(client, kind)
-  const replies: Direction = { name, from: layouts.reply, to: describe(schema), schema }
+  const replies: Direction = { name, from: layouts.reply, to: describe(schema), schema, maker: client.maker }
   const advised = (problem: string | undefined): string | undefined =>
     problem && `${problem}. ${adviceFor(client.version, layouts.version)}`
   const ofReply = (problem: string | undefined): string | undefined =>
@@ -187,9 +206,20 @@ export const make = (
   const ofResults = kind === "command" ? resultCheck(client, replies) : undefined
   const request = requestCheck(versionSchemas, client, kind, layouts)
   const reply = replyCheck(replies)
+  const problemOf: Check = (bytes) => ofReply(ofResults?.(bytes)) ?? advised(request(bytes))
+  const shorten = withoutUndefined(client, kind, layouts.request)
+  const shortened: LayoutCheck["fitting"] = (bytes) => {
+    const shorter = shorten(bytes)
+    return shorter !== undefined && problemOf(shorter) === undefined ? shorter : undefined
+  }
   return {
     version: layouts.version,
-    request: (bytes) => ofReply(ofResults?.(bytes)) ?? advised(request(bytes)),
+    // A query reaches no log, so it is enough that the server skips such a field.
+    request: kind === "command" ? problemOf : (bytes) => {
+      const problem = problemOf(bytes)
+      return problem === undefined || shortened(bytes) !== undefined ? undefined : problem
+    },
+    fitting: (bytes) => problemOf(bytes) === undefined ? bytes : shortened(bytes),
     reply: reply && ((bytes) => ofReply(reply(bytes)))
   }
 }

@@ -6,7 +6,9 @@
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { OutcomeUnknown } from "../../errors/RaftErrors.ts"
+import * as CommandLevels from "../compatibility/CommandLevels.ts"
 import * as Envelope from "../encoding/Envelope.ts"
+import { isKeyed } from "../encoding/KeyEntries.ts"
 import * as Reply from "../encoding/Reply.ts"
 import { areSame } from "../encoding/SchemaNotes.ts"
 import { requests } from "../encoding/SubscriptionMessages.ts"
@@ -68,6 +70,25 @@ const resultUnreadable = (problem: string): OutcomeUnknown =>
     value: `unknown: the command has run, so don't send it again, but ${problem}`
   })
 
+/**
+ * Says why a leader that has found the machine can't read a command. The client does that, because
+ * a leader can't name a mark that its program doesn't know.
+ */
+const explained = (command: Uint8Array, reply: Uint8Array): Uint8Array => {
+  const isOfEarlierTitan = areSame(reply, Reply.withoutReason)
+  if (!isOfEarlierTitan && !Reply.isUnreadable(reply) && !areSame(reply, Reply.refusedBySchema)) return reply
+  const { level } = CommandLevels.read(command)
+  const needs = [
+    ...level > 0 ? [`a program with level ${level} of the option levels`] : [],
+    ...isOfEarlierTitan && isKeyed(command) ? ["Titan 0.6.0 or later for its idempotency key"] : []
+  ]
+  if (needs.length === 0) return isOfEarlierTitan ? Reply.refusedBySchema : reply
+  return Reply.unreadableBecause(
+    `the leader cannot read this command, which needs ${needs.join(" and ")}. Upgrade all servers, and send it again. `
+      + "If they have that already, the leader's schema has other checks than the client's"
+  )
+}
+
 /** Decodes a reply that has passed the checks. */
 export type OnReply<A> = (reply: Uint8Array) => Effect.Effect<A, Reply.Malformed>
 
@@ -121,14 +142,16 @@ export class LayoutNegotiation {
     const { own } = this.#comparisons("command")
     const { command: latest = own } = this.#latest
     // The server may have changed since it told its layouts, so only its reply justifies a refusal.
-    const expected = latest.request(command) === undefined ? latest : own
+    const fitting = latest.fitting(command)
+    const expected = fitting === undefined ? own : latest
     return Effect.flatMap(
-      send(expected.head, command),
+      send(expected.head, fitting ?? command),
       (bytes): Effect.Effect<A, E | Reply.Malformed> => {
         const noticed = Envelope.splitReply(bytes)
         const reply = noticed?.reply ?? bytes
         if (!Reply.isUnreadable(reply)) {
           const running = noticed ? this.#learn("command", noticed.layouts) : expected
+          if (reply[0] === Reply.unreadable[0]) return onReply(explained(command, reply))
           const repeated = Reply.repeatedIn(reply)
           // Every node and client has `OutcomeUnknown` among its errors.
           if (repeated !== undefined) return this.#repeated(running, repeated, onReply) as Effect.Effect<A, E>
@@ -136,14 +159,16 @@ export class LayoutNegotiation {
           return problem === undefined ? onReply(reply) : Effect.fail(resultUnreadable(problem) as E)
         }
         const actual = this.#learn("command", noticed?.layouts ?? this.#comparisons("command").oldest.encoded)
-        const problem = actual.request(command)
+        const problem = actual.fitting(command) === undefined ? actual.request(command) : undefined
         if (problem !== undefined) return this.#refuse("command", actual, problem)
         // A server without envelopes shows that no later version can have applied an attempt.
         // With equal layouts, the session may have kept the refusal of an earlier leader.
         const mayWork = noticed === undefined
           ? expected.version > 1 && actual.version === 1
           : actual !== expected || attempt === 1
-        return mayWork && attempt < attemptsMax ? this.propose(command, send, onReply, attempt + 1) : onReply(reply)
+        if (mayWork && attempt < attemptsMax) return this.propose(command, send, onReply, attempt + 1)
+        // Only a leader that has found the machine tells its layouts.
+        return onReply(noticed === undefined ? reply : explained(command, reply))
       }
     )
   }

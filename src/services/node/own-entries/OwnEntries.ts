@@ -39,6 +39,8 @@ export interface Source {
   readonly refusalOf?: (command: Uint8Array) => Uint8Array | undefined
   /** Refuses a command that needs an entry which not all members can apply. */
   readonly tooNew?: (state: LeaderState, command: Uint8Array) => TooNew
+  /** Returns a command with the same meaning, to be tried in place of one that is too new. */
+  readonly substitute?: (state: LeaderState, command: Uint8Array) => Uint8Array | undefined
   /** Returns the entry for a session's command that is too new. No server applies it. */
   readonly voided?: (command: Uint8Array) => Uint8Array
   /** Returns true if reads must be refused until an entry of this source is applied. */
@@ -130,6 +132,12 @@ export class OwnEntries {
     let refusal: TooNew
     for (const { source } of this.#slots) refusal ??= source.tooNew?.(state, command)
     return refusal
+  }
+
+  substitute(state: LeaderState, command: Uint8Array): Uint8Array | undefined {
+    let found: Uint8Array | undefined
+    for (const { source } of this.#slots) found ??= source.substitute?.(state, command)
+    return found
   }
 
   voided(command: Uint8Array): Uint8Array {

@@ -136,8 +136,8 @@ export class SchemaDeclarations implements Source {
     const own = layoutOf(hosted, version)
     const versionSchemas = hosted.machine.nodeHooks?.versionSchemas
     if (own === undefined || declared === undefined || versionSchemas === undefined) return undefined
-    const schema = nearest(versionSchemas, version).schemas.command
-    return known.agreement = new Agreement({ hosted, version, schema, own, declared, leader, members })
+    const versionSchema = nearest(versionSchemas, version)
+    return known.agreement = new Agreement({ hosted, version, versionSchema, own, declared, leader, members })
   }
 
   #judge(state: LeaderState, hosted: Typed, agreement: Agreement, bytes: Uint8Array): Verdict {
@@ -165,6 +165,20 @@ export class SchemaDeclarations implements Source {
     const refusal = this.#refusal(state, verdict.part, verdict._tag === "Refuse" ? verdict.servers : undefined)
     if (refusal instanceof Uint8Array) this.#refused = command
     return refusal
+  }
+
+  substitute(state: LeaderState, bytes: Uint8Array): Uint8Array | undefined {
+    const hosted = this.#hosted.find(bytes)
+    if (!isTyped(hosted)) return undefined
+    const agreement = this.#agreementOf(state, hosted, this.#knownOf(state, hosted))
+    if (agreement?.isComplete !== false) return undefined
+    const verdict = this.#judge(state, hosted, agreement, bytes)
+    // A command that only waits for its declaration stays as its client wrote it.
+    const isRefused = verdict?._tag === "Refuse"
+      || (verdict?.part !== undefined && this.#parts.hold.holders(state).length > 0)
+    const command = isRefused ? hosted.commandIn(bytes) : undefined
+    const shorter = command && agreement.withoutUndefined(command)
+    return shorter && hosted.addressed(shorter)
   }
 
   #refusal(state: LeaderState, part: string, lacking: ReadonlyArray<NodeId> = []): TooNew {

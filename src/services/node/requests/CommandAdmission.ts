@@ -96,6 +96,8 @@ export type Admission =
     readonly ifUnreadable: Uint8Array | undefined
     readonly release?: () => void
     readonly isRetry?: true
+    /** Takes the place of the client's command. */
+    readonly substitute?: Uint8Array
   }
 
 const refuse = (error: Refusal): Admission => ({ _tag: "Refuse", error })
@@ -123,7 +125,7 @@ export const make = (parts: Parts): Admit => {
     if (tooLarge !== undefined) return tooLarge
     return requests.isFullFor(origin) ? new Overloaded() : full()
   }
-  return (command, sequenced, received, origin) => {
+  const admit: Admit = (command, sequenced, received, origin) => {
     const isVoided = received?.voided !== undefined
     const problem = commandRefusal(command, origin)
     if (problem !== undefined) return refuse(problem)
@@ -134,6 +136,11 @@ export const make = (parts: Parts): Admit => {
     if (!NodeState.isLeader(state)) return answer === undefined ? accepted : refuse(notLeader(state))
     if (answer !== undefined) return { _tag: "Answer", answer }
     const tooNew = levels.refusalOf(state, command) ?? ownEntries.tooNew(state, command)
+    const substitute = tooNew && ownEntries.substitute(state, command)
+    if (substitute !== undefined) {
+      const admission = admit(substitute, sequenced, received, origin)
+      return admission._tag === "Accept" ? { substitute, ...admission } : admission
+    }
     // The level is about to rise, so the client tries again.
     if (tooNew === "Soon") return refuse(new Overloaded())
     // An earlier attempt may have been applied, which only the log can tell (rule R4).
@@ -157,4 +164,5 @@ export const make = (parts: Parts): Admit => {
     if (release !== undefined) return { _tag: "Refuse", error: release, isUnreserved: true }
     return tooNew === undefined ? accepted : { _tag: "Accept", ifUnreadable: tooNew }
   }
+  return admit
 }

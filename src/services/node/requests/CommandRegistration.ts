@@ -108,15 +108,15 @@ export const make = (parts: Parts, early: EarlyCommands, admit: Admit) => {
       return undefined
     }
     if (admission._tag === "Accept") {
-      const { ifUnreadable, release } = admission
+      const { ifUnreadable, release, substitute: taken = command } = admission
       if (isEarly && runEarly(work, { ...asked, command }, admission, origin, earlyCaller(batch, at, finish))) {
         return undefined
       }
       const finishing = ifUnreadable === undefined ? finish : replacing(ifUnreadable, finish)
-      const requestId = requests.proposal(nowMs, command.length, resume, at, release, origin, finishing)
+      const requestId = requests.proposal(nowMs, taken.length, resume, at, release, origin, finishing)
       traces?.began(requestId, nowMs, span)
       if (isEarly) return { requestId, bytes: work.voided(command), sequenced }
-      return { requestId, bytes: ifUnreadable === undefined ? command : parts.ownEntries.voided(command), sequenced }
+      return { requestId, bytes: ifUnreadable === undefined ? taken : parts.ownEntries.voided(taken), sequenced }
     }
     if (admission._tag === "Answer") {
       resume(Exit.succeed(replyWithoutLog(received, admission.answer)), at)

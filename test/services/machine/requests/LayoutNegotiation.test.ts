@@ -3,8 +3,11 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Schema from "effect/Schema"
 import * as TestClock from "effect/testing/TestClock"
+import * as Reply from "../../../../src/services/machine/encoding/Reply.ts"
 import type { AnySchema } from "../../../../src/services/machine/requests/Layouts.ts"
 import * as StateMachine from "../../../../src/services/StateMachine.ts"
+import { Counter, counter, named } from "../../named-machines/deployments.ts"
+import { TillLive } from "../../procedures/till.ts"
 import { passing, refusalOf, run, serving, take } from "./programs.ts"
 
 const Text: AnySchema = Schema.Struct({ name: Schema.String })
@@ -150,5 +153,31 @@ describe.each([{ name: undefined }, { name: "echo" }])("a client of the machine 
       const failure = yield* refusalOf(propose(ada))
       assert.deepInclude(failure, { _tag: "OutcomeUnknown", outcome: "unknown" })
       assert.include(failure.message, "the command has run")
+    }))
+})
+
+describe.each([undefined, "orders"])("the refusal of a command for the machine %s", (name) => {
+  it.effect("names the level that the leader lacks", () =>
+    Effect.gen(function*() {
+      const { client } = yield* serving(Counter, name)
+      const { propose } = counter(named, 0, { levels: [({ by }) => by !== undefined] }).on(client, name)
+      const refusal = yield* refusalOf(propose({ add: 1, by: "Ann" }))
+      assert.deepInclude(refusal, unreadable)
+      assert.include(refusal.message, "needs a program with level 1 of the option levels")
+    }))
+
+  it.effect("names the checks if the leader's schema refuses it", () =>
+    Effect.gen(function*() {
+      const { client } = yield* serving(counter(Schema.Struct({ add: Schema.Int.check(Schema.isLessThan(5)) })), name)
+      assert.include((yield* refusalOf(Counter.on(client, name).propose({ add: 5 }))).message, "has other checks")
+    }))
+
+  it.effect("names the key at a leader of 0.5.0", () =>
+    Effect.gen(function*() {
+      const reply = passing(() => Effect.succeed(Reply.withoutReason))
+      const { propose } = TillLive.on({ propose: reply, read: reply }, name)
+      const refusal = yield* Effect.flip(propose({ _tag: "Pay", order: "a", cents: 1 }))
+      assert.deepInclude(refusal, unreadable)
+      assert.include(refusal.message, "needs Titan 0.6.0 or later for its idempotency key")
     }))
 })
