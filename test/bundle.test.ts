@@ -123,8 +123,10 @@ require(${JSON.stringify(modules["promise"])})
 
 /** The machine has the installed Effect, and the server has the copy in the bundle. */
 const withMachine = `
-import { Effect, Result, Schema } from "effect"
-import { Rpc } from "effect/rpc"
+import * as Effect from "effect/Effect"
+import * as Result from "effect/Result"
+import * as Schema from "effect/Schema"
+import * as Rpc from "effect/rpc/Rpc"
 import * as Machine from ${JSON.stringify(modules["Machine"])}
 import * as RaftClientHttp from ${JSON.stringify(modules["RaftClientHttp"])}
 import { serve } from ${JSON.stringify(modules["promise"])}

@@ -172,8 +172,8 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "R4",
     bug: "commands of a session are proposed without their session",
     file: "src/services/node/requests/CommandRegistration.ts",
-    find: "ownEntries.voided(command), sequenced }",
-    replace: "ownEntries.voided(command), sequenced: undefined }",
+    find: "ownEntries.voided(taken), sequenced }",
+    replace: "ownEntries.voided(taken), sequenced: undefined }",
     caughtBy: "simulation",
     property: /^a retry gets the first answer \(R4\)/
   },

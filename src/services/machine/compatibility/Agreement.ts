@@ -103,7 +103,7 @@ export class Agreement {
     return this.#codec ??= maker.encodedCodec(schemas.command)
   }
 
-  /** Returns a command without the `undefined` fields that the log or a member lacks, if it has any. */
+  /** Returns a command without its `undefined` fields that the log or a member lacks, if any. */
   withoutUndefined(command: Uint8Array): Uint8Array | undefined {
     const readers = [this.#declared, ...this.#others].filter(({ misread }) => misread === undefined)
     return UndefinedFields.leaveOut(command, this.#encodedCodec, readers.map(({ parts }) => parts))

@@ -173,7 +173,7 @@ const requestCheck = (
   }
 }
 
-/** Returns a function that leaves out the `undefined` fields that the server lacks, if there are any. */
+/** Returns a function that leaves out the `undefined` fields that the server lacks. */
 const withoutUndefined = (client: Layouts.VersionSchema, kind: Layouts.Kind, to: SchemaLayout) => {
   const schema = Layouts.requestSchema(client, kind)
   let codec: Codec<unknown> | undefined

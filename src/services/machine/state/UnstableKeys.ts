@@ -21,7 +21,7 @@ const withoutHash =
 
 const cryptoKeys = /^effect\/crypto\/(\w+Key)$/
 
-/** `Schema.Defect` decodes to errors. It has no name, but one transformation for each set of options. */
+/** `Schema.Defect` decodes to errors. It has no name, so its transformation identifies it. */
 const isDefect = ({ _tag, encoding }: SchemaAST.AST): boolean =>
   _tag === "Unknown" && encoding !== undefined &&
   [false, true].some((includeStack) =>

@@ -1,4 +1,4 @@
-/** Refuses a version of Effect whose SchemaBinary would misread stored logs, or whose hashes would change states. */
+/** Refuses a version of Effect that would misread stored logs, or order states differently. */
 import * as BigDecimal from "effect/BigDecimal"
 import * as Cause from "effect/Cause"
 import * as Chunk from "effect/Chunk"
@@ -76,12 +76,12 @@ export const check = (codecOf: typeof effectCodec = effectCodec): Effect.Effect<
   ))
 
 /** Returns a key of each common type whose hash is the same in all processes. */
-const keys = (): ReadonlyArray<unknown> => [
-  ...samples().map(([, value]) => value),
-  ...["", "order-1", "é😀", 0, -7, 2 ** 48, 0.1, NaN, -(2n ** 70n), true, null, undefined],
-  ...[Option.none(), Result.fail(1), Exit.succeed(1), Cause.fail(1), Chunk.make(1, 2), Redacted.make("a")],
-  ...[new Set([1, 2]), HashMap.make([1, 2]), HashSet.make(1, 2), Duration.nanos(1n), /a/u]
-]
+const keys = (): ReadonlyArray<unknown> => {
+  const primitives = ["", "order-1", "é😀", 0, -7, 2 ** 48, 0.1, NaN, -(2n ** 70n), true, null, undefined]
+  const wrappers = [Option.none(), Result.fail(1), Exit.succeed(1), Cause.fail(1), Chunk.make(1, 2), Redacted.make("a")]
+  const others = [new Set([1, 2]), HashMap.make([1, 2]), HashSet.make(1, 2), Duration.nanos(1n), /a/u]
+  return [...samples().map(([, value]) => value), ...primitives, ...wrappers, ...others]
+}
 
 /** Returns the order of a map and a set that have grown and shrunk. Some of their keys collide. */
 const orders = (): ReadonlyArray<number> => {
@@ -91,7 +91,7 @@ const orders = (): ReadonlyArray<number> => {
   const smaller = gone.reduce((left, key) => HashMap.remove(left, key), map)
   const again = gone.reduce((grown, key) => HashMap.set(grown, key, key.n), smaller)
   const inSet = Array.from(HashSet.fromIterable(all), ({ n }) => n)
-  return [...[map, smaller, again].flatMap((one) => [...HashMap.values(one)]), ...inSet]
+  return [...[map, smaller, again].flatMap((one) => HashMap.toValues(one)), ...inSet]
 }
 
 /** The hash of the keys' hashes and of the orders under Effect 4.1.0. It must never change. */

@@ -98,7 +98,12 @@ it.effect("a client of the next version may send such a field in a command and i
   Effect.gen(function*() {
     const version = (request: Schema.Codec<object, unknown>) =>
       StateMachine.make({
-        ...{ command: request, result: Schema.Int, query: request, answer: Schema.Int, state: Schema.Int, initial: 0 },
+        command: request,
+        result: Schema.Int,
+        query: request,
+        answer: Schema.Int,
+        state: Schema.Int,
+        initial: 0,
         apply: (count) => ({ state: count + 1, result: count + 1 }),
         respond: (count) => count
       })

@@ -23,7 +23,10 @@ it.effect("an Effect that writes other bytes is refused by its version, even if 
 it.effect("an Effect with other hashes is refused for a machine with a HashSet, and only warned of for another", () =>
   Effect.gen(function*() {
     const tags = StateMachine.make({
-      ...{ command: Schema.String, result: Schema.Void, query: Schema.Void, answer: Schema.Int },
+      command: Schema.String,
+      result: Schema.Void,
+      query: Schema.Void,
+      answer: Schema.Int,
       state: Schema.HashSet(Schema.String),
       initial: HashSet.empty(),
       apply: (all, tag) => ({ state: HashSet.add(all, tag), result: undefined }),
