@@ -1,4 +1,5 @@
 import { afterAll, assert, describe, it } from "@effect/vitest"
+import * as Clock from "effect/Clock"
 import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -7,6 +8,7 @@ import type * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import type { MachineError } from "../../src/services/Machine.ts"
 import { StateMachine } from "../../src/services/StateMachine.ts"
+import type { Status } from "../../src/services/status/NodeStatus.ts"
 import * as Readiness from "../../src/services/status/Readiness.ts"
 import { Draws } from "../../src/testing/Draws.ts"
 import * as TestCluster from "../../src/testing/TestCluster.ts"
@@ -24,6 +26,8 @@ interface Case {
 interface Call {
   readonly command: Command
   readonly outcome: Result.Result<unknown, MachineError>
+  readonly sentMs: number
+  readonly endedMs: number
 }
 
 type Journal = ReadonlyArray<{ readonly id: number; readonly text: string }>
@@ -52,7 +56,10 @@ const clientsOf = Effect.fnUntraced(function*(how: Case, { first, second }: Rele
   const call = Effect.fnUntraced(function*(release: Release) {
     const command = drawCommand(draws, release, calls.length + 1)
     const sent = Effect.result((release === first ? sendFirst : sendSecond)(command))
-    const fiber = yield* Effect.forkScoped(Effect.map(sent, (outcome) => ({ command, outcome })))
+    const sentMs = yield* Clock.currentTimeMillis
+    const fiber = yield* Effect.forkScoped(
+      Effect.zipWith(sent, Clock.currentTimeMillis, (outcome, endedMs) => ({ command, outcome, sentMs, endedMs }))
+    )
     calls.push(fiber)
     return fiber
   })
@@ -64,53 +71,74 @@ const clientsOf = Effect.fnUntraced(function*(how: Case, { first, second }: Rele
   return { call, calls, load }
 })
 
+const assertRunning = Effect.gen(function*() {
+  const cluster = yield* TestCluster.TestCluster
+  assert.ifError(cluster.violation())
+  for (const { id, isStopped } of yield* cluster.statuses) assert.isFalse(isStopped, `${id} has stopped`)
+  assert.isAtLeast(cluster.running().length, 2)
+})
+
+const problemOf = (status: Status): string | undefined => Readiness.firstFailure(Readiness.ready(status))
+
+/** Returns the reason why the server is still not ready after a patient wait. */
+const awaitReady = Effect.fnUntraced(function*(id: string) {
+  const cluster = yield* TestCluster.TestCluster
+  // The first looks come early, because a server must not be ready even for a moment.
+  for (let pauseMs = 1;; pauseMs *= 1.5) {
+    yield* Effect.sleep(Math.ceil(pauseMs))
+    yield* assertRunning
+    const problem = problemOf(yield* cluster.node(id).status)
+    if (problem === undefined || pauseMs > 1500) return problem
+  }
+})
+
 /** Returns the steps of an operator, who waits until each restarted server is ready. */
-const operate = Effect.fnUntraced(function*(how: Case, first: Release, draws: Draws) {
+const operate = Effect.fnUntraced(function*(how: Case, { first, second }: Releases, draws: Draws) {
   const cluster = yield* TestCluster.TestCluster
   const running = new Map(cluster.ids.map((id) => [id, first]))
+  const downtimes: Array<{ readonly fromMs: number; readonly toMs: number }> = []
   // A planned stop takes a snapshot, so that the next program finds no old command in the log.
   const plannedShare = draws.pick([0, 0.5, 1])
   const pauseMs = draws.pick([0, 1000])
-  const assertRunning = Effect.gen(function*() {
-    assert.ifError(cluster.violation())
-    for (const { id, isStopped } of yield* cluster.statuses) assert.isFalse(isStopped, `${id} has stopped`)
-    assert.isAtLeast(cluster.running().length, 2)
-  })
-  /** Returns the reason why the server is still not ready after a patient wait. */
-  const awaitReady = Effect.fnUntraced(function*(id: string) {
-    for (let waitedMs = 0;; waitedMs += 100) {
-      yield* Effect.sleep(100)
-      yield* assertRunning
-      const problem = Readiness.firstFailure(Readiness.ready(yield* cluster.node(id).status))
-      if (problem === undefined || waitedMs >= 10_000) return problem
-    }
-  })
-  /** Returns the reason why the server refuses the release, or is not ready with it. */
-  const replace = Effect.fnUntraced(function*(id: string, release: Release) {
-    if (cluster.running().includes(id) && draws.happens(plannedShare)) {
-      yield* Effect.ignore(cluster.node(id).takeSnapshot)
-    }
-    if (cluster.running().includes(id)) yield* cluster.crash(id)
-    yield* Effect.sleep(draws.pick([0, 500]))
+  const snapshot = (id: string) => Effect.ignore(cluster.node(id).takeSnapshot)
+  const start = Effect.fnUntraced(function*(id: string, release: Release) {
     const started = yield* Effect.result(cluster.restartWith(id, hosting(how, release)))
     if (started._tag === "Failure") return started.failure.message
     running.set(id, release)
     return yield* awaitReady(id)
   })
-  /** Returns the server at which the deployment stops, with its place in the order. */
-  const deploy = Effect.fnUntraced(function*(release: Release) {
+  /** Returns the server that refuses the second release, or is not ready with it. */
+  const deploy = Effect.gen(function*() {
     const leader = yield* cluster.awaitLeader
     const followers = draws.shuffled(cluster.ids.filter((id) => id !== leader))
-    for (const [place, id] of (how.isLeaderFirst ? [leader, ...followers] : [...followers, leader]).entries()) {
-      const problem = yield* replace(id, release)
-      if (problem !== undefined) return { id, place, problem }
+    for (const id of how.isLeaderFirst ? [leader, ...followers] : [...followers, leader]) {
+      if (draws.happens(plannedShare)) yield* snapshot(id)
+      yield* cluster.crash(id)
+      const fromMs = yield* Clock.currentTimeMillis
+      yield* Effect.sleep(draws.pick([0, 500]))
+      downtimes.push({ fromMs, toMs: yield* Clock.currentTimeMillis })
+      const problem = yield* start(id, second)
+      if (problem !== undefined) return { id, isFirst: downtimes.length === 1, problem }
       // A looser program does its harm only while it leads.
-      if (how.isLeaderFirst && draws.happens(0.7)) yield* Effect.ignore(cluster.client.transferLeadership(id))
+      if (how.isLeaderFirst && draws.happens(0.7)) {
+        yield* Effect.ignore(cluster.client.transferLeadership(id))
+        yield* Effect.sleep(1500)
+      }
       yield* Effect.sleep(pauseMs)
     }
     return undefined
   })
-  return { assertRunning, awaitReady, deploy, replace, running }
+  /** Follows the manual. A server that has run the release needs the leader's state. */
+  const putBack = Effect.fnUntraced(function*(id: string) {
+    if (running.get(id) === second) {
+      yield* Effect.forEach(cluster.running(), snapshot)
+      yield* cluster.crash(id)
+      // A damaged snapshot counts like one that was moved away.
+      cluster.disks.get(id)?.damageSnapshot()
+    }
+    return yield* start(id, first)
+  })
+  return { deploy, downtimes, putBack, running }
 })
 
 const journalAt = Effect.fnUntraced(function*({ isAlone }: Case, id: string, { program }: Release) {
@@ -138,41 +166,50 @@ const checkCall = ({ isVersioned }: Case, journal: Journal, { command, outcome }
   }
 }
 
-/** Returns true if the deployment got past its first server. */
+const hasChangedHandler = ({ edit, isVersioned }: Case): boolean => edit.shows !== undefined && !isVersioned
+
+/** Tells where a changed handler has shown. */
+type Ending = "at the first server" | "later" | "never"
+
 const run = Effect.fnUntraced(function*(how: Case, releases: Releases, draws: Draws) {
-  const { edit, isVersioned } = how
+  const cluster = yield* TestCluster.TestCluster
   const { first, second } = releases
+  const isByTheRules = how.isVersioned || how.edit.isAllowed === true
   const { call, calls, load } = yield* clientsOf(how, releases, draws.fork())
-  const { assertRunning, awaitReady, deploy, replace, running } = yield* operate(how, first, draws)
-  for (const id of running.keys()) assert.ifError(yield* awaitReady(id))
+  const { deploy, downtimes, putBack, running } = yield* operate(how, releases, draws)
+  for (const id of cluster.ids) assert.ifError(yield* awaitReady(id))
   for (let count = draws.between(1, 3); count > 0; count--) yield* Fiber.join(yield* call(first))
   const loading = yield* Effect.forkChild(load)
-  const stop = yield* deploy(second)
-  const isNoticed = stop?.place === 0
-  if (isVersioned || edit.isAllowed) assert.ifError(stop?.problem)
-  if (edit.of !== "handler") assert.isTrue(stop === undefined || isNoticed, `a later server: ${stop?.problem}`)
-  if (isNoticed) {
-    assert.match(stop.problem, /schema|version|handler/)
-    assert.ifError(yield* replace(stop.id, first))
-  }
+  const stop = yield* deploy
+  const isUnnoticed = hasChangedHandler(how) && stop?.isFirst !== true
+  const mayStop = !isByTheRules && (stop?.isFirst === true || isUnnoticed)
+  if (!mayStop) assert.ifError(stop?.problem)
+  if (stop !== undefined) assert.match(stop.problem, /schema|version|handler/)
+  // After a later stop, the operator must first choose between the old state and the new one.
+  if (stop?.isFirst) assert.ifError(yield* putBack(stop.id))
   yield* Effect.sleep("2 seconds")
   yield* Fiber.interrupt(loading)
-  if (stop === undefined && (isVersioned || edit.isAllowed)) {
-    for (let count = 0; count < 4; count++) {
-      const { outcome } = yield* Fiber.join(yield* call(second))
-      assert.ifError(outcome._tag === "Failure" ? outcome.failure : undefined)
-    }
+  for (let count = isByTheRules ? 4 : 0; count > 0; count--) {
+    const { outcome } = yield* Fiber.join(yield* call(second))
+    assert.ifError(outcome._tag === "Failure" ? outcome.failure : undefined)
   }
   const ended = yield* Fiber.joinAll(calls)
   yield* Effect.sleep("3 seconds")
   yield* assertRunning
-  // An unnoticed handler may leave servers with different states, but never without a command.
-  const cluster = yield* TestCluster.TestCluster
-  const alive = [...running].filter(([id]) => cluster.running().includes(id))
-  const [one, ...others] = yield* Effect.forEach(alive, ([id, release]) => journalAt(how, id, release))
+  const statuses = yield* cluster.statuses
+  const ready = statuses.filter((status) => problemOf(status) === undefined).map(({ id }) => id)
+  // The first server may diverge after it was ready, and the second one is then not ready either.
+  assert.isAtLeast(ready.length, isUnnoticed ? 1 : 3, statuses.map(problemOf).join("\n"))
+  const [one, ...others] = yield* Effect.forEach(ready, (id) => journalAt(how, id, running.get(id) ?? first))
   for (const other of others) assert.deepStrictEqual(other, one)
   for (const sent of ended) checkCall(how, one?.journal ?? [], sent)
-  return !isNoticed
+  const { fromMs = 0, toMs = 0 } = downtimes[0] ?? {}
+  const missed = ended.filter(({ command, endedMs, outcome, sentMs }) =>
+    outcome._tag === "Success" && sentMs > fromMs && endedMs < toMs && how.edit.shows?.(command)
+  )
+  if (isUnnoticed) assert.isEmpty(missed, "the first server has applied a changed command, and become ready")
+  const ending: Ending = stop?.isFirst ? "at the first server" : ready.length < 3 ? "later" : "never"
+  return ending
 }, Effect.scoped)
 
 const both = [false, true]
@@ -182,32 +219,31 @@ const cases: ReadonlyArray<Case> = edits.flatMap((edit) =>
   )
 )
 
-const seedsOfCi: ReadonlySet<number> = new Set([3, 17, 42, 44, 145])
+/** Chance decides whether a handler is noticed, so these cases get more seeds. */
+const more = Array.from({ length: 8 }, () => cases.filter(hasChangedHandler)).flat()
+
+const seedsOfCi: ReadonlySet<number> = new Set([3, 18, 42, 44, 146, 186])
 
 describe("a release with edited rules is deployed, or stops at its first server", () => {
-  const handlers = new Map<string, Array<boolean>>()
-  afterAll(() =>
-    Effect.runSync(
-      Effect.forEach(handlers, ([name, runs]) =>
-        Console.log(`${name}: unnoticed in ${runs.filter(Boolean).length} of ${runs.length} deployments`))
-    )
-  )
+  const endings = new Map<string, ReadonlyArray<Ending>>()
+  afterAll(() => {
+    for (const [name, all] of endings) {
+      const counts = [...new Set(all.toSorted())].map((one) => `${all.filter((other) => other === one).length} ${one}`)
+      Effect.runSync(Console.log(`${name}, ${all.length} deployments, noticed: ${counts.join(", ")}`))
+    }
+  })
 
-  for (const [seed, how] of [...cases, ...cases].entries()) {
+  for (const [seed, how] of [...cases, ...cases, ...more].entries()) {
     const { edit, isAlone, isLeaderFirst, isVersioned } = how
     const where = `${isVersioned ? "new" : "same"} version, ${isAlone ? "alone" : "beside the store"}`
-    it.effect(
-      `seed ${seed}: ${edit.name}, ${where}, leader ${isLeaderFirst ? "first" : "last"}`,
-      () =>
-        Effect.gen(function*() {
-          const draws = new Draws(seed)
-          const releases = drawReleases(draws, edit, isVersioned)
-          const cluster = TestCluster.layer({ seed, client: { deadlineMs: 30_000 }, ...hosting(how, releases.first) })
-          const hasPassed = yield* quietly(Effect.provide(run(how, releases, draws), cluster))
-          if (edit.of !== "handler" || isVersioned) return
-          handlers.set(edit.name, [...handlers.get(edit.name) ?? [], hasPassed])
-        }),
-      { tags: seedsOfCi.has(seed) ? ["slow"] : ["long/seeds"] }
-    )
+    const title = `seed ${seed}: ${edit.name}, ${where}, leader ${isLeaderFirst ? "first" : "last"}`
+    const test = Effect.fnUntraced(function*() {
+      const draws = new Draws(seed)
+      const releases = drawReleases(draws, edit, isVersioned)
+      const cluster = TestCluster.layer({ seed, client: { deadlineMs: 30_000 }, ...hosting(how, releases.first) })
+      const ending = yield* quietly(Effect.provide(run(how, releases, draws), cluster))
+      if (hasChangedHandler(how)) endings.set(edit.name, [...endings.get(edit.name) ?? [], ending])
+    })
+    it.effect(title, test, { tags: seedsOfCi.has(seed) ? ["slow"] : ["long/seeds"] })
   }
 })

@@ -34,15 +34,14 @@ interface Rules {
 
 export interface Edit {
   readonly name: string
-  readonly of: "check" | "filter" | "type" | "handler"
   readonly before?: Partial<Rules>
   readonly after: Partial<Rules>
   /** The seed chooses these unless the edit names them. */
   readonly sharing?: ReadonlyArray<Place>
   /** True if the manual lets the author deploy the edit without a new version. */
   readonly isAllowed?: boolean
-  /** True if few commands show the edit, so that a deployment may end before the first one. */
-  readonly isRare?: boolean
+  /** Returns true for the commands that a changed handler treats differently. */
+  readonly shows?: (command: Command) => boolean
 }
 
 const atMost = (most: number) => ({ cents: Schema.Int.check(Schema.isLessThanOrEqualTo(most)) })
@@ -54,41 +53,40 @@ const usual: Rules = { ...atMost(1000), ...matching(/@.+\./), price: () => ({ fe
 const anyHost = matching(/@/)
 const whole = { cents: Schema.Int }
 
+const isOrder = ({ _tag }: Command): boolean => _tag === "Place"
+
 const filterEdits = [[], ...places.map((place) => [place]), places].flatMap((sharing): Array<Edit> => {
   const shared = sharing.length === 0 ? "" : ` shared with ${sharing.length === 1 ? `the ${sharing[0]}` : "all"}`
   return [
-    { name: `a looser filter${shared}`, of: "filter", after: anyHost, sharing },
-    { name: `a stricter filter${shared}`, of: "filter", before: anyHost, after: {}, sharing }
+    { name: `a looser filter${shared}`, after: anyHost, sharing },
+    { name: `a stricter filter${shared}`, before: anyHost, after: {}, sharing }
   ]
 })
 
 export const edits: ReadonlyArray<Edit> = [
-  { name: "a looser check", of: "check", after: atMost(5000) },
-  { name: "a stricter check", of: "check", before: atMost(5000), after: {} },
+  { name: "a looser check", after: atMost(5000) },
+  { name: "a stricter check", before: atMost(5000), after: {} },
   {
     name: "a looser check with levels",
-    of: "check",
     after: { ...atMost(5000), levels: [({ cents }) => Number(cents) > 1000] },
     isAllowed: true
   },
   {
     name: "a stricter check with levels",
-    of: "check",
     before: atMost(5000),
     after: { levels: [({ isRush }) => isRush === true] }
   },
   ...filterEdits,
-  { name: "Int to Number", of: "type", before: whole, after: { cents: Schema.Number }, sharing: [], isAllowed: true },
-  { name: "a shared Int to Number", of: "type", before: whole, after: { cents: Schema.Number } },
-  { name: "Number to Int", of: "type", before: { cents: Schema.Number }, after: whole },
-  { name: "Int to String", of: "type", before: whole, after: { cents: Schema.String } },
-  { name: "a changed rule", of: "handler", after: { price: () => ({ fee: 2 }) } },
-  { name: "a filled new field", of: "handler", after: { price: () => ({ fee: 1, points: 5 }), hasPoints: true } },
+  { name: "Int to Number", before: whole, after: { cents: Schema.Number }, sharing: [], isAllowed: true },
+  { name: "a shared Int to Number", before: whole, after: { cents: Schema.Number } },
+  { name: "Number to Int", before: { cents: Schema.Number }, after: whole },
+  { name: "Int to String", before: whole, after: { cents: Schema.String } },
+  { name: "a changed rule", after: { price: () => ({ fee: 2 }) }, shows: isOrder },
+  { name: "a filled new field", after: { price: () => ({ fee: 1, points: 5 }), hasPoints: true }, shows: isOrder },
   {
     name: "a changed rule for rare commands",
-    of: "handler",
     after: { price: ({ isRush }) => ({ fee: isRush ? 2 : 1 }) },
-    isRare: true
+    shows: (command) => command._tag === "Place" && command.isRush
   }
 ]
 
