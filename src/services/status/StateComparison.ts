@@ -51,7 +51,7 @@ const ownProgramAdvice =
 
 const otherProgramsAdvice = {
   diverged:
-    `a handler has probably changed on the other servers, because they have restarted since this one. It may be the only one with the results that clients were given, so don't repair or upgrade it yet. Stop the deployment, stop the server, and copy its data directory. Then choose the state to keep ${changedHandlers}`,
+    `a handler has probably changed on the other servers, because they have restarted since this one. It may be the only one with the results that clients were given, so don't repair or upgrade it yet. Stop the deployment, stop the server, and copy its data directory. Then choose the state to keep (docs/operations/recover.md#if-new-servers-outvote-an-old-one)`,
   disputed:
     `a handler has probably changed on another server, which has restarted since. Stop the deployment, and repair only the server that is not ready ${changedHandlers}`
 }
