@@ -10,7 +10,7 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "machines",
     bug: "a server skips a command that only its own filter refuses",
     file: "src/services/machine/typed/CommandRunner.ts",
-    find: "trust.holds ? decoded(",
+    find: "isTrusted ? decoded(",
     replace: "false ? decoded(",
     ...ofTrust,
     property: /loses no command that the leader has accepted/
@@ -30,7 +30,7 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "machines",
     bug: "a server with an edited check starts beside the others",
     file: "src/services/node/upgrades/DeploymentCheck.ts",
-    find: "if (comparison.isCertain) return",
+    find: "if (isAgreed && isEdited) return",
     replace: "if (false) return",
     ...ofParts,
     property: /refuses an edited field/

@@ -97,7 +97,7 @@ const mistakes: Record<string, Mistake> = {
     check: (isRight, options) => deploy(isRight ? renaming((balance) => balance) : Renamed, options)
   },
   "a wider check, unlike a new command": {
-    message: /a new command is declared\n.*Close.*levels/s,
+    message: /both programs can read.*another schema: .*Close.*days has isLessThan/s,
     check: (isRight, options) =>
       Simulation.check(closing(Close), {
         ...clients,

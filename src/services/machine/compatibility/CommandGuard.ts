@@ -7,6 +7,7 @@ import type { LogIndex } from "../../../domain/Entry.ts"
 import * as Levels from "../../../domain/Levels.ts"
 import type { StorageError } from "../../Storage.ts"
 import * as SchemaChanges from "../encoding/SchemaChanges.ts"
+import { behindWrapper } from "../encoding/SchemaLayout.ts"
 import * as SchemaNotes from "../encoding/SchemaNotes.ts"
 import { isFramed } from "../encoding/ValueCodec.ts"
 import * as VersionEntries from "../encoding/VersionEntries.ts"
@@ -148,8 +149,9 @@ export class Reader implements CommandReader {
   check(commands: ReadonlyArray<Committed>, writers: Writers, version: number, assumedIndex: LogIndex): void {
     const first = commands[0]?.index ?? 0
     const last = commands.at(-1)?.index ?? 0
-    const isSafe = this.isSafe(SchemaNotes.writersAt(writers, first, version))
-      && writers.every(({ from }) => from <= first || from > last)
+    const present = SchemaNotes.writersAt(writers, first, version)
+    this.formatOf(version)?.lenient?.onLeader(!present.some(({ form }) => form.checks.includes(behindWrapper)))
+    const isSafe = this.isSafe(present) && writers.every(({ from }) => from <= first || from > last)
     if (isSafe && first > assumedIndex) return
     for (const { command, index } of commands) {
       const problem = (isSafe ? undefined : this.problem(command, SchemaNotes.writersAt(writers, index, version)))

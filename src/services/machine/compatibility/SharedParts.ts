@@ -5,7 +5,7 @@
 import * as Version from "effect/Version"
 import type { CheckPlaces } from "../encoding/CheckPlaces.ts"
 import { between } from "../encoding/SchemaChanges.ts"
-import type { SchemaLayout } from "../encoding/SchemaLayout.ts"
+import { behindWrapper, type SchemaLayout } from "../encoding/SchemaLayout.ts"
 import type { Hosted } from "../interface/NodeHooks.ts"
 import * as AnnouncedLayouts from "./AnnouncedLayouts.ts"
 
@@ -33,12 +33,34 @@ const onlyIn = (first: Checks, second: Checks): Checks => {
 
 const inWords = (checks: Checks): string => checks.join(" and ") || "no check"
 
-const changedPlace = (theirs: CheckPlaces, own: CheckPlaces): string | undefined => {
+/** Returns true if two checks are the same bound, and the second allows at least as much. */
+const isLooser = (before: string, after: string): boolean => {
+  const [, name, bound] = /^(\w+\(\{"\w+":)([-+\de.]+)\}\)$/.exec(before) ?? []
+  if (name === undefined || !after.startsWith(name)) return false
+  const growth = Number.parseFloat(after.slice(name.length)) - Number(bound)
+  return /"\w*min\w*":/i.test(name) ? growth <= 0 : /"\w*max\w*":/i.test(name) && growth >= 0
+}
+
+/**
+ * A further entry of `levels` holds back the commands that a looser check admits. It doesn't help
+ * with a stricter check of a result or an event, which would fail commands on this server alone.
+ */
+const breaksLevels = (path: string, gone: Checks, added: Checks): boolean => {
+  const isStricter = (check: string): boolean => gone.length === 0 || gone.some((old) => isLooser(check, old))
+  return !path.startsWith("command") && added.some(isStricter)
+}
+
+const changedPlace = (
+  theirs: CheckPlaces,
+  own: CheckPlaces,
+  counts: typeof breaksLevels = () => true
+): string | undefined => {
   for (const [path, here] of Object.entries(own)) {
     const there = theirs[path] ?? here
     const gone = onlyIn(there, here)
     const added = onlyIn(here, there)
-    if (gone.length + added.length > 0) return `${path} has ${inWords(gone)} there, and ${inWords(added)} here`
+    if (gone.length + added.length === 0 || !counts(path, gone, added)) continue
+    return `${path} has ${inWords(gone)} there, and ${inWords(added)} here`
   }
   return undefined
 }
@@ -47,7 +69,7 @@ const changedPlace = (theirs: CheckPlaces, own: CheckPlaces): string | undefined
 const lacked = (from: SchemaLayout, to: SchemaLayout): Checks =>
   between(from, to, "command").lost !== undefined
     ? []
-    : onlyIn(from.checks, to.checks).filter((check) => !check.startsWith("conversion"))
+    : onlyIn(from.checks, to.checks).filter((check) => !check.startsWith("conversion") && check !== behindWrapper)
 
 /** Servers before 0.7.0 announce only a list of checks, without their places. */
 const changedList = (theirs: SchemaLayout, own: SchemaLayout): string | undefined => {
@@ -58,6 +80,17 @@ const changedList = (theirs: SchemaLayout, own: SchemaLayout): string | undefine
     : `a field of its commands has ${inWords([...new Set(gone)])} there, and ${inWords([...new Set(added)])} here`
 }
 
+const misreading = (theirs: SchemaLayout, own: SchemaLayout): string | undefined =>
+  between(theirs, own, "command").misread ?? between(own, theirs, "command").misread
+
+/** Returns true if the log shows that its commands were written with other types or checks. */
+export const differsFromLog = (hosted: Hosted): boolean => {
+  const declared = hosted.declarations?.applied()
+  const own = AnnouncedLayouts.layoutOf(hosted, hosted.declarations?.version() ?? 1)
+  return declared !== undefined && own !== undefined &&
+    (misreading(declared, own) ?? changedList(declared, own)) !== undefined
+}
+
 /** `levels` is the number of the other program's `levels`. */
 export const compare = (hosted: Hosted, announcement: AnnouncedLayouts.Announcement, levels: number): Comparison => {
   const { declarations, machine, name } = hosted
@@ -66,13 +99,18 @@ export const compare = (hosted: Hosted, announcement: AnnouncedLayouts.Announcem
   const other = own && AnnouncedLayouts.find(announcement, name, version, own)
   if (own === undefined || other === undefined) return { _tag: "Unknown" }
   if (other.isWrapped || AnnouncedLayouts.isWrapped(hosted)) return { _tag: "Unknown" }
-  const misread = between(other.layout, own, "command").misread ?? between(own, other.layout, "command").misread
+  const misread = misreading(other.layout, own)
   if (misread !== undefined) return { _tag: "Changed", change: misread, isCertain: true }
-  // A new entry of `levels` holds back the commands that a looser check admits.
-  if (levels !== (machine.levels?.supported ?? 0)) return { _tag: "Unknown" }
   const checks = AnnouncedLayouts.findChecks(announcement, name, version)
   const places = AnnouncedLayouts.placesOf(hosted, version)
-  const change = checks && places ? changedPlace(checks.places, places) : changedList(other.layout, own)
   const isCertain = checks === undefined || checks.effect === Version.getCurrentVersion()
+  const furtherLevels = (machine.levels?.supported ?? 0) - levels
+  if (furtherLevels !== 0) {
+    const stricter = furtherLevels > 0 && checks && places
+      ? changedPlace(checks.places, places, breaksLevels)
+      : undefined
+    return stricter === undefined ? { _tag: "Unknown" } : { _tag: "Changed", change: stricter, isCertain }
+  }
+  const change = checks && places ? changedPlace(checks.places, places) : changedList(other.layout, own)
   return change === undefined ? { _tag: "Same" } : { _tag: "Changed", change, isCertain }
 }

@@ -12,6 +12,9 @@ import type { StateMachine } from "../interface/MachineService.ts"
  */
 export const LostPart = Context.Reference<string | undefined>("titan/LostPart", { defaultValue: () => undefined })
 
+/** Titan's feature level in the snapshot that a machine restores. The node tells it afterwards. */
+export const SnapshotLevel = Context.Reference<number>("titan/SnapshotLevel", { defaultValue: () => 0 })
+
 export const refused = (problem: string, advice: string): StorageError =>
   new StorageError({
     reason: "Unsupported",

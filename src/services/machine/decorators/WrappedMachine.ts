@@ -3,10 +3,12 @@
  * commands, so the checks concern the bytes that reach the inner `apply`, and not those of the log.
  */
 import * as Effect from "effect/Effect"
+import { memoize } from "effect/Function"
 import { hasFeature } from "../../../support/Features.ts"
 import { isBookkeeping } from "../encoding/Bookkeeping.ts"
 import * as ConsumerEntries from "../encoding/ConsumerEntries.ts"
 import * as KeyEntries from "../encoding/KeyEntries.ts"
+import { behindWrapper } from "../encoding/SchemaLayout.ts"
 import * as SchemaNotes from "../encoding/SchemaNotes.ts"
 import * as TimeEntries from "../encoding/TimeEntries.ts"
 import * as VersionEntries from "../encoding/VersionEntries.ts"
@@ -14,6 +16,7 @@ import type { Check, CommandChecks, CommandReader, Gate, Stored } from "../inter
 import type { Format } from "../interface/Extensions.ts"
 import type { Service } from "../interface/MachineService.ts"
 import type { Committed } from "../interface/Requests.ts"
+import type { UpgradeHooks } from "../interface/UpgradeHooks.ts"
 import { isUnambiguous } from "./ConvertedCommands.ts"
 import { completed } from "./InnerMachine.ts"
 import { owning } from "./OwnedResults.ts"
@@ -115,6 +118,23 @@ class CheckedWrapper implements CommandChecks {
   }
 }
 
+const marked = (format: Format): Format => ({
+  ...format,
+  command: { ...format.command, checks: [...format.command.checks, behindWrapper] }
+})
+
+/** Marks the layouts of all versions. Each keeps its identity, by which leaders cache their work. */
+const markedVersions = (versions: UpgradeHooks): UpgradeHooks => {
+  const markedOnce = memoize(marked)
+  return {
+    ...versions,
+    formatOf: (version) => {
+      const format = versions.formatOf(version)
+      return format && markedOnce(format)
+    }
+  }
+}
+
 /** Returns a program's machine as a node runs it. A second call changes nothing. */
 export const adopted = (given: Service): Service => {
   const machine = completed(given)
@@ -134,7 +154,11 @@ export const adopted = (given: Service): Service => {
     ...outer,
     apply,
     // A leader can't tell from the bytes of a client whether the inner machine will read them.
-    format: { ...format, apply, checks: wrapper, isReadable: () => true },
-    ...(nodeHooks?.onTitanLevel && { nodeHooks: { ...nodeHooks, onTitanLevel } })
+    format: { ...marked(format), apply, checks: wrapper, isReadable: () => true },
+    nodeHooks: {
+      ...nodeHooks,
+      ...(nodeHooks?.onTitanLevel && { onTitanLevel }),
+      ...(nodeHooks?.versions && { versions: markedVersions(nodeHooks.versions) })
+    }
   }
 }

@@ -24,9 +24,15 @@ type Step = readonly [step: string, schema: SchemaAST.AST]
 
 const isLiteral = ({ _tag }: SchemaAST.AST): boolean => _tag === "Literal" || _tag === "Enum"
 
+const isEmpty = ({ _tag }: SchemaAST.AST): boolean => _tag === "Null" || _tag === "Undefined"
+
+/** A union that has gained a member has moved its checks to another place. */
+const isMixed = (ast: SchemaAST.AST): boolean =>
+  ast._tag === "Union" && ast.checks === undefined && ast.types.filter((type) => !isEmpty(type)).length > 1
+
 /** `optional(A)` and `NullOr(A)` leave `A` at its place, so that its checks stay comparable. */
 const membersOf = ({ types }: SchemaAST.Union): ReadonlyArray<Step> => {
-  const members = types.map(resolved).filter(({ _tag }) => _tag !== "Null" && _tag !== "Undefined")
+  const members = types.map(resolved).filter((type) => !isEmpty(type))
   return members.map((member) => {
     const tags = listTags(resolved(SchemaAST.toEncoded(member)))
     if (tags.length > 0) return [` { ${tags.join(", ")} }`, member]
@@ -79,7 +85,9 @@ export const of = (roots: Readonly<Record<string, SchemaAST.AST>>): CheckPlaces 
   const places = Object.entries(roots).map(([path, ast]): Place => ({ path, schemas: [ast], outer: new Set() }))
   for (const place of places) {
     const [schemas, inner] = expand(place)
-    if (!schemas.some(isLiteral)) found[place.path] = [...new Set(schemas.flatMap(listChecks))].toSorted()
+    if (!schemas.some(isLiteral) && !schemas.some(isMixed)) {
+      found[place.path] = [...new Set(schemas.flatMap(listChecks))].toSorted()
+    }
     places.push(...inner.slice(0, placesMax - places.length))
   }
   return found

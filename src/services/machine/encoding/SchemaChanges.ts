@@ -2,7 +2,7 @@
  * Compares two versions of a schema to find out whether the new one can read bytes that the old one
  * wrote.
  */
-import { describeType, type Node, type SchemaLayout } from "./SchemaLayout.ts"
+import { behindWrapper, describeType, type Node, type SchemaLayout } from "./SchemaLayout.ts"
 
 /** The first change of each kind, as text for an error message. */
 export interface Changes {
@@ -144,6 +144,7 @@ class Comparison {
   checks(): void {
     const left = [...this.#from.checks]
     for (const check of this.#to.checks) {
+      if (check === behindWrapper) continue
       const at = left.indexOf(check)
       if (at === -1) this.refused ??= `there is a new check: ${check}`
       else left.splice(at, 1)

@@ -43,6 +43,12 @@ export const SchemaLayout = Schema.Struct({ nodes: Schema.Array(Node), checks: S
 
 export type SchemaLayout = typeof SchemaLayout.Type
 
+/**
+ * Stands among the checks of a wrapped machine, whose leaders can't check commands. So the log
+ * records it, and a server without the wrapper runs the checks itself (`LeaderTrust.ts`).
+ */
+export const behindWrapper = "behind a wrapper"
+
 /** Declarations that SchemaBinary encodes natively. */
 const scalars = new Set(["Date", "DateTimeUtc", "DateTimeZoned", "Duration", "BigDecimal", "Uint8Array"])
 export const generics = new Set(["Option", "Result", "Exit", "Cause", "CauseReason"])

@@ -19,6 +19,8 @@ export interface Gate {
 export interface LenientReading {
   /** Returns true if the machine would apply such a command now. */
   readonly isInForce: () => boolean
+  /** Tells the machine whether the leader of the next commands has checked them. */
+  readonly onLeader: (isChecking: boolean) => void
   /** Like `Format.reread`. Always returns `undefined` for a wrapped machine. */
   readonly reread: (command: Uint8Array) => Uint8Array | undefined
 }

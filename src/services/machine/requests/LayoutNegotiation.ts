@@ -92,6 +92,26 @@ const explained = (command: Uint8Array, reply: Uint8Array): Uint8Array => {
 /** Decodes a reply that has passed the checks. */
 export type OnReply<A> = (reply: Uint8Array) => Effect.Effect<A, Reply.Malformed>
 
+/** The server's version may have a looser check than the client's, which no layout shows. */
+const readResult = <A>(reply: Uint8Array, onReply: OnReply<A>): Effect.Effect<A, Reply.Malformed | OutcomeUnknown> => {
+  try {
+    return onReply(reply)
+  } catch (cause) {
+    return Effect.fail(resultUnreadable(`the client's schema refuses its result: ${Reply.describe(cause)}`))
+  }
+}
+
+const readAnswer = <A>(reply: Uint8Array, onReply: OnReply<A>): Effect.Effect<A, Reply.Malformed> => {
+  try {
+    return onReply(reply)
+  } catch (cause) {
+    const message = `not applied: the client's schema refuses the answer, so upgrade the client: ${
+      Reply.describe(cause)
+    }`
+    return Effect.fail(new Reply.Malformed({ message, reason: "Unreadable" }))
+  }
+}
+
 /** The requests of one client to one machine. */
 export class LayoutNegotiation {
   readonly #comparisons: (kind: Layouts.Kind) => Comparisons
@@ -126,11 +146,7 @@ export class LayoutNegotiation {
     const problem = writer === undefined
       ? `its result is of version ${version} of the state machine, which this client lacks`
       : LayoutCheck.replyProblem(writer, reply)
-    if (problem !== undefined) return Effect.fail(resultUnreadable(problem))
-    return Effect.catchDefect(
-      Effect.suspend(() => onReply(reply)),
-      (cause) => Effect.fail(resultUnreadable(`the client's schema refuses its result: ${Reply.describe(cause)}`))
-    )
+    return problem === undefined ? readResult(reply, onReply) : Effect.fail(resultUnreadable(problem))
   }
 
   propose<A, E>(
@@ -156,7 +172,8 @@ export class LayoutNegotiation {
           // Every node and client has `OutcomeUnknown` among its errors.
           if (repeated !== undefined) return this.#repeated(running, repeated, onReply) as Effect.Effect<A, E>
           const problem = LayoutCheck.replyProblem(running, reply)
-          return problem === undefined ? onReply(reply) : Effect.fail(resultUnreadable(problem) as E)
+          const read = problem === undefined ? readResult(reply, onReply) : Effect.fail(resultUnreadable(problem))
+          return read as Effect.Effect<A, E>
         }
         const actual = this.#learn("command", noticed?.layouts ?? this.#comparisons("command").oldest.encoded)
         const problem = actual.fitting(command) === undefined ? actual.request(command) : undefined
@@ -184,7 +201,7 @@ export class LayoutNegotiation {
     const actual = noticed === undefined ? expected : this.#learn("query", noticed.layouts)
     const reply = noticed?.reply ?? bytes
     const problem = LayoutCheck.answerProblem(actual, query, reply)
-    return problem === undefined ? onReply(reply) : this.#refuse("query", actual, problem)
+    return problem === undefined ? readAnswer(reply, onReply) : this.#refuse("query", actual, problem)
   }
 
   subscribe<E>(

@@ -5,6 +5,7 @@
 import * as Schema from "effect/Schema"
 import type * as SchemaAST from "effect/SchemaAST"
 import * as SlicedWork from "../../scheduling/SlicedWork.ts"
+import type { InputFilters } from "../encoding/InputFilters.ts"
 import type { Encoding } from "../encoding/StateEncoding.ts"
 import { containsItself, KeyLists, landmark } from "./Tree.ts"
 
@@ -61,6 +62,8 @@ interface Findings {
 export interface Run extends Pick<Encoding, "marksDefaults" | "notesLosses">, Findings {
   readonly pace: SlicedWork.Pace
   readonly lists: KeyLists
+  /** A value that only these filters refuse is read all the same, and counts as unfit. */
+  readonly excused?: InputFilters | undefined
   /** The innermost declared field around the current value. */
   field?: string | undefined
   /** The latest output of a transformation. It need not be read back as it is. */
@@ -163,13 +166,14 @@ const parseOptions: SchemaAST.ParseOptions = {}
 export const passes = (
   checks: ReadonlyArray<SchemaAST.Check<unknown>>,
   value: unknown,
-  ast: SchemaAST.AST
+  ast: SchemaAST.AST,
+  excused?: InputFilters
 ): boolean => {
   try {
     for (const check of checks) {
       const isPassed = check._tag === "FilterGroup"
-        ? passes(check.checks, value, ast)
-        : check.run(value, ast, parseOptions) === undefined
+        ? passes(check.checks, value, ast, excused)
+        : excused?.has(check) === true || check.run(value, ast, parseOptions) === undefined
       if (!isPassed) return false
     }
     return true

@@ -174,6 +174,10 @@ const checked = (compiler: Compiler, ast: SchemaAST.AST): Convert => {
   const finish = (value: unknown, result: unknown, run: Run): unknown => {
     const decoded = compiler.isWriting ? value : result
     if (result instanceof Refusal || passes(checks, decoded, onlyChecks)) return result
+    if (run.excused !== undefined && passes(checks, decoded, onlyChecks, run.excused)) {
+      run.unfit++
+      return result
+    }
     const outcome = explain(decoded, run)
     return outcome instanceof Refusal ? outcome : result
   }

@@ -20,6 +20,7 @@ import * as SlicedWork from "../../scheduling/SlicedWork.ts"
 import { Incoming, unreadable } from "../../snapshot-content/ContentFrames.ts"
 import type { UnfitState } from "../../status/UnfitState.ts"
 import { LostPart } from "../compatibility/StateRestoring.ts"
+import type { InputFilters } from "../encoding/InputFilters.ts"
 import * as Reply from "../encoding/Reply.ts"
 import { type Encoding, unordered } from "../encoding/StateEncoding.ts"
 import * as DeepJson from "../json/DeepJson.ts"
@@ -41,7 +42,12 @@ export interface StateContent<S> {
   readonly encode: (state: S, encoding?: Encoding) => Uint8Array
   readonly decode: (bytes: Uint8Array) => S
   readonly write: (state: S, encoding?: Encoding, observe?: Observer) => Stream.Stream<Uint8Array>
-  readonly read: <E>(content: Stream.Stream<Uint8Array, E>, observe?: Observer) => Effect.Effect<S, E>
+  /** `excused` are filters that another release of the program may have written the state with. */
+  readonly read: <E>(
+    content: Stream.Stream<Uint8Array, E>,
+    observe?: Observer,
+    excused?: InputFilters
+  ) => Effect.Effect<S, E>
   /**
    * Writes the state's copy through `encoding` as `unordered`. A restarted server has only what
    * a snapshot keeps, which must not raise an alarm. `observe` runs at least if a part is unfit.
@@ -248,7 +254,7 @@ export const make = <S>(schema: Schema.Codec<S, unknown>): StateContent<S> => {
         const run: Run = { ...begin(), marksDefaults: encoding.marksDefaults, notesLosses: encoding.notesLosses }
         return Stream.onEnd(writeTree(schema, state, writing(state, encoding, run), run, observe), warnIfInexact(run))
       }),
-    read: <E>(content: Stream.Stream<Uint8Array, E>, observe?: Observer) =>
+    read: <E>(content: Stream.Stream<Uint8Array, E>, observe?: Observer, excused?: InputFilters) =>
       Effect.scoped(Effect.gen(function*() {
         const lost = yield* LostPart
         const incoming = new Incoming<E>(yield* Stream.toPull(content))
@@ -260,8 +266,13 @@ export const make = <S>(schema: Schema.Codec<S, unknown>): StateContent<S> => {
         }
         const isPrecise = hasPreciseValues(yield* incoming.peek(mark.length))
         const { lists, tree } = yield* readTree(incoming)
-        const run: Run = { ...begin(lists), hasPreciseValues: isPrecise }
-        const state = yield* explained(SlicedWork.run(stateOf(schema, tree, reader, run)))
+        const reading = (filters?: InputFilters) => {
+          const run: Run = { ...begin(lists), hasPreciseValues: isPrecise, excused: filters }
+          return Effect.map(SlicedWork.run(stateOf(schema, tree, reader, run)), (state) => ({ run, state }))
+        }
+        // The filters come first, because they may choose between the members of a union.
+        const again = (cause: unknown) => excused?.size ? reading(excused) : Effect.die(cause)
+        const { run, state } = yield* explained(Effect.catchDefect(reading(), again))
         if (lost !== undefined && run.lost > 0) throw readInPart(lost)
         if (observe !== undefined) yield* observe(yield* SlicedWork.run(finding(schema, state, run)), lists.size)
         return state

@@ -14,7 +14,7 @@ export const makeFormat = <C>(
   apply: Format["apply"],
   schemas: { readonly command: Schema.Codec<C, unknown> },
   { command }: { readonly command: Codec<C> },
-  lenient: { readonly command: Codec<C> },
+  { trusted }: { readonly trusted: Codec<C> },
   trust: LeaderTrust
 ): Format => ({
   apply,
@@ -29,7 +29,8 @@ export const makeFormat = <C>(
   },
   reread: (bytes) => reread(command, bytes),
   lenient: {
-    isInForce: () => trust.holds,
-    reread: (bytes) => trust.isPossible ? reread(lenient.command, bytes) : undefined
+    isInForce: () => trust.trustsCommands,
+    onLeader: (isChecking) => void (trust.hasCheckingLeader = isChecking),
+    reread: (bytes) => trust.isWrapped ? undefined : reread(trusted, bytes)
   }
 })

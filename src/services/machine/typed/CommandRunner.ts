@@ -20,7 +20,7 @@ import type { Observer } from "../state/StateContent.ts"
 import type { TreeSize } from "../state/Tree.ts"
 import type { Consumers } from "../subscriptions/Consumers.ts"
 import type { EventHistory } from "../subscriptions/EventHistory.ts"
-import { appliedAnyway, type LeaderTrust, type Lenient } from "./LeaderTrust.ts"
+import { excusedWarning, type LeaderTrust, type Lenient } from "./LeaderTrust.ts"
 import type { ResultSum } from "./ResultSum.ts"
 import type { Timers } from "./Timers.ts"
 import { decoded, shortOfResources } from "./TypedMachine.ts"
@@ -102,7 +102,7 @@ export interface Shared {
 interface Parts<S, C, R> extends Shared, Pick<Reducer<S, C, R, never, never>, "initial" | "apply"> {
   readonly version: number
   readonly keyedTags: ReadonlySet<string> | undefined
-  readonly codecs: Pick<Codecs<C, R, never, never>, "command" | "result">
+  readonly codecs: Pick<Codecs<C, R, never, never>, "command">
   readonly lenient: Lenient<C, R>
   readonly usesTime: boolean
   readonly timers: Timers<C>
@@ -137,10 +137,10 @@ export class CommandRunner<S, C, R> {
 
   /** Is apart from `#execute`, where these closures would cost memory for every command. */
   #audited(audit: Audit<S, R>, command: C, bytes: Uint8Array, at: EntryId): Applied<S, C, R> {
-    const { apply, codecs, history } = this.#parts
+    const { apply, codecs, history, lenient } = this.#parts
     const { state } = this
     const decode = (): C => codecs.command.decode(bytes)
-    const encodeEvents: EventHistory["encode"] = (events) => history.encode(events)
+    const encodeEvents: EventHistory["encode"] = (events) => history.encode(events, lenient.event)
     const again = (): Applied<S, C, R> => apply(state, decode(), at)
     return audit.applying(again, { at, state, bytes, command, decode, encodeEvents, again })
   }
@@ -149,30 +149,26 @@ export class CommandRunner<S, C, R> {
     return { version: this.#parts.version, isTimer: bytes !== at.command, bytes, state: this.state, ...run }
   }
 
-  /** True once the state may have a value that this program's checks refuse. */
-  get hasTrusted(): boolean {
-    return this.#warnings.has(appliedAnyway)
-  }
-
-  /** Decodes a command that the schema has refused, if the leader's checks count instead. */
-  #trusted(bytes: Uint8Array, at: EntryId): { readonly value: C } | undefined {
+  /** Decodes a command that the schema has refused, if a leader or a handler has accepted it. */
+  #trusted(bytes: Uint8Array, at: Committed): { readonly value: C } | undefined {
     // Other bytes are the node's own entries, or no encoded value at all.
     if (!isFramed(CommandLevels.read(bytes).content)) return undefined
     const { lenient, trust } = this.#parts
-    const command = trust.holds ? decoded(lenient.command, bytes, at) : undefined
+    const isTrusted = bytes === at.command ? trust.trustsCommands : trust.isInForce
+    const command = isTrusted ? decoded(lenient.trusted, bytes, at) : undefined
     if (command === undefined) this.#unreadable.push(at.index)
-    else this.#warnings.add(appliedAnyway)
+    else trust.hasExcused = true
     return command
   }
 
   /** `bytes` are those of the entry, or else of a timer that it fires. */
   #execute(bytes: Uint8Array, at: Committed, failures: Array<Failure>): Uint8Array {
-    const { apply, codecs, history, keyedTags, timers, usesTime } = this.#parts
+    const { apply, codecs, history, keyedTags, lenient, timers, trust, usesTime } = this.#parts
     const { index, term } = at
     const checked = decoded(codecs.command, bytes, at)
     const command = checked ?? this.#trusted(bytes, at)
     if (command === undefined) return Reply.unreadable
-    const lenient = checked === undefined ? this.#parts.lenient : undefined
+    trust.isTrusting = checked === undefined
     if (
       keyedTags?.size && bytes === at.command && !KeyEntries.isKeyed(bytes) && keyedTags.has(Object(command.value)._tag)
     ) {
@@ -181,17 +177,17 @@ export class CommandRunner<S, C, R> {
     const before = this.state
     const place = usesTime ? { index, term, timeMs: timers.timeMs ?? 0 } : at
     try {
-      const next: Applied<S, C, R> = this.audit === undefined || lenient !== undefined
+      const next: Applied<S, C, R> = this.audit === undefined || trust.isTrusting
         ? apply(before, command.value, place)
         : this.#audited(this.audit, command.value, bytes, place)
-      const reply = Reply.of((lenient ?? codecs).result, next.result)
+      const reply = Reply.of(lenient.result, next.result)
       const events = next.events === undefined || !this.rules.hasTimersAndEvents
         ? undefined
-        : history.encode(next.events, lenient?.event)
+        : history.encode(next.events, lenient.event)
       if (next.events !== undefined && !history.hasEvents) this.#warnings.add(warnings.events)
       if (next.timers !== undefined && !usesTime) this.#warnings.add(warnings.timers)
       // This is the last step that may throw, and it then changes nothing.
-      if (next.timers !== undefined && usesTime) timers.change(next.timers, lenient?.command)
+      if (next.timers !== undefined && usesTime) timers.change(next.timers)
       if (events !== undefined) history.add(events)
       this.state = next.state
       this.results?.add(index, reply)
@@ -208,6 +204,7 @@ export class CommandRunner<S, C, R> {
       this.runs?.push(this.#runOf(bytes, at, { before, command: command.value, reply, outcome: { error: message } }))
       return reply
     } finally {
+      trust.isTrusting = false
       this.audit?.applied()
     }
   }
@@ -252,6 +249,7 @@ export class CommandRunner<S, C, R> {
       this.#parts.history.publish()
       let applied = failures.length === 0 ? Effect.succeed(results) : Effect.as(report(failures), results)
       if (this.#unreadable.length > 0) applied = Effect.andThen(reportUnreadable(this.#unreadable.splice(0)), applied)
+      if (this.#parts.trust.hasExcused) this.#warnings.add(excusedWarning)
       if (this.#loggedWarnings === this.#warnings.size) return applied
       const lines = [...this.#warnings].slice(this.#loggedWarnings)
       this.#loggedWarnings = this.#warnings.size

@@ -4,44 +4,71 @@
  *
  * A release may edit a filter, which no server can compare with another program's. If each server
  * ran its own, two upgraded servers would skip an acknowledged command, and outvote the third. So
- * the leader runs the checks before the log, and its verdict counts for all.
+ * the leader runs the checks before the log, and its verdict counts for all. For the same reason,
+ * the filters of commands don't fail a later command that repeats such a value (`InputFilters.ts`).
  */
+import type * as Schema from "effect/Schema"
 import { hasFeature } from "../../../support/Features.ts"
-import { type Codec, lenientCodec } from "../encoding/ValueCodec.ts"
+import * as InputFilters from "../encoding/InputFilters.ts"
+import { type Codec, codec, lenientCodec } from "../encoding/ValueCodec.ts"
 import type { NodeHooks } from "../interface/NodeHooks.ts"
-import { commandCodec, type Options } from "./Contract.ts"
+import { commandCodec, type Contract } from "./Contract.ts"
 
-/** The codecs for a command that the checks refuse, and for values that may repeat it. */
+/** The codecs of a server for one version. */
 export interface Lenient<C = unknown, R = unknown, A = unknown> {
-  readonly command: Codec<C>
+  /** Ignores all checks. */
+  readonly trusted: Codec<C>
+  readonly timer: Codec<C>
   readonly result: Codec<R>
   readonly answer: Codec<A>
   readonly event: Codec<unknown> | undefined
+  readonly filters: InputFilters.InputFilters
 }
 
-export const lenientCodecs = <C, R, Q, A>(schemas: Options<C, R, Q, A>): Lenient<C, R, A> => ({
-  command: commandCodec(schemas, lenientCodec(schemas.command)),
-  result: lenientCodec(schemas.result),
-  answer: lenientCodec(schemas.answer),
-  event: schemas.event && lenientCodec(schemas.event)
-})
-
-export const appliedAnyway = "a check of this program refuses a command that the leader has accepted, so a release has "
-  + "edited the check, or it isn't pure. This server applies the command, like the others. To change a check, "
-  + "declare the next version (docs/change-machines.md)"
+export const excusedWarning = "a check of this program refuses a command that the leader has accepted, or a value "
+  + "that a handler has returned. The command applies all the same, because other servers may have another release of "
+  + "the check. If no release has edited it, correct the handler, or make the check pure (docs/change-machines.md)"
 
 export class LeaderTrust {
   #level = 0
-  /** False if a wrapper may change commands, so that no leader has seen the bytes that arrive. */
-  isPossible = true
+  /** True if a wrapper may change commands, so that no leader has seen the bytes that arrive. */
+  isWrapped = false
+  /** False while the commands come from a leader with such a wrapper, which checks nothing. */
+  hasCheckingLeader = true
+  /** True while a command runs that the checks refuse. Its outcome may repeat any of its values. */
+  isTrusting = false
+  /** True once a value has passed although a check refuses it. */
+  hasExcused = false
 
-  /** Servers of earlier releases skip such a command, and a replay of their time must too. */
-  get holds(): boolean {
-    return this.isPossible && hasFeature({ level: this.#level }, "leaderChecks")
+  /** Servers of earlier releases run their own checks, and a replay of their time must too. */
+  get isInForce(): boolean {
+    return hasFeature({ level: this.#level }, "leaderChecks")
+  }
+
+  get trustsCommands(): boolean {
+    return this.isInForce && !this.isWrapped && this.hasCheckingLeader
   }
 
   readonly hooks: Required<Pick<NodeHooks, "onTitanLevel" | "onWrapped">> = {
-    onTitanLevel: (level) => void (this.#level = level),
-    onWrapped: () => void (this.isPossible = false)
+    onTitanLevel: (level) => void (this.#level = Math.max(this.#level, level)),
+    onWrapped: () => void (this.isWrapped = true)
+  }
+
+  codecsOf<C, R, Q, A>({ codecs, schemas }: Pick<Contract<C, R, Q, A>, "codecs" | "schemas">): Lenient<C, R, A> {
+    const filters = InputFilters.of(schemas.command)
+    const lenient = <T>(schema: Schema.Codec<T, unknown>, strict: Codec<T> = codec(schema)): Codec<T> =>
+      lenientCodec(strict, schema, (value) => {
+        const isExcused = this.isTrusting || (this.isInForce && InputFilters.refuseAlone(filters, schema, value))
+        this.hasExcused ||= isExcused
+        return isExcused
+      })
+    return {
+      trusted: commandCodec(schemas, lenientCodec(codec(schemas.command), schemas.command, () => true)),
+      timer: commandCodec(schemas, lenient(schemas.command)),
+      result: lenient(schemas.result, codecs.result),
+      answer: lenient(schemas.answer, codecs.answer),
+      event: schemas.event && lenient(schemas.event),
+      filters
+    }
   }
 }

@@ -8,7 +8,6 @@ import * as ConsumerEntries from "../encoding/ConsumerEntries.ts"
 import * as ReducerContent from "../encoding/ReducerContent.ts"
 import { describe, hasOptionalParts } from "../encoding/SchemaLayout.ts"
 import { ordered, sorted } from "../encoding/StateEncoding.ts"
-import type { Codec } from "../encoding/ValueCodec.ts"
 import type { Admission, Format, Inspection } from "../interface/Extensions.ts"
 import type { Service } from "../interface/MachineService.ts"
 import type { StateHashing } from "../interface/StateHashing.ts"
@@ -29,7 +28,7 @@ import * as UnstableKeys from "../state/UnstableKeys.ts"
 import { makeFormat } from "./CommandDescription.ts"
 import { CommandRunner, type Shared } from "./CommandRunner.ts"
 import type { Definition } from "./Definition.ts"
-import { type Lenient, lenientCodecs } from "./LeaderTrust.ts"
+import type { Lenient } from "./LeaderTrust.ts"
 import * as StateInspection from "./StateInspection.ts"
 import { type Timer, Timers } from "./Timers.ts"
 import * as TypedGrowth from "./TypedGrowth.ts"
@@ -39,6 +38,7 @@ export interface Version {
   readonly definition: Definition
   readonly held: CommandRunner<unknown, unknown, unknown>
   readonly timers: Timers<unknown>
+  readonly lenient: Lenient
   readonly answer: (query: Uint8Array) => Uint8Array
   readonly admission: Admission
   readonly audit: NonNullable<Service["audit"]>
@@ -78,13 +78,12 @@ const initialOf = <S, C, R>(
 const sortedTimers = <C>(
   timers: Timers<C>,
   schema: Schema.Codec<C, unknown>,
-  { decode }: Codec<C>,
   isPlain: boolean
 ): Pick<Timers<C>, "name" | "capture"> => {
-  if (isPlain) return { name: timers.name, capture: () => timers.capture((bytes) => unorderedJson(decode(bytes))) }
+  if (isPlain) return { name: timers.name, capture: () => timers.capture(unorderedJson) }
   if (!hasOptionalParts(schema) && !UnstableKeys.areIn(schema)) return timers
   const { encode } = makeContent(schema)
-  return { name: timers.name, capture: () => timers.capture((bytes) => encode(decode(bytes), sorted)) }
+  return { name: timers.name, capture: () => timers.capture((command) => encode(command, sorted)) }
 }
 
 /**
@@ -123,8 +122,7 @@ const presentValuesOf = <S, C, R, Q, A>(
 const hashingOf = <S, C, R, Q, A>(
   { content, schemas, usesTime }: Definition<S, C, R, Q, A>,
   held: CommandRunner<S, C, R>,
-  timers: Timers<C>,
-  lenient: Lenient<C, R, A>
+  timers: Timers<C>
 ): Omit<Version["hashing"], "capturePresent"> => ({
   version: JSON.stringify([hashFormat(schemas), describe(schemas.state), describe(schemas.command), usesTime]),
   replay: () =>
@@ -143,7 +141,7 @@ const hashingOf = <S, C, R, Q, A>(
   ),
   captureSorted: Effect.sync(() =>
     ReducerContent.write(
-      [sortedTimers(timers, schemas.command, lenient.command, isJsonText(schemas.state))],
+      [sortedTimers(timers, schemas.command, isJsonText(schemas.state))],
       content.writeSortedCopy(held.state, held.rules.encodings.hashedCopy)
     )
   )
@@ -166,24 +164,23 @@ const withoutOrder = (
 
 export const make = (definition: Definition, shared: Shared): Version => {
   const { codecs, content, declared, isFullFor, reducer, schemas, usesTime, version } = definition
-  const timers = new Timers(codecs.command, describe(schemas.command))
+  const lenient = shared.trust.codecsOf(definition)
+  const timers = new Timers(lenient.timer, describe(schemas.command))
   const keyedTags = schemas[KeyedCommands.rule]?.tags
-  const lenient = lenientCodecs(schemas)
   const held = new CommandRunner({ ...reducer, ...shared, codecs, lenient, usesTime, timers, version, keyedTags })
   const unstableKey = UnstableKeys.find(schemas)
   const hashing = {
-    ...hashingOf(definition, held, timers, lenient),
+    ...hashingOf(definition, held, timers),
     capturePresent: presentValuesOf(definition, held, timers)
   }
   const format = makeFormat(held.apply, schemas, codecs, lenient, shared.trust)
-  // The answer may repeat a value of a command that the checks refuse, which older clients accept.
-  const encodeAnswer = (value: unknown): Uint8Array => (held.hasTrusted ? lenient : codecs).answer.encode(value)
   return {
     definition,
     unstableKey,
     held,
     timers,
-    answer: responding({ ...codecs, answer: { ...codecs.answer, encode: encodeAnswer } }, (query) => {
+    lenient,
+    answer: responding({ query: codecs.query, answer: lenient.answer }, (query) => {
       const { audit, state } = held
       return audit === undefined
         ? reducer.respond(state, query)
@@ -202,7 +199,7 @@ export const make = (definition: Definition, shared: Shared): Version => {
       const hasOwnCode = !isJsonText(schemas.state)
         && [schemas.command, schemas.result, schemas.state, schemas.event].some(ImpureSchemas.hasOwnCode)
       held.audit = new Audit(
-        { state, result: codecs.result, hasOwnCode },
+        { state, result: lenient.result, hasOwnCode },
         report,
         KnownOutcomes.of(cluster, reducer.apply)
       )

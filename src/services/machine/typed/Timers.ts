@@ -108,18 +108,18 @@ export class Timers<C> implements Part {
     this.#bytes += sizeOf(timer)
   }
 
-  #checked(name: string, given: NonNullable<TimerChanges<C>[string]>, { encode }: Codec<C>): Timer {
+  #checked(name: string, given: NonNullable<TimerChanges<C>[string]>): Timer {
     const refused = (problem: string): Error => new Error(`the timer ${JSON.stringify(name.slice(0, 100))} ${problem}`)
     if (!name.isWellFormed()) throw refused("has half of a surrogate pair in its name")
     if (!Number.isFinite(given.atMs)) throw refused("needs a finite number as atMs, such as timeMs + 1000")
-    const command = encode(given.command)
+    const command = this.#codec.encode(given.command)
     const problem = textProblem(given.command, command)
     if (problem !== undefined) throw refused(`has an invalid command: ${problem}`)
     return { name, atMs: Math.max(this.#earliestMs, Math.ceil(given.atMs)), command }
   }
 
   /** Makes all changes, or throws and makes none. */
-  change(changes: Changes<C>, commands: Codec<C> = this.#codec): void {
+  change(changes: Changes<C>): void {
     // The command is older than `usesTime`, so servers with a later snapshot lack its timers.
     if (this.timeMs === undefined) return
     const added: Array<Timer> = []
@@ -127,7 +127,7 @@ export class Timers<C> implements Part {
     for (const [name, timer] of entriesOf(changes)) {
       const old = this.#byName.get(name)
       if (old !== undefined) removed.push(old)
-      if (timer) added.push(this.#checked(name, timer, commands))
+      if (timer) added.push(this.#checked(name, timer))
     }
     const growthBytes = bytesOf(added) - bytesOf(removed)
     if (
@@ -173,10 +173,10 @@ export class Timers<C> implements Part {
     }
   }
 
-  /** For a hash, `recode` gives each command other bytes. */
-  capture(recode?: (command: Uint8Array) => Uint8Array): Iterable<Uint8Array> {
+  /** For a hash, `encode` gives each command other bytes. */
+  capture(encode?: (command: C) => Uint8Array): Iterable<Uint8Array> {
     const { timeMs } = this
-    const timers = recode ? recoded(this.all(), recode) : this.all()
+    const timers = encode ? recoded(this.all(), (bytes) => encode(this.#codec.decode(bytes))) : this.all()
     return timeMs === undefined ? [] : encoded({ timeMs, command: this.#layout }, timers)
   }
 

@@ -4,7 +4,7 @@ import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import type { LogIndex } from "../../../domain/Entry.ts"
 import * as SlicedWork from "../../scheduling/SlicedWork.ts"
-import { refused } from "../compatibility/StateRestoring.ts"
+import { refused, SnapshotLevel } from "../compatibility/StateRestoring.ts"
 import { isBookkeeping } from "../encoding/Bookkeeping.ts"
 import * as ReducerContent from "../encoding/ReducerContent.ts"
 import * as Reply from "../encoding/Reply.ts"
@@ -154,7 +154,7 @@ export class RunningVersion {
     yield* next.timers.restore(parts.get(next.timers.name) ?? [])
     yield* this.keys.restore(parts.get(this.keys.name) ?? [])
     this.consumers.restore(parts.get(this.consumers.name) ?? [])
-    yield* this.history.restore(parts.get(this.history.name) ?? [], next.definition.schemas)
+    yield* this.history.restore(parts.get(this.history.name) ?? [], next.definition.schemas, next.lenient.event)
     this.#enter(next, state, Math.max(version, 1))
   }
 
@@ -226,9 +226,11 @@ export class RunningVersion {
       const stored = yield* ReducerContent.split(bytes)
       const next = stored.version === notBegun ? this.all[0] : this.find(stored.version)
       if (next === undefined) return yield* this.#lacking(stored.version, "the snapshot")
+      this.trust.hooks.onTitanLevel(yield* SnapshotLevel, 0)
+      const excused = this.trust.isInForce ? next.lenient.filters : undefined
       const state = stored.version === notBegun
         ? yield* Effect.as(Stream.runDrain(stored.state), next.held.state)
-        : yield* next.definition.content.read(stored.state, next.held.onTree)
+        : yield* next.definition.content.read(stored.state, next.held.onTree, excused)
       return yield* SlicedWork.run(this.#restoring(next, state, stored))
     }))
 }

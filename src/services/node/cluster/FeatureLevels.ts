@@ -13,6 +13,7 @@ import type { LeaderState, NodeState } from "../../../domain/NodeState.ts"
 import { levelMax } from "../../../support/Features.ts"
 import { phrases } from "../../errors/ReleasedTexts.ts"
 import * as AnnouncedLayouts from "../../machine/compatibility/AnnouncedLayouts.ts"
+import { SnapshotLevel } from "../../machine/compatibility/StateRestoring.ts"
 import * as Reply from "../../machine/encoding/Reply.ts"
 import { announcedVersions } from "../../machine/interface/UpgradeTargets.ts"
 import type { StateMachine } from "../../StateMachine.ts"
@@ -71,9 +72,10 @@ export const restore = <E>(
 ): Effect.Effect<void, E | StorageError> => {
   if (level === undefined) return machine.restore(content)
   const problem = levelProblem(machine, level)
-  return problem === undefined
-    ? Effect.tap(machine.restore(content), () => Effect.sync(() => tell(machine, level)))
-    : Effect.fail(unsupported(problem))
+  if (problem !== undefined) return Effect.fail(unsupported(problem))
+  const ofTitan = machine.machines === undefined ? Levels.ofTitan(level.level) : level.level
+  const restored = Effect.provideService(machine.restore(content), SnapshotLevel, ofTitan)
+  return Effect.tap(restored, () => Effect.sync(() => tell(machine, level)))
 }
 
 /** Fails if the log raises the level above what the machine supports. */

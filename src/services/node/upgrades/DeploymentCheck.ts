@@ -1,7 +1,9 @@
 /** Refuses to start a program that can't run beside those of the other servers. */
 import * as Effect from "effect/Effect"
 import * as Log from "../../../domain/Log.ts"
+import type { NodeId } from "../../../domain/NodeId.ts"
 import { listPeers } from "../../../domain/NodeState.ts"
+import { tally } from "../../../domain/Quorum.ts"
 import { SettingsError } from "../../errors/RaftErrors.ts"
 import * as SharedParts from "../../machine/compatibility/SharedParts.ts"
 import { refused } from "../../machine/compatibility/StateRestoring.ts"
@@ -25,42 +27,59 @@ const areCalling = ({ now, transport }: NodeBase, untilMs: number): Effect.Effec
   // A peer is also "Unreachable" while the first call to it is under way.
   Effect.map(transport.contacts, (all) => now() < untilMs && all.some(({ problem }) => problem === "Unreachable"))
 
-const adviceFor = (hosted: Hosted, version: number): string => {
-  const atOnce = "While you develop, stop all servers before you start the new program"
-  const call = UpgradeAdvice.callFor(newestOf(hosted))
-  if (call === undefined) return `Start this server with its former program. ${atOnce}`
-  return `Start this server with its former program. Then make the change in a copy with "version: ${version + 1}", `
-    + `and serve ${call} (docs/change-machines.md). `
-    + `Leave the schemas of version ${version} as they were, including the constants that both versions use. ${atOnce}`
+const adviceFor = (hosted: Hosted, version: number, peer: NodeId): string => {
+  const newest = newestOf(hosted)
+  const call = UpgradeAdvice.callFor(newest)
+  const options = `"version: ${version + 1}${UpgradeAdvice.optionsFor(newest) === "upgrade" ? "" : ", previous"}"`
+  return [
+    `Start this server with the program that ${peer} runs`,
+    `Leave the schemas of version ${version} as they were, including the constants that a later version uses`,
+    ...(call === undefined || newest?.version !== version
+      ? []
+      : [`Make the change in a copy with ${options}, and serve ${call} (docs/change-machines.md#checks-and-types)`]),
+    "A check must not depend on the date or the environment",
+    "While you develop, stop all servers before you start the new program"
+  ].join(". ")
 }
 
-/**
- * Refuses a program with an edited type or check. One running peer with the same parts is enough to
- * start, so that an edited program which has got in unnoticed can't keep the others out.
- */
-const checkSharedParts = Effect.fnUntraced(function*(base: NodeBase, hosted: Hosted, untilMs: number) {
-  const { id, transport } = base
-  const compared = new Map<string, SharedParts.Comparison>()
-  const compareNew = (): boolean => {
+/** Compares this program with those of the peers, until one is the same or all have answered. */
+const comparePeers = Effect.fnUntraced(function*(base: NodeBase, hosted: Hosted, untilMs: number) {
+  const { transport } = base
+  const compared = new Map<NodeId, SharedParts.Comparison>()
+  const isOpen = (): boolean => {
     for (const [peer, machines] of transport.supportedMachines()) {
       const levels = hosted.name === "" ? transport.supportedLevels().get(peer) : levelIn(machines, hosted.name)
       if (!compared.has(peer)) compared.set(peer, SharedParts.compare(hosted, machines, levels ?? 0))
     }
-    return [...compared.values()].some(({ _tag }) => _tag === "Same")
+    // A dead member must not delay a healthy deployment, so only a difference waits for all peers.
+    return [...compared.values()].every(({ _tag }) => _tag === "Changed")
   }
-  // A dead member must not delay a healthy deployment, so only a difference waits for all peers.
-  const isOpen = (): boolean => [...compared.values()].every(({ _tag }) => _tag === "Changed")
-  while (!compareNew() && isOpen() && (yield* areCalling(base, untilMs))) yield* Effect.sleep(20)
-  if (compareNew()) return
+  while (isOpen() && (yield* areCalling(base, untilMs))) yield* Effect.sleep(20)
+  isOpen()
+  return [...compared]
+})
+
+/**
+ * Refuses a program with an edited type or check. An edited program may have started while it
+ * reached nobody, and must not keep the others out. So this one counts as the edited one only if a
+ * majority runs the other schema, or the log has it.
+ */
+const checkSharedParts = Effect.fnUntraced(function*(base: NodeBase, hosted: Hosted, untilMs: number) {
+  const compared = yield* comparePeers(base, hosted, untilMs)
+  const changed = compared.flatMap(([peer, one]) => one._tag === "Changed" ? [{ peer, ...one }] : [])
+  const [first] = changed
+  if (first === undefined || compared.some(([, { _tag }]) => _tag === "Same")) return
   const version = hosted.declarations?.version() ?? 1
-  for (const [peer, comparison] of compared) {
-    if (comparison._tag !== "Changed") continue
-    const machine = `version ${version} of the state machine${hosted.name && ` "${hosted.name}"`}`
-    const problem = `${peer} runs ${machine} with another schema: ${comparison.change}`
-    if (comparison.isCertain) return yield* refused(problem, adviceFor(hosted, version))
-    const line = `${problem}. This server starts, because the cause may be its other version of Effect`
-    return yield* Effect.annotateLogs(Effect.logWarning(line), { node: id })
-  }
+  const machine = `version ${version} of the state machine${hosted.name && ` "${hosted.name}"`}`
+  const problem = `${first.peer} runs ${machine} with another schema: ${first.change}`
+  // If the others differ from each other too, a check has a bound such as the time of the start.
+  const isAgreed = changed.every(({ change, isCertain }) => isCertain && change === first.change)
+  const votes = new Map(changed.map(({ peer }) => [peer, true]))
+  const isEdited = tally(base.state().configuration.latest, votes) === "won" || SharedParts.differsFromLog(hosted)
+  if (isAgreed && isEdited) return yield* refused(problem, adviceFor(hosted, version, first.peer))
+  const line = `${problem}. This server starts, because the cause may be the other program, or another version of `
+    + "Effect. Give all servers the same checks and types"
+  yield* Effect.annotateLogs(Effect.logWarning(line), { node: base.id })
 })
 
 /** Refuses a program whose commands would all fail until its rolling deployment ends. */
@@ -90,11 +109,11 @@ const checkIsKnown = Effect.fnUntraced(function*(base: NodeBase, untilMs: number
 
 /** Call it before the node's loops run, so that a refused server has taken no part. */
 export const run = Effect.fnUntraced(function*(base: NodeBase): Effect.fn.Return<void, SettingsError | StorageError> {
-  // A new cluster switches before its first command, and its servers wait for each other.
-  const isBlank = Log.isBlank(base.state().log)
-  const untilMs = base.now() + (isBlank ? 0 : waitMsMax)
+  // A new cluster switches before its first command, and a joining server knows no members yet.
+  if (Log.isBlank(base.state().log)) return
+  const untilMs = base.now() + waitMsMax
   for (const hosted of hostedBy(base.machine).all) {
     if (hosted.machine.nodeHooks?.versionSchemas !== undefined) yield* checkSharedParts(base, hosted, untilMs)
   }
-  if (!isBlank) yield* checkIsKnown(base, untilMs)
+  yield* checkIsKnown(base, untilMs)
 })

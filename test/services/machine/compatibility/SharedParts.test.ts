@@ -9,6 +9,7 @@ import { alone } from "../../../../src/services/machine/interface/HostedMachines
 import type { AnySchema } from "../../../../src/services/machine/requests/Layouts.ts"
 import * as StateMachine from "../../../../src/services/StateMachine.ts"
 import * as TestCluster from "../../../../src/testing/TestCluster.ts"
+import { quietly } from "../../../layers/storageDirectory.ts"
 
 const { Array: List, Int, NullOr, optionalKey, String: Text, Struct } = Schema
 const run = TestCluster.whileTimePasses
@@ -90,6 +91,7 @@ describe("two programs of one version", () => {
   it.each<[string, Schema.Top, Schema.Top]>([
     ["a new field with a check", Struct({ n: Int }), Struct({ n: Int, more: optionalKey(above(0)) })],
     ["a new procedure", Schema.Union([Place]), Schema.Union([Schema.TaggedStruct("Cancel", { n: above(1) }), Place])],
+    ["a new member of a union", NullOr(own), Schema.Union([own, Schema.Null, Schema.Boolean])],
     ["a new literal", Schema.Literals(["a", "b"]), Schema.Literals(["a", "b", "c"])],
     ["any text instead of literals", Schema.Literals(["a", "b"]), Text],
     ["a Number instead of an Int", Int, Schema.Number],
@@ -111,6 +113,14 @@ describe("two programs of one version", () => {
   it("may differ in a check if one has a further level", () => {
     const looser = counting(Struct({ a: above(-1) }), { levels: [({ a }: { a: number }) => a === 0] })
     assert.strictEqual(compare(withField(above(0)), looser), "Unknown")
+  })
+
+  it("may not add a level for a stricter check of a result", () => {
+    const levels = [() => false]
+    const giving = (least: number, more = {}) => counting(Int, { result: above(least), ...more })
+    assert.include(compare(giving(0), giving(1, { levels })), "result has isGreaterThan")
+    assert.include(compare(counting(Int), giving(1, { levels })), "result has no check there")
+    assert.strictEqual(compare(giving(0), giving(-1, { levels })), "Unknown")
   })
 
   it("are not certain to differ if they have different versions of Effect", () => {
@@ -143,7 +153,7 @@ describe.each([{ name: undefined }, { name: "shop" }])("a starting server with t
         const { message } = yield* Effect.flip(cluster.restartWith("n1", hosting(withField(edited))))
         assert.match(
           message,
-          /n2 runs version 1 .* command\.a .*"version: 2".* StateMachine\.upgrade.* Leave the schemas/
+          /n2 runs version 1 .* command\.a .* Leave the schemas.*"version: 2".* StateMachine\.upgrade/
         )
         yield* cluster.restartWith("n1", hosting(first))
         assert.strictEqual(yield* send(cluster, first, 5), 2)
@@ -151,6 +161,31 @@ describe.each([{ name: undefined }, { name: "shop" }])("a starting server with t
         assert.strictEqual((yield* run(first.on(cluster.node("n1"), name).readStale())).answer, 2)
       })
   )
+
+  it.effect("refuses an edit while a member is dead, but not the former program beside an edited one", () =>
+    quietly(Effect.gen(function*() {
+      const cluster = yield* started
+      const edited = hosting(withField(above(-1)))
+      yield* cluster.crash("n3")
+      assert.include((yield* Effect.flip(cluster.restartWith("n1", edited))).message, "n2 runs version 1")
+      // After a power cut, the edited program starts first.
+      yield* cluster.crash("n2")
+      yield* cluster.restartWith("n1", edited)
+      for (const id of ["n2", "n3"]) yield* cluster.restartWith(id, hosting(first))
+      assert.strictEqual(yield* send(cluster, first, 5), 2)
+    })))
+
+  it.effect("starts with a bound that differs on each server", () =>
+    quietly(Effect.gen(function*() {
+      const cluster = yield* started
+      for (const id of cluster.ids) yield* cluster.crash(id)
+      yield* cluster.restartWith("n1", hosting(withField(above(-1))))
+      cluster.network.partition([["n1"], ["n2", "n3"]])
+      yield* cluster.restartWith("n2", hosting(withField(above(-2))))
+      cluster.network.heal()
+      yield* cluster.restartWith("n3", hosting(withField(above(-3))))
+      assert.strictEqual(yield* send(cluster, first, 5), 2)
+    })))
 
   it.effect("takes the edit as the next version, or after all servers have stopped", () =>
     Effect.gen(function*() {

@@ -61,7 +61,7 @@ describe.each([{ name: undefined }, { name: "shop" }])("an edited filter of the 
       yield* run(cluster.client.transferLeadership("n1"))
       assert.strictEqual(yield* run(propose(order)), order.mail)
       yield* TestClock.adjust("10 seconds")
-      assert.lengthOf(lines.filter((line) => line.includes("that the leader has accepted")), 2)
+      assert.lengthOf(lines.filter((line) => line.includes("applies all the same")), 2)
       // The replay of the log has the command too.
       yield* quietly(cluster.restartWith("n1", hosting(Strict)))
       yield* TestClock.adjust("10 seconds")
@@ -74,6 +74,55 @@ describe.each([{ name: undefined }, { name: "shop" }])("an edited filter of the 
         assert.deepStrictEqual((yield* cluster.node(id).status).comparison?.diverged, [])
       }
     }))
+
+  it.effect("fails no later command that repeats the value, also after a snapshot of the other program", () =>
+    quietly(Effect.gen(function*() {
+      const repeating = (Mail: typeof Loose) =>
+        StateMachine.make({
+          command: Schema.NullOr(Mail),
+          result: Mail,
+          query: Schema.Void,
+          answer: Mail,
+          event: Mail,
+          state: Mail,
+          initial: "ada@example.org",
+          apply: (last, mail) => ({ state: mail ?? last, result: last, events: [last] }),
+          respond: (last) => last
+        })
+      const host = ({ layer }: ReturnType<typeof repeating>) =>
+        name === undefined ? { stateMachine: layer } : { machines: { [name]: layer } }
+      const cluster = yield* TestCluster.make({ size: 3, seed: 1, audit: false, ...host(repeating(Loose)) })
+      yield* run(repeating(Loose).on(cluster.client, name).propose(order.mail))
+      yield* TestClock.adjust("1 second")
+      const strict = repeating(Strict).on(cluster.client, name)
+      for (const id of cluster.ids) {
+        yield* run(cluster.node(id).takeSnapshot)
+        yield* cluster.restartWith(id, host(repeating(Strict)))
+        assert.strictEqual(yield* run(strict.propose(null)), order.mail)
+        yield* TestClock.adjust("3 seconds")
+      }
+      assert.strictEqual(yield* run(strict.read()), order.mail)
+      const kept = yield* run(Stream.runCollect(Stream.take(strict.events({ after: 0 }), 4)))
+      assert.deepStrictEqual(kept.at(-1)?.events, [order.mail])
+    })))
+
+  it.effect("is not trusted if the leader has a wrapper, and so has checked nothing", () =>
+    quietly(Effect.gen(function*() {
+      const wrapping = Effect.map(StateMachine.StateMachine, (inner) => ({
+        ...inner,
+        apply: (commands: Parameters<typeof inner.apply>[0]) => inner.apply(commands)
+      }))
+      const layer = Layer.provide(Layer.effect(StateMachine.StateMachine, wrapping), shop(Strict).layer)
+      const cluster = yield* TestCluster.make({ size: 3, seed: 1, ...hosting(Strict) })
+      const { propose } = shop(Loose).on(cluster.client, name)
+      yield* run(propose({ mail: "ada@example.org", isReminder: true }))
+      yield* cluster.restartWith("n1", name === undefined ? { stateMachine: layer } : { machines: { [name]: layer } })
+      yield* TestClock.adjust("2 seconds")
+      yield* run(cluster.client.transferLeadership("n1"))
+      assert.deepInclude<object>(yield* run(Effect.flip(propose(order))), { outcome: "not-applied" })
+      yield* TestClock.adjust("1 second")
+      for (const id of cluster.ids) assert.deepStrictEqual(yield* mailsAt(cluster, id), ["ada@example.org"])
+    })))
 
   it.effect("still refuses a command that fails the leader's own filter, also before the first leader", () =>
     Effect.gen(function*() {
@@ -103,6 +152,26 @@ describe.each([{ name: undefined }, { name: "shop" }])("an edited filter of the 
       for (const id of cluster.ids) assert.deepStrictEqual(yield* mailsAt(cluster, id), ["ada@example.org", order.mail])
     })))
 })
+
+it.effect("a filter that only a result has still fails its command, and a client's own check is an error", () =>
+  quietly(Effect.gen(function*() {
+    const echo = (Reply: Schema.Codec<string>) =>
+      StateMachine.make({
+        command: Loose,
+        result: Reply,
+        query: Schema.String,
+        answer: Reply,
+        state: Schema.Int,
+        initial: 0,
+        apply: (count, mail) => ({ state: count + 1, result: mail }),
+        respond: (_, mail) => mail
+      })
+    const { client } = yield* TestCluster.make({ size: 1, seed: 1, audit: false, stateMachine: echo(Strict).layer })
+    assert.deepInclude<object>(yield* run(Effect.flip(echo(Strict).on(client).propose(order.mail))), { reason: "Failed" })
+    const { propose, read } = echo(Schema.String.check(Schema.isMinLength(99))).on(client)
+    assert.deepInclude<object>(yield* run(Effect.flip(propose("ada@example.org"))), { outcome: "unknown" })
+    assert.deepInclude<object>(yield* run(Effect.flip(read("ada@example.org"))), { reason: "Unreadable" })
+  })))
 
 describe("a committed command that the filter refuses", () => {
   const ownState = Layer.succeed(

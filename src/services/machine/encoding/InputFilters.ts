@@ -1,0 +1,53 @@
+/**
+ * Finds the program's own filters in its commands, such as a test of a mail address. They decide
+ * about new input only. If a result, an event or the state shares one, it may still repeat a value
+ * that an earlier release of the filter has admitted.
+ */
+import type * as Schema from "effect/Schema"
+import type * as SchemaAST from "effect/SchemaAST"
+import type * as SchemaIssue from "effect/SchemaIssue"
+import * as SchemaParser from "effect/SchemaParser"
+import { allParts, findRepresentation } from "./SchemaLayout.ts"
+import { type Codec, lenientCodec } from "./ValueCodec.ts"
+
+export type InputFilters = ReadonlySet<SchemaAST.Check<never>>
+
+/** Leaves out Effect's checks, because servers compare these when they start. */
+const ownIn = (check: SchemaAST.Check<never>): ReadonlyArray<SchemaAST.Check<never>> => {
+  if (findRepresentation(check)?.id !== undefined) return []
+  return check._tag === "FilterGroup" ? check.checks.flatMap(ownIn) : [check]
+}
+
+export const of = (command: Schema.Constraint): InputFilters =>
+  new Set(allParts(command.ast).flatMap(({ checks = [] }) => checks.flatMap(ownIn)))
+
+const isOnlyOf = (filters: InputFilters, issue: SchemaIssue.Issue): boolean => {
+  switch (issue._tag) {
+    case "Filter":
+      return filters.has(issue.filter)
+    case "Encoding":
+    case "Pointer":
+      return isOnlyOf(filters, issue.issue)
+    case "Composite":
+      return issue.issues.every((one) => isOnlyOf(filters, one))
+    case "AnyOf":
+      return issue.issues.some((one) => isOnlyOf(filters, one))
+    default:
+      return false
+  }
+}
+
+/** Returns true if the schema refuses a value because of these filters, and for no other reason. */
+export const refuseAlone = <T>(filters: InputFilters, schema: Schema.Codec<T, unknown>, value: T): boolean => {
+  if (filters.size === 0) return false
+  const result = SchemaParser.encodeUnknownResult(schema)(value, { errors: "all" })
+  return result._tag === "Failure" && isOnlyOf(filters, result.failure)
+}
+
+/** Returns the codec with which a client reads results, answers or events. */
+export type ForClient = <T>(codec: Codec<T>, schema: Schema.Codec<T, unknown>) => Codec<T>
+
+export const forClient = (command: Schema.Constraint): ForClient => (codec, schema) => {
+  const filters = of(command)
+  return filters.size === 0 ? codec : lenientCodec(codec, schema, (value) => refuseAlone(filters, schema, value))
+}
