@@ -167,7 +167,9 @@ it.effect("a filter that only a result has still fails its command, and a client
         respond: (_, mail) => mail
       })
     const { client } = yield* TestCluster.make({ size: 1, seed: 1, audit: false, stateMachine: echo(Strict).layer })
-    assert.deepInclude<object>(yield* run(Effect.flip(echo(Strict).on(client).propose(order.mail))), { reason: "Failed" })
+    assert.deepInclude<object>(yield* run(Effect.flip(echo(Strict).on(client).propose(order.mail))), {
+      reason: "Failed"
+    })
     const { propose, read } = echo(Schema.String.check(Schema.isMinLength(99))).on(client)
     assert.deepInclude<object>(yield* run(Effect.flip(propose("ada@example.org"))), { outcome: "unknown" })
     assert.deepInclude<object>(yield* run(Effect.flip(read("ada@example.org"))), { reason: "Unreadable" })
