@@ -5,7 +5,6 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import type * as Result from "effect/Result"
-import * as Schema from "effect/Schema"
 import type { MachineError } from "../../src/services/Machine.ts"
 import { StateMachine } from "../../src/services/StateMachine.ts"
 import type { Status } from "../../src/services/status/NodeStatus.ts"
@@ -39,9 +38,9 @@ const hosting = ({ isAlone }: Case, { program }: Release): TestCluster.NodeChang
   return isAlone ? { stateMachine: layer } : { machines: { shop: layer } }
 }
 
-/** A client dies at a reply that its own checks refuse, although the server has done its part. */
-const unlessRefusedByClient = <E>(call: Effect.Effect<unknown, E>): Effect.Effect<unknown, E> =>
-  Effect.catchDefect(call, (defect) => Schema.isSchemaError(defect) ? Effect.void : Effect.die(defect))
+/** A client of another version may refuse a reply, although the server has done its part. */
+const unlessRefusedByClient = <E extends Error>(call: Effect.Effect<unknown, E>): Effect.Effect<unknown, E> =>
+  Effect.catchIf(call, ({ message }) => message.includes("the client's schema refuses"), () => Effect.void)
 
 const connect = ({ isAlone }: Case, { program: { definition } }: Release) =>
   definition.client.useSync((client) => ({ _tag, ...payload }: Command): Effect.Effect<unknown, MachineError> =>

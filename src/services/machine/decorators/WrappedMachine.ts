@@ -123,7 +123,7 @@ const marked = (format: Format): Format => ({
   command: { ...format.command, checks: [...format.command.checks, behindWrapper] }
 })
 
-/** Marks the layouts of all versions. Each keeps its identity, by which leaders cache their work. */
+/** Marks the layouts of all versions. Each keeps its identity, because leaders cache by it. */
 const markedVersions = (versions: UpgradeHooks): UpgradeHooks => {
   const markedOnce = memoize(marked)
   return {

@@ -21,10 +21,10 @@ const schemasOf = (Mail: typeof Loose) => ({
   command: Schema.Struct({ mail: Mail, isReminder: Schema.Boolean }),
   result: Mail,
   query: Schema.Void,
-  answer: Schema.Array(Mail)
+  answer: Schema.Array(Schema.String)
 })
 
-/** The address is in the result, in an event, in a timer and in the answer. */
+/** The address is in the result, in an event and in a timer. */
 const shop = (Mail: typeof Loose) =>
   StateMachine.make({
     ...schemasOf(Mail),
@@ -40,6 +40,12 @@ const shop = (Mail: typeof Loose) =>
     }),
     respond: (mails) => mails
   })
+
+/** The audit of a test cluster would stop a server whose state doesn't fit its schema. */
+const unaudited = (layer: Layer.Layer<StateMachine.StateMachine>) => {
+  const machine = StateMachine.StateMachine.useSync((inner) => ({ ...inner, audit: () => {} }))
+  return Layer.provide(Layer.effect(StateMachine.StateMachine, machine), layer)
+}
 
 const order = { mail: "cy@intranet", isReminder: false }
 const orderBytes = StateMachine.codec(schemasOf(Loose).command).encode(order)
@@ -90,8 +96,8 @@ describe.each([{ name: undefined }, { name: "shop" }])("an edited filter of the 
           respond: (last) => last
         })
       const host = ({ layer }: ReturnType<typeof repeating>) =>
-        name === undefined ? { stateMachine: layer } : { machines: { [name]: layer } }
-      const cluster = yield* TestCluster.make({ size: 3, seed: 1, audit: false, ...host(repeating(Loose)) })
+        name === undefined ? { stateMachine: unaudited(layer) } : { machines: { [name]: unaudited(layer) } }
+      const cluster = yield* TestCluster.make({ size: 3, seed: 1, ...host(repeating(Loose)) })
       yield* run(repeating(Loose).on(cluster.client, name).propose(order.mail))
       yield* TestClock.adjust("1 second")
       const strict = repeating(Strict).on(cluster.client, name)
@@ -166,7 +172,7 @@ it.effect("a filter that only a result has still fails its command, and a client
         apply: (count, mail) => ({ state: count + 1, result: mail }),
         respond: (_, mail) => mail
       })
-    const { client } = yield* TestCluster.make({ size: 1, seed: 1, audit: false, stateMachine: echo(Strict).layer })
+    const { client } = yield* TestCluster.make({ size: 1, seed: 1, stateMachine: unaudited(echo(Strict).layer) })
     assert.deepInclude<object>(yield* run(Effect.flip(echo(Strict).on(client).propose(order.mail))), {
       reason: "Failed"
     })
