@@ -230,6 +230,6 @@ export const canaries: ReadonlyArray<Canary> = [
     replace: "...trial({ ...status, awaitsComparison: false }),",
     caughtBy: "tests",
     tests: ["test/services/node/comparisons/Trial.test.ts"],
-    property: /never becomes ready with a fixed handler/
+    property: /ends if the leader does not compare/
   }
 ]
