@@ -47,7 +47,11 @@ describe("a command right after an election between two versions of a machine", 
       yield* whileTimePasses(orders.propose({ add: 1 }))
       yield* handOver("n3")
       const stricter = counter(Schema.Struct({ add: Schema.Int.check(Schema.isLessThan(100)) }))
+      // A server that reaches the others would refuse to start.
+      cluster.network.partition([["n1"], ["n2", "n3"]])
       yield* restart(["n1"], KeyValueStore.layerWithMachines({ orders: stricter }))
+      cluster.network.heal()
+      yield* TestClock.adjust("1 second")
       // n1 declares its schema, and n2 leads before it has applied that entry.
       const slow = cluster.processes.get("n2") ?? assert.fail("no process")
       slow.applyMs = 250
