@@ -20,13 +20,13 @@ type Constructor = (payload: object | undefined) => Effect.Effect<object | void,
 const refuse = (problem: string): Effect.Effect<never, MachineError> =>
   Effect.fail(wrap(new Malformed({ message: `not applied: ${problem}`, reason: "Unencodable" })))
 
+/** Stands for a payload that its checks refuse once it has the field `_tag`. */
+const hasCountedTag = Symbol()
+
 /**
  * Returns `undefined` for the usual payload, whose encoding does all that `make` would. A check of
  * the whole payload needs `make`, because the encoding also shows it the tag.
  */
-/** Stands for a payload that its checks refuse once it has the field `_tag`. */
-const hasCountedTag = Symbol()
-
 export const constructorOf = (procedure: Procedure): Constructor | undefined => {
   const { _tag, payloadSchema } = procedure
   const { ast } = payloadSchema

@@ -33,22 +33,29 @@ const onlyIn = (first: Checks, second: Checks): Checks => {
 
 const inWords = (checks: Checks): string => checks.join(" and ") || "no check"
 
-/** Returns true if two checks are the same bound, and the second allows at least as much. */
-const isLooser = (before: string, after: string): boolean => {
-  const [, name, bound] = /^(\w+\(\{"\w+":)([-+\de.]+)\}\)$/.exec(before) ?? []
-  if (name === undefined || !after.startsWith(name)) return false
-  const growth = Number.parseFloat(after.slice(name.length)) - Number(bound)
-  return /"\w*min\w*":/i.test(name) ? growth <= 0 : /"\w*max\w*":/i.test(name) && growth >= 0
+/** Returns the bounds in the texts of checks, such as `minimum`, with their numbers. */
+const boundsIn = (checks: Checks): ReadonlyMap<string, number> =>
+  new Map(
+    Array.from(
+      checks.join().matchAll(/"(\w*(?:min|max)\w*)":(-?[\d.]+(?:e[-+]?\d+)?)/gi),
+      ([, name = "", bound]) => [name, Number(bound)]
+    )
+  )
+
+const hasStricterBound = (gone: Checks, added: Checks): boolean => {
+  const before = boundsIn(gone)
+  return [...boundsIn(added)].some(([name, bound]) => {
+    const old = before.get(name) ?? bound
+    return /min/i.test(name) ? bound > old : bound < old
+  })
 }
 
 /**
  * A further entry of `levels` holds back the commands that a looser check admits. It doesn't help
  * with a stricter check of a result or an event, which would fail commands on this server alone.
  */
-const breaksLevels = (path: string, gone: Checks, added: Checks): boolean => {
-  const isStricter = (check: string): boolean => gone.length === 0 || gone.some((old) => isLooser(check, old))
-  return !path.startsWith("command") && added.some(isStricter)
-}
+const breaksLevels = (path: string, gone: Checks, added: Checks): boolean =>
+  !path.startsWith("command") && (gone.length === 0 || hasStricterBound(gone, added))
 
 const changedPlace = (
   theirs: CheckPlaces,

@@ -33,9 +33,16 @@ const keepCommands =
 const levelsOf = ({ entries, snapshot: { level } }: Recovered): Levels.Levels =>
   Levels.appended(level === undefined ? [] : [level], entries)
 
-/** Returns the index from which only the leader's checks count (`LeaderTrust.ts`). */
-const trustedFrom = (levels: Levels.Levels, ofTitan: (logged: number) => number): LogIndex =>
-  levels.find(({ level }) => hasFeature({ level: ofTitan(level) }, "leaderChecks"))?.index ?? Infinity
+/**
+ * Returns the index from which only the leader's checks count (`LeaderTrust.ts`). A single server
+ * has been its own leader, so a refused command shows that its checks were edited.
+ */
+const trustedFrom = (recovered: Recovered, ofTitan: (logged: number) => number): LogIndex => {
+  const hasChanges = recovered.entries.some(({ payload }) => payload._tag === "Configuration")
+  if (!hasChanges && Configuration.members(recovered.configuration).length === 1) return Infinity
+  return levelsOf(recovered).find(({ level }) => hasFeature({ level: ofTitan(level) }, "leaderChecks"))?.index ??
+    Infinity
+}
 
 /** Lists the commands of clients that follow the snapshot and can be checked. */
 function* unappliedIn(
@@ -45,7 +52,7 @@ function* unappliedIn(
   reader: CommandGuard.Reader
 ): Generator<Stored> {
   const { entries, snapshot } = recovered
-  const trustedIndex = trustedFrom(levelsOf(recovered), Levels.ofTitan)
+  const trustedIndex = trustedFrom(recovered, Levels.ofTitan)
   let writers = known
   let version = reader.running
   for (const entry of entries) {
@@ -137,7 +144,7 @@ const openNamed = Effect.fnUntraced(function*<A>(
       ? []
       : [{ index, term, command }]
   })
-  const trustedIndex = trustedFrom(levels, Levels.ofMachine)
+  const trustedIndex = trustedFrom(recovered, Levels.ofMachine)
   const problem = (yield* refusing(Effect.sync(() => machines.problemWith(unapplied, trustedIndex))))
     ?? (yield* machines.rehearse?.(unapplied) ?? Effect.undefined)
   if (problem !== undefined) return yield* refused(problem, keepCommands)

@@ -18,8 +18,24 @@ const ownIn = (check: SchemaAST.Check<never>): ReadonlyArray<SchemaAST.Check<nev
   return check._tag === "FilterGroup" ? check.checks.flatMap(ownIn) : [check]
 }
 
-export const of = (command: Schema.Constraint): InputFilters =>
-  new Set(allParts(command.ast).flatMap(({ checks = [] }) => checks.flatMap(ownIn)))
+const ofParts = (parts: ReadonlyArray<SchemaAST.AST>): InputFilters =>
+  new Set(parts.flatMap(({ checks = [] }) => checks.flatMap(ownIn)))
+
+export const of = (command: Schema.Constraint): InputFilters => ofParts(allParts(command.ast))
+
+/**
+ * Returns the filters of texts, which handlers repeat. They compute numbers and objects, so a filter
+ * of those may guard a result, as against a negative balance.
+ */
+export const ofTexts = (command: Schema.Constraint): InputFilters =>
+  ofParts(allParts(command.ast).filter(({ _tag }) => _tag === "String"))
+
+const filtersIn = (check: SchemaAST.Check<never>): ReadonlyArray<SchemaAST.Check<never>> =>
+  check._tag === "FilterGroup" ? check.checks.flatMap(filtersIn) : [check]
+
+/** Includes Effect's checks. They can differ too, on a server that has joined or started alone. */
+export const withEffects = (command: Schema.Constraint): InputFilters =>
+  new Set(allParts(command.ast).flatMap(({ checks = [] }) => checks.flatMap(filtersIn)))
 
 const isOnlyOf = (filters: InputFilters, issue: SchemaIssue.Issue): boolean => {
   switch (issue._tag) {

@@ -1,4 +1,5 @@
 /** Describes the ways to write a state. `state/LevelRules.ts` chooses among them. */
+import type { InputFilters } from "./InputFilters.ts"
 
 /** Without any flag, the state becomes a tree in its own order, and must fit its schema. */
 export interface Encoding {
@@ -19,6 +20,8 @@ export interface Encoding {
    * `keepsUnfit` and `isPrecise` don't count; see `ExactState.sorter`.
    */
   readonly sorts?: "ExceptJsonText" | "All"
+  /** A value that fails only these filters counts as fit, so that it has one hash in all programs. */
+  readonly excused?: InputFilters | undefined
 }
 
 /** The function `state` of an upgrade gets a copy through `old`. The others write its result. */

@@ -5,7 +5,7 @@ import { unnamed } from "../../status/StateComparison.ts"
 
 /** A copy of the values that are present, which can be compared with those of another schema. */
 export interface PresentValues {
-  /** Says with which other schemas; see `state/StateOutline.ts`. */
+  /** Decides which other schemas are comparable; see `state/StateOutline.ts`. */
   readonly outline: Readonly<Record<string, string>>
   /** Dies if the bytes would depend on the schema after all. */
   readonly content: Stream.Stream<Uint8Array>

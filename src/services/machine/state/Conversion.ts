@@ -45,6 +45,8 @@ interface Findings {
   hasDefaults?: boolean
   /** Grows with each part that is stored without its schema (`ExactState.ts`). */
   unfit: number
+  /** True once a part has failed only the `excused` filters. */
+  hasExcused?: boolean
   /**
    * True once a struct was an instance or had a hidden field, or a key was not at the place of its
    * hash. A copy may then differ, although the value fits its schema.
@@ -59,11 +61,9 @@ interface Findings {
 }
 
 /** One pass over a state or a tree, with its fixed options, its findings and its position. */
-export interface Run extends Pick<Encoding, "marksDefaults" | "notesLosses">, Findings {
+export interface Run extends Pick<Encoding, "excused" | "marksDefaults" | "notesLosses">, Findings {
   readonly pace: SlicedWork.Pace
   readonly lists: KeyLists
-  /** A value that only these filters refuse is read all the same, and counts as unfit. */
-  readonly excused?: InputFilters | undefined
   /** The innermost declared field around the current value. */
   field?: string | undefined
   /** The latest output of a transformation. It need not be read back as it is. */

@@ -175,7 +175,7 @@ const checked = (compiler: Compiler, ast: SchemaAST.AST): Convert => {
     const decoded = compiler.isWriting ? value : result
     if (result instanceof Refusal || passes(checks, decoded, onlyChecks)) return result
     if (run.excused !== undefined && passes(checks, decoded, onlyChecks, run.excused)) {
-      run.unfit++
+      run.hasExcused = true
       return result
     }
     const outcome = explain(decoded, run)

@@ -42,7 +42,7 @@ export interface StateContent<S> {
   readonly encode: (state: S, encoding?: Encoding) => Uint8Array
   readonly decode: (bytes: Uint8Array) => S
   readonly write: (state: S, encoding?: Encoding, observe?: Observer) => Stream.Stream<Uint8Array>
-  /** `excused` are filters that another release of the program may have written the state with. */
+  /** A value that fails only the `excused` filters is read anyway. */
   readonly read: <E>(
     content: Stream.Stream<Uint8Array, E>,
     observe?: Observer,
@@ -114,7 +114,9 @@ function* finding(
   run: Run,
   failure?: string
 ): SlicedWork.Steps<UnfitState | undefined> {
-  const result = run.unfit === 0 ? undefined : yield* attempt(ExactState.checker.of(schema.ast), state, begin())
+  const result = run.unfit === 0 && !run.hasExcused
+    ? undefined
+    : yield* attempt(ExactState.checker.of(schema.ast), state, begin())
   const problems = [failure ?? [], result instanceof Refusal ? result.describe() : []].flat()
   if (problems.length === 0) return undefined
   return { problem: problems.map(inOneLine).join("; "), isStorable: failure === undefined }
@@ -222,14 +224,16 @@ function* sortedCopy<S>(
   encoding: Encoding,
   observe: Observer | undefined
 ): SlicedWork.Steps<Stream.Stream<Uint8Array>> {
+  const { excused } = encoding
   if (encoding.keepsUnfit && isJsonText(schema)) return write(state, unordered)
   if (encoding.keepsUnfit && isPlainSchema(schema.ast)) {
-    const run = begin()
+    const run: Run = { ...begin(), excused }
     const tree = yield* complete(ExactState.sorter.of(schema.ast), state, run)
     const isKept = run.unfit === 0 && run.dropped === 0 && run.isIrregular !== true
     if (isKept) return streamed(TreeWriter.pieces(tree, run.lists, true, true))
   }
-  return Stream.unwrap(Effect.map(read(write(state, encoding)), (copy) => write(copy, unordered, observe)))
+  const copied = read(write(state, encoding), undefined, excused)
+  return Stream.unwrap(Effect.map(copied, (copy) => write(copy, { ...unordered, excused }, observe)))
 }
 
 export const make = <S>(schema: Schema.Codec<S, unknown>): StateContent<S> => {
@@ -251,7 +255,8 @@ export const make = <S>(schema: Schema.Codec<S, unknown>): StateContent<S> => {
     write: (state, encoding, observe) =>
       Stream.suspend(() => {
         if (encoding === undefined || encoding.isWhole) return Stream.fromArray(inPieces(whole.encode(state)))
-        const run: Run = { ...begin(), marksDefaults: encoding.marksDefaults, notesLosses: encoding.notesLosses }
+        const { excused, marksDefaults, notesLosses } = encoding
+        const run: Run = { ...begin(), excused, marksDefaults, notesLosses }
         return Stream.onEnd(writeTree(schema, state, writing(state, encoding, run), run, observe), warnIfInexact(run))
       }),
     read: <E>(content: Stream.Stream<Uint8Array, E>, observe?: Observer, excused?: InputFilters) =>

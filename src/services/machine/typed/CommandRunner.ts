@@ -9,6 +9,7 @@ import * as CommandLevels from "../compatibility/CommandLevels.ts"
 import * as ConsumerEntries from "../encoding/ConsumerEntries.ts"
 import * as KeyEntries from "../encoding/KeyEntries.ts"
 import * as Reply from "../encoding/Reply.ts"
+import type { Encoding } from "../encoding/StateEncoding.ts"
 import * as TimeEntries from "../encoding/TimeEntries.ts"
 import type { Applied, Codecs, Reducer } from "../encoding/TypedForms.ts"
 import { isFramed } from "../encoding/ValueCodec.ts"
@@ -135,12 +136,19 @@ export class CommandRunner<S, C, R> {
     this.state = parts.initial
   }
 
+  /** Returns an encoding for hashes, whose bytes stay the same if a program edits a filter. */
+  hashed(purpose: "comparison" | "hashedCopy"): Encoding {
+    const { lenient: { filters }, trust } = this.#parts
+    const encoding = this.rules.encodings[purpose]
+    return trust.isInForce && filters.size > 0 ? { ...encoding, excused: filters } : encoding
+  }
+
   /** Is apart from `#execute`, where these closures would cost memory for every command. */
   #audited(audit: Audit<S, R>, command: C, bytes: Uint8Array, at: EntryId): Applied<S, C, R> {
-    const { apply, codecs, history, lenient } = this.#parts
+    const { apply, codecs, history } = this.#parts
     const { state } = this
     const decode = (): C => codecs.command.decode(bytes)
-    const encodeEvents: EventHistory["encode"] = (events) => history.encode(events, lenient.event)
+    const encodeEvents: EventHistory["encode"] = (events) => history.encode(events)
     const again = (): Applied<S, C, R> => apply(state, decode(), at)
     return audit.applying(again, { at, state, bytes, command, decode, encodeEvents, again })
   }
@@ -183,7 +191,7 @@ export class CommandRunner<S, C, R> {
       const reply = Reply.of(lenient.result, next.result)
       const events = next.events === undefined || !this.rules.hasTimersAndEvents
         ? undefined
-        : history.encode(next.events, lenient.event)
+        : history.encode(next.events)
       if (next.events !== undefined && !history.hasEvents) this.#warnings.add(warnings.events)
       if (next.timers !== undefined && !usesTime) this.#warnings.add(warnings.timers)
       // This is the last step that may throw, and it then changes nothing.

@@ -5,7 +5,7 @@
  * A release may edit a filter, which no server can compare with another program's. If each server
  * ran its own, two upgraded servers would skip an acknowledged command, and outvote the third. So
  * the leader runs the checks before the log, and its verdict counts for all. For the same reason,
- * the filters of commands don't fail a later command that repeats such a value (`InputFilters.ts`).
+ * the filters of texts don't fail a later command that repeats such a text (`InputFilters.ts`).
  */
 import type * as Schema from "effect/Schema"
 import { hasFeature } from "../../../support/Features.ts"
@@ -25,9 +25,10 @@ export interface Lenient<C = unknown, R = unknown, A = unknown> {
   readonly filters: InputFilters.InputFilters
 }
 
-export const excusedWarning = "a check of this program refuses a command that the leader has accepted, or a value "
-  + "that a handler has returned. The command applies all the same, because other servers may have another release of "
-  + "the check. If no release has edited it, correct the handler, or make the check pure (docs/change-machines.md)"
+export const excusedWarning =
+  "a check refuses a command or a handler's value, but this server has applied the command, "
+  + "because another release may accept it. If no release has edited the check, test the value in the handler "
+  + "(docs/change-machines.md#checks-and-types)"
 
 export class LeaderTrust {
   #level = 0
@@ -56,9 +57,15 @@ export class LeaderTrust {
 
   codecsOf<C, R, Q, A>({ codecs, schemas }: Pick<Contract<C, R, Q, A>, "codecs" | "schemas">): Lenient<C, R, A> {
     const filters = InputFilters.of(schemas.command)
-    const lenient = <T>(schema: Schema.Codec<T, unknown>, strict: Codec<T> = codec(schema)): Codec<T> =>
+    const ofTexts = InputFilters.ofTexts(schemas.command)
+    const all = InputFilters.withEffects(schemas.command)
+    const lenient = <T>(
+      schema: Schema.Codec<T, unknown>,
+      strict: Codec<T> = codec(schema),
+      usual = ofTexts
+    ): Codec<T> =>
       lenientCodec(strict, schema, (value) => {
-        const isExcused = this.isTrusting || (this.isInForce && InputFilters.refuseAlone(filters, schema, value))
+        const isExcused = this.isInForce && InputFilters.refuseAlone(this.isTrusting ? all : usual, schema, value)
         this.hasExcused ||= isExcused
         return isExcused
       })
@@ -66,7 +73,7 @@ export class LeaderTrust {
       trusted: commandCodec(schemas, lenientCodec(codec(schemas.command), schemas.command, () => true)),
       timer: commandCodec(schemas, lenient(schemas.command)),
       result: lenient(schemas.result, codecs.result),
-      answer: lenient(schemas.answer, codecs.answer),
+      answer: lenient(schemas.answer, codecs.answer, filters),
       event: schemas.event && lenient(schemas.event),
       filters
     }

@@ -110,13 +110,15 @@ const presentValuesOf = <S, C, R, Q, A>(
   { content, schemas, version }: Definition<S, C, R, Q, A>,
   held: CommandRunner<S, C, R>,
   timers: Timers<C>
-): Version["hashing"]["capturePresent"] =>
-  Effect.sync(() => {
-    const outline = StateOutline.of(schemas.state, JSON.stringify([1, version, isJsonText(schemas.state)]))
-    const state = content.writeSortedCopy(held.state, held.rules.encodings.hashedCopy, refuseUnfit)
+): Version["hashing"]["capturePresent"] => {
+  let outline: ReturnType<typeof StateOutline.of>
+  return Effect.sync(() => {
+    outline ??= StateOutline.of(schemas.state, JSON.stringify([1, version, isJsonText(schemas.state)]))
+    const state = content.writeSortedCopy(held.state, held.hashed("hashedCopy"), refuseUnfit)
     const part = { name: timers.name, capture: () => schedule(timers.all()) }
     return outline && { outline, content: ReducerContent.write([part], state) }
   })
+}
 
 /** Events are left out: they follow from the states, and servers may keep different ones. */
 const hashingOf = <S, C, R, Q, A>(
@@ -129,7 +131,7 @@ const hashingOf = <S, C, R, Q, A>(
     held.results && {
       results: held.results,
       resultLayout: JSON.stringify([describe(schemas.result), usesTime]),
-      capture: Effect.sync(() => content.writeSortedCopy(held.state, held.rules.encodings.hashedCopy)),
+      capture: Effect.sync(() => content.writeSortedCopy(held.state, held.hashed("hashedCopy"))),
       stateLayout: JSON.stringify([
         describe(schemas.state),
         usesTime,
@@ -137,12 +139,12 @@ const hashingOf = <S, C, R, Q, A>(
       ])
     },
   capture: Effect.sync(() =>
-    ReducerContent.write([timers], content.write(held.state, held.rules.encodings.comparison, held.onTree))
+    ReducerContent.write([timers], content.write(held.state, held.hashed("comparison"), held.onTree))
   ),
   captureSorted: Effect.sync(() =>
     ReducerContent.write(
       [sortedTimers(timers, schemas.command, isJsonText(schemas.state))],
-      content.writeSortedCopy(held.state, held.rules.encodings.hashedCopy)
+      content.writeSortedCopy(held.state, held.hashed("hashedCopy"))
     )
   )
 })

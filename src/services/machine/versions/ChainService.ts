@@ -80,6 +80,8 @@ const versionsOf = (running: RunningVersion): UpgradeHooks => ({
   }
 })
 
+const isKnownKey = ({ keys }: RunningVersion, command: Uint8Array): boolean => isKeyed(command) && keys.has(command)
+
 /** A consumer makes room, and the caller of a known key must learn that its command has run. */
 const needsNoRoom = ({ keys }: RunningVersion, command: Uint8Array): boolean =>
   isKeyed(command) ? keys.has(command) : ConsumerEntries.isMarked(command)
@@ -199,7 +201,9 @@ export const make = (chain: Chain, running: RunningVersion = new RunningVersion(
     format: {
       ...all[0].format,
       apply,
-      isReadable: (command) => running.current.format.isReadable(command),
+      // A known key gets its first reply, even if a release has tightened a filter since.
+      isReadable: (command) =>
+        running.current.format.isReadable(command) || (running.trust.trustsCommands && isKnownKey(running, command)),
       reread: (command) => running.current.format.reread(command)
     }
   }

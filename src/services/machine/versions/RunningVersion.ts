@@ -51,7 +51,7 @@ export class RunningVersion {
   } | undefined
 
   constructor(chain: Chain) {
-    const history = new EventHistory(chain[0].schemas.event)
+    const history = new EventHistory(chain[0].schemas.event, this.trust.codecsOf(chain[0]).event)
     const consumers = new Consumers(history)
     this.history = history
     this.consumers = consumers
@@ -115,7 +115,7 @@ export class RunningVersion {
     }
     this.discard()
     const timers = yield* VersionConversion.timers(from.definition, next, from.timers.all())
-    yield* VersionConversion.tryEvents(next, this.history)
+    yield* VersionConversion.tryEvents(next, this.history, this.find(next.version)?.lenient.event)
     const after = yield* VersionConversion.state(from.definition, next, before, encodings)
     const hash = yield* VersionConversion.hashOf(from.definition, next, after, timers, encodings)
     this.#tried = { from, before, after, encodings }
@@ -143,7 +143,7 @@ export class RunningVersion {
 
   *#switching(next: Version, state: unknown, index: LogIndex): SlicedWork.Steps<void> {
     const { conversions, schemas, version } = next.definition
-    yield* this.history.convert(schemas.event, conversions?.event)
+    yield* this.history.convert(schemas.event, conversions?.event, next.lenient.event)
     next.held.size = this.current.held.size
     this.#enter(next, state, version)
     this.history.advance(index)

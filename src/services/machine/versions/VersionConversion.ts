@@ -5,6 +5,7 @@ import * as Stream from "effect/Stream"
 import * as SlicedWork from "../../scheduling/SlicedWork.ts"
 import * as Reply from "../encoding/Reply.ts"
 import { type ConversionEncodings, type Encoding, sorted } from "../encoding/StateEncoding.ts"
+import type { Codec } from "../encoding/ValueCodec.ts"
 import { timerBytesMax } from "../Limits.ts"
 import * as StateContent from "../state/StateContent.ts"
 import type { EventHistory } from "../subscriptions/EventHistory.ts"
@@ -96,10 +97,14 @@ const unconvertedEvents = "the switch would drop events (give upgrade a function
   + "or drop them with event: dropEvents, from Machine, StateMachine or titan-raft/promise)"
 
 /** Only the trial protects events, so that a switch in the log always replays. */
-export const tryEvents = ({ conversions, schemas }: Definition, history: EventHistory): Effect.Effect<void, string> =>
+export const tryEvents = (
+  { conversions, schemas }: Definition,
+  history: EventHistory,
+  events: Codec<unknown> | undefined
+): Effect.Effect<void, string> =>
   explained(
     conversions?.event === undefined ? unconvertedEvents : "the function event failed",
-    SlicedWork.run(history.tryConvert(schemas.event, conversions?.event))
+    SlicedWork.run(history.tryConvert(schemas.event, conversions?.event, events))
   )
 
 /** Sorts the state, because healthy servers may differ in order and in `undefined` fields. */

@@ -33,7 +33,7 @@ export type Note = typeof Note.Type
 export const order = (a: Round, b: Round | undefined): number =>
   b === undefined ? 1 : a.term - b.term || a.serial - b.serial
 
-/** A dead member delays the first comparison of a restarted server by so much in each round. */
+/** The leader waits this long for silent members while a restarted server is not ready. */
 const hurriedPatienceMs = 100
 
 interface Parts {

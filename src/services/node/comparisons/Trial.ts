@@ -17,7 +17,7 @@ const waitMsMax = 1500
 /** A request may get lost, or meet a round that has begun without this server. */
 const askAgainMs = 100
 
-/** A trial lasts so long after the start, and also while the servers' schemas differ. */
+/** The length of a trial. It goes on while the servers' schemas differ. */
 const trialMs = 600_000
 
 /** Servers whose first agreements are closer have started together. */
@@ -98,8 +98,8 @@ export class Trial {
       other.diverged.length === 0 && machines.some((machine) => differsIn(machine, own, other))
     )
     const { seniority } = this
-    const isOpposedByNewcomers = opponents.some((other) => other.seniority?.isOnTrial)
-      && opponents.every((other) => isSenior(seniority, other.seniority))
+    const isOpposedByNewcomers = opponents.length > 0 &&
+      opponents.every((other) => isSenior(seniority, other.seniority))
     // After a restart of all servers none is senior, so that a dispute leaves them ready.
     const hasFailed = seniority.isOnTrial && !isOpposedByNewcomers
       && opponents.some((other) => diverged.length > 0 || isSenior(other.seniority, seniority))

@@ -37,6 +37,8 @@ export interface Source {
   readonly onAppended?: (state: NodeState, hasAsked: boolean) => void
   /** Returns the reply to a command that must stay out of the log, such as a forged entry. */
   readonly refusalOf?: (command: Uint8Array) => Uint8Array | undefined
+  /** Returns true if a leader with another program may have accepted a refused command. */
+  readonly failsOnlyChecks?: (command: Uint8Array) => boolean
   /** Refuses a command that needs an entry which not all members can apply. */
   readonly tooNew?: (state: LeaderState, command: Uint8Array) => TooNew
   /** Returns a command with the same meaning, to be tried in place of one that is too new. */
@@ -126,6 +128,10 @@ export class OwnEntries {
     let reply: Uint8Array | undefined
     for (const { source } of this.#slots) reply ??= source.refusalOf?.(command)
     return reply
+  }
+
+  failsOnlyChecks(command: Uint8Array): boolean {
+    return this.#slots.some(({ source }) => source.failsOnlyChecks?.(command) === true)
   }
 
   tooNew(state: LeaderState, command: Uint8Array): TooNew {

@@ -196,8 +196,17 @@ export class SchemaDeclarations implements Source {
     return Reply.tooNew({ message, servers })
   }
 
+  failsOnlyChecks(bytes: Uint8Array): boolean {
+    const hosted = this.#hosted.find(bytes)
+    if (!isTyped(hosted)) return false
+    const { format, nodeHooks } = hosted.machine
+    const running = nodeHooks?.versions?.formatOf(hosted.declarations.version()) ?? format
+    const command = this.#hosted.requestIn(bytes)
+    return running?.lenient?.reread(command) !== undefined && !running.isReadable(command)
+  }
+
   voided(command: Uint8Array): Uint8Array {
-    const hosted = command === this.#refused ? this.#hosted.find(command) : undefined
+    const hosted = command === this.#refused || this.failsOnlyChecks(command) ? this.#hosted.find(command) : undefined
     this.#refused = undefined
     return hosted?.addressed(TimeEntries.voided) ?? command
   }

@@ -134,7 +134,11 @@ export const make = (parts: Parts): Admit => {
     // The core refuses the command, and names the leader. But this server may win an election
     // before that, and the others rely on a leader's checks.
     if (!NodeState.isLeader(state)) return answer === undefined ? accepted : refuse(notLeader(state))
-    if (answer !== undefined) return { _tag: "Answer", answer }
+    if (answer !== undefined) {
+      // An earlier leader with other checks may have taken an attempt, which only the log can tell.
+      const mayBeApplied = sequenced !== undefined && ownEntries.failsOnlyChecks(command)
+      return mayBeApplied ? { _tag: "Accept", ifUnreadable: answer } : { _tag: "Answer", answer }
+    }
     const tooNew = levels.refusalOf(state, command) ?? ownEntries.tooNew(state, command)
     const substitute = tooNew && ownEntries.substitute(state, command)
     if (substitute !== undefined) {

@@ -37,8 +37,9 @@ const adviceFor = (hosted: Hosted, version: number, peer: NodeId): string => {
     ...(call === undefined || newest?.version !== version
       ? []
       : [`Make the change in a copy with ${options}, and serve ${call} (docs/change-machines.md#checks-and-types)`]),
-    "A check must not depend on the date or the environment",
-    "While you develop, stop all servers before you start the new program"
+    "If a check has only become looser, you may instead mark the new commands in the option levels",
+    "If a bound comes from the date or the environment, test it in the handler instead",
+    "In development, stop all servers before you start the new program"
   ].join(". ")
 }
 
@@ -61,8 +62,8 @@ const comparePeers = Effect.fnUntraced(function*(base: NodeBase, hosted: Hosted,
 
 /**
  * Refuses a program with an edited type or check. An edited program may have started while it
- * reached nobody, and must not keep the others out. So this one counts as the edited one only if a
- * majority runs the other schema, or the log has it.
+ * reached nobody, and must not keep the others out. So it refuses only if a majority runs the other
+ * schema, or the log was written with it.
  */
 const checkSharedParts = Effect.fnUntraced(function*(base: NodeBase, hosted: Hosted, untilMs: number) {
   const compared = yield* comparePeers(base, hosted, untilMs)

@@ -120,6 +120,9 @@ describe("two programs of one version", () => {
     const giving = (least: number, more = {}) => counting(Int, { result: above(least), ...more })
     assert.include(compare(giving(0), giving(1, { levels })), "result has isGreaterThan")
     assert.include(compare(counting(Int), giving(1, { levels })), "result has no check there")
+    const upTo = (maximum: number, more = {}) =>
+      counting(Int, { result: Int.check(Schema.isBetween({ minimum: 0, maximum })), ...more })
+    assert.include(compare(upTo(9), upTo(8, { levels })), "result has isBetween")
     assert.strictEqual(compare(giving(0), giving(-1, { levels })), "Unknown")
   })
 

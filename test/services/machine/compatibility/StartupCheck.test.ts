@@ -145,8 +145,7 @@ describe("a server whose program has a new command schema", () => {
 
   it.effect("checks data of an earlier version, which has no schema notes", () =>
     Effect.gen(function*() {
-      const { cluster, counter: total, restart } = yield* clusterOf(1)
-      yield* restart(["n1"], unaware(first.layer))
+      const { cluster, counter: total, restart } = yield* clusterOf(1, 0, unaware(first.layer))
       yield* whileTimePasses(total.propose({ add: 42 }))
       const [, command] = incompatible[0] ?? []
       assert.isDefined(command)
@@ -198,7 +197,10 @@ describe("a server whose program has a new command schema", () => {
       yield* whileTimePasses(cluster.node(follower).takeSnapshot)
       const [, command] = incompatible[1] ?? []
       assert.isDefined(command)
+      // A server that reaches the others would refuse to start.
+      cluster.network.partition([[follower], cluster.ids.filter((id) => id !== follower)])
       yield* restart([follower], counter(command).layer)
+      cluster.network.heal()
       yield* whileTimePasses(total.propose({ add: 1 }))
       yield* TestClock.adjust("1 second")
       assert.match(

@@ -1,9 +1,12 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as Result from "effect/Result"
+import * as Rpc from "effect/rpc/Rpc"
 import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
+import * as Machine from "../../../../src/services/Machine.ts"
 import { adopted } from "../../../../src/services/machine/decorators/WrappedMachine.ts"
 import * as Reply from "../../../../src/services/machine/encoding/Reply.ts"
 import * as StateMachine from "../../../../src/services/StateMachine.ts"
@@ -67,7 +70,7 @@ describe.each([{ name: undefined }, { name: "shop" }])("an edited filter of the 
       yield* run(cluster.client.transferLeadership("n1"))
       assert.strictEqual(yield* run(propose(order)), order.mail)
       yield* TestClock.adjust("10 seconds")
-      assert.lengthOf(lines.filter((line) => line.includes("applies all the same")), 2)
+      assert.lengthOf(lines.filter((line) => line.includes("another release may accept it")), 2)
       // The replay of the log has the command too.
       yield* quietly(cluster.restartWith("n1", hosting(Strict)))
       yield* TestClock.adjust("10 seconds")
@@ -106,6 +109,9 @@ describe.each([{ name: undefined }, { name: "shop" }])("an edited filter of the 
         yield* cluster.restartWith(id, host(repeating(Strict)))
         assert.strictEqual(yield* run(strict.propose(null)), order.mail)
         yield* TestClock.adjust("3 seconds")
+        for (const { comparison } of yield* cluster.statuses) {
+          assert.deepInclude(comparison, { diverged: [], disputed: [] })
+        }
       }
       assert.strictEqual(yield* run(strict.read()), order.mail)
       const kept = yield* run(Stream.runCollect(Stream.take(strict.events({ after: 0 }), 4)))
@@ -128,6 +134,26 @@ describe.each([{ name: undefined }, { name: "shop" }])("an edited filter of the 
       assert.deepInclude<object>(yield* run(Effect.flip(propose(order))), { outcome: "not-applied" })
       yield* TestClock.adjust("1 second")
       for (const id of cluster.ids) assert.deepStrictEqual(yield* mailsAt(cluster, id), ["ada@example.org"])
+    })))
+
+  it.effect("lets a stricter leader answer the retry of a command that its predecessor has taken", () =>
+    quietly(Effect.gen(function*() {
+      const cluster = yield* TestCluster.make({ size: 3, seed: 1, ...hosting(Loose) })
+      yield* run(shop(Loose).on(cluster.client, name).propose({ mail: "ada@example.org", isReminder: true }))
+      yield* cluster.restartWith("n2", hosting(Strict))
+      const session = yield* run(Effect.flatMap(cluster.awaitLeader, (id) => cluster.node(id).openSession))
+      const attemptAt = Effect.fnUntraced(function*(id: string, sequence: number) {
+        yield* TestClock.adjust("2 seconds")
+        yield* run(cluster.client.transferLeadership(id))
+        yield* TestClock.adjust("1 second")
+        const { proposeInSession, read } = cluster.node(id)
+        const propose = (bytes: Uint8Array) => proposeInSession(bytes, { session, sequence, firstUnanswered: 1 })
+        const sent = shop(Loose).on({ propose, read }, name).propose({ ...order, isReminder: true })
+        return yield* run(Effect.catch(sent, ({ _tag }) => Effect.succeed(_tag)))
+      })
+      const outcomes = [yield* attemptAt("n1", 1), yield* attemptAt("n2", 1), yield* attemptAt("n2", 2)]
+      assert.deepStrictEqual(outcomes, [order.mail, order.mail, "Malformed"])
+      assert.deepStrictEqual(yield* mailsAt(cluster, "n2"), ["ada@example.org", order.mail])
     })))
 
   it.effect("still refuses a command that fails the leader's own filter, also before the first leader", () =>
@@ -179,6 +205,54 @@ it.effect("a filter that only a result has still fails its command, and a client
     const { propose, read } = echo(Schema.String.check(Schema.isMinLength(99))).on(client)
     assert.deepInclude<object>(yield* run(Effect.flip(propose("ada@example.org"))), { outcome: "unknown" })
     assert.deepInclude<object>(yield* run(Effect.flip(read("ada@example.org"))), { reason: "Unreadable" })
+  })))
+
+it.effect("a filter of numbers guards a result, although the command has it too", () =>
+  quietly(Effect.gen(function*() {
+    const Count = Schema.Int.check(Schema.makeFilter((count: number) => count >= 0))
+    const stock = StateMachine.make({
+      command: Count,
+      result: Count,
+      query: Schema.Void,
+      answer: Schema.Int,
+      state: Schema.Int,
+      initial: 3,
+      apply: (left, taken) => ({ state: left - taken, result: left - taken }),
+      respond: (left) => left
+    })
+    const { client } = yield* TestCluster.make({ size: 1, seed: 1, stateMachine: unaudited(stock.layer) })
+    yield* TestClock.adjust("2 seconds")
+    assert.deepInclude<object>(yield* run(Effect.flip(stock.on(client).propose(5))), { reason: "Failed" })
+    assert.strictEqual(yield* run(stock.on(client).read()), 3)
+  })))
+
+it.effect("an address that only the former filter has admitted keeps its key, and blocks no switch", () =>
+  quietly(Effect.gen(function*() {
+    const shopOf = (Mail: typeof Loose, more = {}) =>
+      Machine.make("shop", {
+        commands: [Rpc.make("Place", { payload: { mail: Mail }, success: Schema.Int, primaryKey: ({ mail }) => mail })],
+        queries: [Rpc.make("Count", { success: Schema.Int })],
+        event: Mail,
+        ...more
+      }).implement({ state: Schema.Int, initial: 0 })({
+        Place: (count, { mail }) => Result.succeed({ state: count + 1, result: count + 1, events: [mail] }),
+        Count: (count) => Result.succeed(count)
+      })
+    const cluster = yield* TestCluster.make({ size: 1, seed: 1, machines: { shop: shopOf(Loose) } })
+    const place = run(shopOf(Loose).on(cluster.client, "shop").propose({ _tag: "Place", mail: order.mail }))
+    const first = yield* place
+    const strict = shopOf(Strict)
+    yield* cluster.restartWith("n1", { machines: { shop: strict } })
+    yield* TestClock.adjust("2 seconds")
+    assert.deepStrictEqual(yield* place, first)
+    const next = Machine.upgrade(strict, shopOf(Strict, { version: 2, previous: strict.definition }), {
+      event: (mail) => mail
+    })
+    yield* cluster.restartWith("n1", { machines: { shop: next } })
+    yield* TestClock.adjust("5 seconds")
+    assert.strictEqual((yield* cluster.node("n1").status).ownMachines?.[0]?.version, 2)
+    const [kept] = yield* run(Stream.runCollect(Stream.take(next.on(cluster.client, "shop").events({ after: 0 }), 1)))
+    assert.deepStrictEqual(kept?.events, [order.mail])
   })))
 
 describe("a committed command that the filter refuses", () => {
