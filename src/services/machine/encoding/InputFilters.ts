@@ -24,8 +24,8 @@ const ofParts = (parts: ReadonlyArray<SchemaAST.AST>): InputFilters =>
 export const of = (command: Schema.Constraint): InputFilters => ofParts(allParts(command.ast))
 
 /**
- * Returns the filters of texts, which handlers repeat. They compute numbers and objects, so a filter
- * of those may guard a result, as against a negative balance.
+ * Returns the filters of texts, which handlers repeat. They compute numbers and objects, so a
+ * filter of those may guard a result, as against a negative balance.
  */
 export const ofTexts = (command: Schema.Constraint): InputFilters =>
   ofParts(allParts(command.ast).filter(({ _tag }) => _tag === "String"))

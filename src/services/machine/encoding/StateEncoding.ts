@@ -20,7 +20,7 @@ export interface Encoding {
    * `keepsUnfit` and `isPrecise` don't count; see `ExactState.sorter`.
    */
   readonly sorts?: "ExceptJsonText" | "All"
-  /** A value that fails only these filters counts as fit, so that it has one hash in all programs. */
+  /** A value that fails only these filters counts as fit, so that all programs hash it alike. */
   readonly excused?: InputFilters | undefined
 }
 
