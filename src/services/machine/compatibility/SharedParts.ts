@@ -52,21 +52,21 @@ const hasStricterBound = (gone: Checks, added: Checks): boolean => {
 
 /**
  * A further entry of `levels` holds back the commands that a looser check admits. It doesn't help
- * with a stricter check of a result or an event, which would fail commands on this server alone.
+ * with a stricter check. That would fail a handler on this server alone, when the handler returns
+ * an older value in a result, an event or the command of a timer.
  */
-const breaksLevels = (path: string, gone: Checks, added: Checks): boolean =>
-  !path.startsWith("command") && (gone.length === 0 || hasStricterBound(gone, added))
+const isStricter = (gone: Checks, added: Checks): boolean => gone.length === 0 || hasStricterBound(gone, added)
 
 const changedPlace = (
   theirs: CheckPlaces,
   own: CheckPlaces,
-  counts: typeof breaksLevels = () => true
+  counts: typeof isStricter = () => true
 ): string | undefined => {
   for (const [path, here] of Object.entries(own)) {
     const there = theirs[path] ?? here
     const gone = onlyIn(there, here)
     const added = onlyIn(here, there)
-    if (gone.length + added.length === 0 || !counts(path, gone, added)) continue
+    if (gone.length + added.length === 0 || !counts(gone, added)) continue
     return `${path} has ${inWords(gone)} there, and ${inWords(added)} here`
   }
   return undefined
@@ -114,7 +114,7 @@ export const compare = (hosted: Hosted, announcement: AnnouncedLayouts.Announcem
   const furtherLevels = (machine.levels?.supported ?? 0) - levels
   if (furtherLevels !== 0) {
     const stricter = furtherLevels > 0 && checks && places
-      ? changedPlace(checks.places, places, breaksLevels)
+      ? changedPlace(checks.places, places, isStricter)
       : undefined
     return stricter === undefined ? { _tag: "Unknown" } : { _tag: "Changed", change: stricter, isCertain }
   }
