@@ -88,8 +88,9 @@ const attempt = Effect.fnUntraced(function*(server: string, request: Request) {
   const reason = `${server} answered ${status}: ${refusal?.message ?? refusal?._tag ?? body.slice(0, 200)}`
   // A learner changes no majority, so this leader lacks one already, and another may replace it.
   const lacksQuorum = refusal?.reason === "QuorumLost"
-  // After a timeout (504) the outcome is unknown, and the next request tells it.
-  if (retry || lacksQuorum || status === 503 || status === 504) return yield* new TemporaryFailure({ reason })
+  // A proxy answers 502 while its server restarts. After that or a timeout (504), the outcome is
+  // unknown, and the next request tells it.
+  if (retry || lacksQuorum || (status >= 502 && status <= 504)) return yield* new TemporaryFailure({ reason })
   return yield* refused(`the cluster refused ${request.id}: ${reason}`, refusal?._tag)
 })
 

@@ -5,6 +5,7 @@ import * as Fiber from "effect/Fiber"
 import * as Logger from "effect/Logger"
 import * as References from "effect/References"
 import { existsSync, writeFileSync } from "node:fs"
+import { createServer } from "node:http"
 import { createServer as createTlsServer } from "node:https"
 import * as Tokens from "../../../src/layers/http/Tokens.ts"
 import * as Join from "../../../src/server/start/Join.ts"
@@ -59,6 +60,18 @@ describe("a joining server", () => {
         assert.strictEqual((yield* Fiber.join(asking)).clusterId, "c")
       }))
   }
+
+  it.live("goes on to the next server after a proxy's 502", () =>
+    Effect.gen(function*() {
+      const port = yield* Titan.freePorts(1)
+      const proxy = createServer((_, response) => response.writeHead(502).end("<h1>Bad Gateway</h1>"))
+      yield* Effect.acquireRelease(
+        Effect.callback<void>((resume) => void proxy.listen(port, "127.0.0.1", () => resume(Effect.void))),
+        () => Effect.sync(() => void proxy.close())
+      )
+      const { url } = yield* start()
+      assert.strictEqual((yield* ask(request(`http://127.0.0.1:${port}`, url))).clusterId, "c")
+    }))
 
   it.live("warns with the reason of each server while it retries", () =>
     Effect.gen(function*() {
