@@ -33,15 +33,15 @@ const keepCommands =
 const levelsOf = ({ entries, snapshot: { level } }: Recovered): Levels.Levels =>
   Levels.appended(level === undefined ? [] : [level], entries)
 
-/**
- * Returns the index from which only the leader's checks count (`LeaderTrust.ts`). A single server
- * has been its own leader, so a refused command shows that its checks were edited.
- */
+/** Returns the index from which only the leader's checks count (`LeaderTrust.ts`). */
+export const leaderChecksFrom = (recovered: Recovered, ofTitan: (logged: number) => number): LogIndex =>
+  levelsOf(recovered).find(({ level }) => hasFeature({ level: ofTitan(level) }, "leaderChecks"))?.index ?? Infinity
+
+/** A single server has been its own leader, so a refused command shows an edit of its checks. */
 const trustedFrom = (recovered: Recovered, ofTitan: (logged: number) => number): LogIndex => {
   const hasChanges = recovered.entries.some(({ payload }) => payload._tag === "Configuration")
   if (!hasChanges && Configuration.members(recovered.configuration).length === 1) return Infinity
-  return levelsOf(recovered).find(({ level }) => hasFeature({ level: ofTitan(level) }, "leaderChecks"))?.index ??
-    Infinity
+  return leaderChecksFrom(recovered, ofTitan)
 }
 
 /** Lists the commands of clients that follow the snapshot and can be checked. */

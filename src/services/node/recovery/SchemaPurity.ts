@@ -2,8 +2,11 @@
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Configuration from "../../../domain/Configuration.ts"
+import * as Levels from "../../../domain/Levels.ts"
 import { isBeginning, isLeader } from "../../../domain/NodeState.ts"
 import * as ImpureSchemas from "../../machine/audit/ImpureSchemas.ts"
+import { isWrapped } from "../../machine/compatibility/AnnouncedLayouts.ts"
+import { leaderChecksFrom } from "../../machine/compatibility/StartupCheck.ts"
 import { refused } from "../../machine/compatibility/StateRestoring.ts"
 import * as NamedRequests from "../../machine/encoding/NamedRequests.ts"
 import * as SchemaNotes from "../../machine/encoding/SchemaNotes.ts"
@@ -61,9 +64,12 @@ export const refusingNewCluster = (machine: Service): NodePart | undefined => {
 }
 
 /** The checksums lack the last second before a crash, so they don't find all such commands. */
-const checkCommands = (hosted: Hosted, { entries, snapshot }: Recovered): Effect.Effect<void, StorageError> => {
+const checkCommands = (hosted: Hosted, log: Recovered): Effect.Effect<void, StorageError> => {
+  const { entries, snapshot } = log
   const { purity, versions } = hosted.machine.nodeHooks ?? {}
   if (purity?.findRefusingClock === undefined) return Effect.void
+  const ofTitan = hosted.name === "" ? Levels.ofTitan : Levels.ofMachine
+  const trustedIndex = isWrapped(hosted) ? Infinity : leaderChecksFrom(log, ofTitan)
   let version = versions?.running() ?? 1
   for (const entry of entries) {
     const bytes = entry.index > snapshot.last.index ? SchemaNotes.commandIn(entry) : undefined
@@ -72,9 +78,12 @@ const checkCommands = (hosted: Hosted, { entries, snapshot }: Recovered): Effect
     version = Math.max(version, VersionEntries.decode(command)?.version ?? 1)
     const clock = purity.findRefusingClock(command, version)
     if (clock === undefined) continue
+    // The server applies a command that its leader has accepted, unless a transformation fails.
+    if (entry.index > trustedIndex && versions?.formatOf(version)?.lenient?.reread(command) !== undefined) continue
     return Effect.fail(refused(
       `${subjectOf(hosted)} would lose the command of entry ${entry.index}: its schema calls ${clock}, and refuses it`,
-      `Remove that check, and start again. ${ImpureSchemas.cure}, in a new version (docs/change-machines.md)`
+      // The running servers would refuse a program without the filter.
+      `Let that filter accept every value, and start again. ${ImpureSchemas.cure}, in a new version (docs/change-machines.md)`
     ))
   }
   return Effect.void

@@ -31,7 +31,20 @@ const seats = (key: Schema.Codec<{ readonly n: number }>, command: Schema.Codec<
     respond: () => undefined
   })
 
-const dated = (isOpen: boolean) => seats(Plain, Schema.Int.check(Schema.makeFilter(() => Date.now() > 0 && isOpen)))
+/** The seats up to `lastClosed` have expired. */
+const dated = (lastClosed: number) =>
+  seats(Plain, Schema.Int.check(Schema.makeFilter((n) => Date.now() > 0 && n > lastClosed)))
+
+const wrapped = (machine: ReturnType<typeof seats>): ReturnType<typeof seats> => ({
+  ...machine,
+  layer: Layer.effect(
+    StateMachine.StateMachine,
+    Effect.map(
+      StateMachine.StateMachine,
+      (inner) => StateMachine.StateMachine.of({ ...inner, apply: (commands) => inner.apply(commands) })
+    )
+  ).pipe(Layer.provide(machine.layer))
+})
 
 describe.each([undefined, "seats"])("a machine with the name %s", (name) => {
   /** Each call starts on the same disk, books a seat and crashes. It gives the count or refusal. */
@@ -98,12 +111,21 @@ describe.each([undefined, "seats"])("a machine with the name %s", (name) => {
   )
 
   it.effect(
-    "keeps a command that a check of the clock refuses in a replay",
+    "starts with a command that a check of the clock refuses in a replay, and applies it",
     inCluster({ size: 1 }, function*() {
       const book = server()
-      assert.strictEqual(yield* book(dated(true), 1), "1")
-      assert.match(yield* book(dated(false), 2), /would lose the command of entry \d+: its schema calls Date\.now/)
-      assert.strictEqual(yield* book(seats(Plain), 2), "2")
+      assert.strictEqual(yield* book(dated(0), 1), "1")
+      assert.strictEqual(yield* book(dated(1), 2), "2")
+    })
+  )
+
+  it.effect(
+    "keeps such a command if it would be skipped, as behind a wrapper",
+    inCluster({ size: 1 }, function*() {
+      const book = server()
+      assert.strictEqual(yield* book(wrapped(dated(0)), 1), "1")
+      assert.match(yield* book(wrapped(dated(1)), 2), /would lose the command of entry \d+: its schema calls Date\.now/)
+      assert.strictEqual(yield* book(wrapped(dated(0)), 2), "2")
     })
   )
 })
@@ -114,5 +136,5 @@ it.effect("a running machine warns of a committed command that its schema refuse
     const { apply } = yield* StateMachine.StateMachine
     yield* apply([{ index: 1, term: 1, command: StateMachine.codec(Schema.Int).encode(1) }])
     assert.include(lines.join(), "refuses a committed command")
-  }).pipe(Effect.provide([dated(false).layer, Logger.layer([Logger.make(({ message }) => lines.push(message))])]))
+  }).pipe(Effect.provide([dated(1).layer, Logger.layer([Logger.make(({ message }) => lines.push(message))])]))
 })
