@@ -240,6 +240,23 @@ it.effect("a node goes to the new program, back, and forward again, before the l
     ])
   }))
 
+it.effect("an edited check fails a deployment, even if no command lies between its bounds", () =>
+  Effect.gen(function*() {
+    const edited = (event: typeof Schema.Int, levels: ReadonlyArray<() => boolean> = []) =>
+      StateMachine.make({
+        ...withBalance,
+        event,
+        levels,
+        apply: (state) => ({ state, result: true }),
+        respond: () => 0
+      })
+    const limited = Schema.Int.check(Schema.isLessThan(1000))
+    const options = { ...short, size: 1, previous: { ...clients, machine: edited(limited) } }
+    const { message } = yield* Effect.flip(Simulation.check(edited(Schema.Int), clients, options))
+    assert.match(message, /another schema: event has isLessThan.* there, and no check here/)
+    yield* Simulation.check(edited(Schema.Int, [() => false]), clients, options)
+  }))
+
 it.effect("a machine without its clients is refused, and so is a later version as the previous one", () =>
   Effect.gen(function*() {
     const refusalOf = (given: object) =>

@@ -6,7 +6,9 @@ import * as Schema from "effect/Schema"
 import type { EntryId } from "../../domain/Entry.ts"
 import { AmbientValues } from "../../services/machine/audit/AmbientValues.ts"
 import { elsewheres } from "../../services/machine/audit/StateAudit.ts"
+import { placesIn } from "../../services/machine/compatibility/AnnouncedLayouts.ts"
 import * as CommandLevels from "../../services/machine/compatibility/CommandLevels.ts"
+import { editedCheck } from "../../services/machine/compatibility/SharedParts.ts"
 import { describe } from "../../services/machine/encoding/Reply.ts"
 import * as SchemaChanges from "../../services/machine/encoding/SchemaChanges.ts"
 import * as SchemaLayout from "../../services/machine/encoding/SchemaLayout.ts"
@@ -100,6 +102,17 @@ export const checkCommand = ({ next, previous }: Twins, bytes: Uint8Array): void
     () =>
       `the previous program cannot read all of ${lineOf(next.codecs.command.decode(bytes))}\n`
       + "Declare it in the option levels, or deploy upgrade(previous, next), so that it waits until all servers know it"
+  )
+}
+
+/** Finds an edited check, even if no drawn value lies between the two bounds. */
+export const editIn = ({ next, previous }: Twins): Violation | undefined => {
+  const furtherLevels = (next.schemas.levels?.length ?? 0) - (previous.schemas.levels?.length ?? 0)
+  const edit = editedCheck(placesIn(previous.schemas), placesIn(next.schemas), furtherLevels)
+  return edit === undefined ? undefined : new Violation(
+    properties.readable,
+    `the previous program has version ${next.version} with another schema: ${edit}\n${useUpgrade}. `
+      + "If a check has only become looser, you may instead mark the new commands in the option levels"
   )
 }
 

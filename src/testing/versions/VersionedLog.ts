@@ -157,5 +157,7 @@ export const mistakeIn = (programs: Programs, log: ReadonlyArray<Committed>): Vi
   replay({ initial, apply: new Fold(programs).apply, respond: () => {} }, entries, commands, (error) => {
     if (error instanceof Violation) mistake ??= error
   })
-  return mistake
+  const previous = Arr.lastNonEmpty(programs.previous)
+  const next = find(programs.next, previous.version)
+  return mistake ?? (next && Rules.editIn({ previous, next }))
 }

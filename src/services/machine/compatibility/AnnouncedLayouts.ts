@@ -60,11 +60,16 @@ export const layoutOf = ({ machine: { format, nodeHooks } }: Hosted, version: nu
   (nodeHooks?.versions === undefined ? format : nodeHooks.versions.formatOf(version))?.command
 
 /** A check that refuses a result or an event makes its command fail, so these count too. */
+export const placesIn = (
+  { command, event, result }: Record<"command" | "result", Schema.Constraint> & {
+    readonly event?: Schema.Constraint | undefined
+  }
+): CheckPlaces.CheckPlaces =>
+  CheckPlaces.of({ command: command.ast, result: result.ast, ...(event && { event: event.ast }) })
+
 export const placesOf = ({ machine }: Hosted, version: number): CheckPlaces.CheckPlaces | undefined => {
   const { schemas } = machine.nodeHooks?.versionSchemas?.all.find((one) => one.version === version) ?? {}
-  if (schemas === undefined) return undefined
-  const { command, event, result } = schemas
-  return CheckPlaces.of({ command: command.ast, result: result.ast, ...(event && { event: event.ast }) })
+  return schemas && placesIn(schemas)
 }
 
 export const isWrapped = ({ machine }: Hosted): boolean => machine.format?.checks?.seesClientBytes === false

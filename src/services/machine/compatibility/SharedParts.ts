@@ -72,6 +72,10 @@ const changedPlace = (
   return undefined
 }
 
+/** Returns the first edit of a check that needs a new version, given the further `levels`. */
+export const editedCheck = (theirs: CheckPlaces, own: CheckPlaces, furtherLevels: number): string | undefined =>
+  furtherLevels < 0 ? undefined : changedPlace(theirs, own, furtherLevels > 0 ? isStricter : undefined)
+
 /** Returns the checks that `to` lacks, unless they may belong to a part that it lacks too. */
 const lacked = (from: SchemaLayout, to: SchemaLayout): Checks =>
   between(from, to, "command").lost !== undefined
@@ -113,9 +117,7 @@ export const compare = (hosted: Hosted, announcement: AnnouncedLayouts.Announcem
   const isCertain = checks === undefined || checks.effect === Version.getCurrentVersion()
   const furtherLevels = (machine.levels?.supported ?? 0) - levels
   if (furtherLevels !== 0) {
-    const stricter = furtherLevels > 0 && checks && places
-      ? changedPlace(checks.places, places, isStricter)
-      : undefined
+    const stricter = checks && places && editedCheck(checks.places, places, furtherLevels)
     return stricter === undefined ? { _tag: "Unknown" } : { _tag: "Changed", change: stricter, isCertain }
   }
   const change = checks && places ? changedPlace(checks.places, places) : changedList(other.layout, own)
