@@ -19,6 +19,7 @@ import * as DeploymentWorkload from "./simulation/DeploymentWorkload.ts"
 import type { Previous } from "./simulation/DeploymentWorkload.ts"
 import * as DerivedRequests from "./simulation/DerivedRequests.ts"
 import * as Faults from "./simulation/Faults.ts"
+import { Hazards } from "./simulation/Hazards.ts"
 import * as Operator from "./simulation/Operator.ts"
 import { savePicture } from "./simulation/Pictures.ts"
 import { workloadOf, type WorkloadOptions } from "./simulation/ReducerWorkload.ts"
@@ -400,6 +401,8 @@ export interface CheckOptions<P = Previous> extends Swarm.Overrides {
  * workload's `invariant`. For a `Machine`, `command` and `query` default to random values of its
  * schemas, and a warning names the commands that never succeeded. Other machines need both.
  *
+ * Further warnings name the mistakes that don't stop a server, such as events without a schema.
+ *
  * **Example** (A counter under faults of network and disk)
  *
  * ```ts
@@ -457,7 +460,8 @@ export const check = <
       `Simulation.check(machine, workload, ${optionsText({ ...overrides, ...changed }, previous && ["previous"])})`
     const workload = DerivedRequests.complete(machine, given) as WorkloadOptions<C, R, Q, A, S>
     const untested = new UntestedCommands(machine)
-    const made = workloadOf(machine, untested.observing(workload))
+    const hazards = new Hazards(machine)
+    const made = workloadOf(hazards.watched, untested.observing(workload))
     const deployment = previous === undefined ? undefined : DeploymentWorkload.workloadOf(
       DerivedRequests.complete(previous?.machine, previous) as Previous,
       { ...workload, machine } as DeploymentWorkload.Changed
@@ -481,6 +485,7 @@ export const check = <
       yield* Effect.yieldNow
     }
     if (seeds > 0) untested.warn()
+    hazards.warn()
     if (picture !== undefined && seeds > 0) {
       const seed = firstSeed + seeds - 1
       const report = Run.run(Swarm.plan(seed, deployment ? deploying : overrides), deployment ?? made, { record: true })

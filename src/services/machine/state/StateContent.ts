@@ -122,7 +122,7 @@ function* finding(
   return { problem: problems.map(inOneLine).join("; "), isStorable: failure === undefined }
 }
 
-const inexact = "a snapshot may not restore a value exactly, so a restarted server may have another state: "
+export const inexact = "a snapshot may not restore a value exactly, so a restarted server may have another state: "
   + "store the value in the form that its schema reads back, or choose a schema that keeps all of it"
 
 const inexactInitial = "the initial state has a value that its schema may not restore exactly, "
@@ -142,6 +142,22 @@ export const warnOfInitial = (schema: Schema.Constraint, initial: unknown): Effe
     if (problem) return Effect.annotateLogs(Effect.logWarning(inexactInitial), { problem })
     return run.hasPreciseValues ? Effect.logWarning(inexactInitial) : Effect.void
   })
+
+/** The findings of a snapshot that is written only to test a state. */
+export interface Survey {
+  readonly losses: ReadonlyArray<string>
+  readonly size: TreeSize
+}
+
+/** The returned function throws if a state can't be written. */
+export const surveying = (schema: Schema.Constraint, encoding: Encoding): (state: unknown) => Survey => {
+  const writing = writingOf(schema)
+  return (state) => {
+    const run: Run = { ...begin(), notesLosses: true }
+    TreeWriter.gathered(writing(state, encoding, run))
+    return { losses: run.inexact.map(inOneLine), size: run.lists.size }
+  }
+}
 
 const warningOnce = (): (run: Run) => Effect.Effect<void> => {
   const known = new Set<string>()

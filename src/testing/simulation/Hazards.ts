@@ -1,0 +1,129 @@
+/**
+ * Finds the mistakes of a machine that can lose or change data, but that servers accept, because
+ * released programs have them. Simulated servers log nothing, so a test would otherwise hide them.
+ */
+import * as Arr from "effect/Array"
+import { describe } from "../../services/machine/encoding/Reply.ts"
+import { latestEncodings } from "../../services/machine/state/LevelRules.ts"
+import { inexact, type Survey, surveying } from "../../services/machine/state/StateContent.ts"
+import { type Definition, definitionsOf } from "../../services/machine/typed/Definition.ts"
+import type { Machine, Reducer } from "../../services/StateMachine.ts"
+import { attempted } from "../history/Replay.ts"
+import { machineOf, newestOf, type TestedMachine } from "../rules/TestedMachine.ts"
+import { lineOf } from "../Values.ts"
+
+/** JavaScript leaves the last digit of these functions to the engine. */
+const approximations = [
+  ...["pow", "exp", "expm1", "log", "log2", "log10", "log1p", "cbrt", "hypot", "atan2"] as const,
+  ...["sin", "cos", "tan", "asin", "acos", "atan", "sinh", "cosh", "tanh", "asinh", "acosh", "atanh"] as const
+]
+
+/** Runs `work`, and names each approximation that gives it a fraction. `pow(10, 2)` is harmless. */
+const watchingMath = <A>(work: () => A, onFraction: (name: string) => void): A => {
+  const originals = approximations.map((name) => [name, Math[name]] as const)
+  for (const [name, original] of originals) {
+    Reflect.set(Math, name, (...given: Array<number>): number => {
+      const result: number = Reflect.apply(original, Math, given)
+      if (Number.isFinite(result) && !Number.isInteger(result)) onFraction(name)
+      return result
+    })
+  }
+  try {
+    return work()
+  } finally {
+    for (const [name, original] of originals) Reflect.set(Math, name, original)
+  }
+}
+
+const problems = {
+  events: "returns events, which servers drop. Give the machine the schema event",
+  timers: "sets timers, which never fire. Give the machine usesTime: true",
+  math: "whose last digit differs between versions of Node, so an updated server may compute another state. "
+    + "Let the client put the value into the command, or compute it in a query",
+  shrinks: "adds to the state, but shrinks marks it. The leader accepts it even when memory is full, "
+    + "so the servers can run out of memory. Remove it from shrinks"
+}
+
+/** Each command adds this much to the budget for surveys, so a large state gets fewer of them. */
+const surveyBytesPerCommand = 2000
+
+type Note = (kind: string, text: () => string) => void
+
+/** Returns a function that looks at a state as a snapshot would. */
+const inspectorOf = ({ codecs, declared, schemas }: Definition, note: Note) => {
+  const { shrinks } = declared()
+  const survey = surveying(schemas.state, latestEncodings.snapshot)
+  let budgetBytes = 1 << 20
+  const surveyOf = (state: unknown): Survey | undefined => {
+    // The servers' audit reports a state that can't be written.
+    const found = attempted(() => survey(state))
+    if (found !== undefined) budgetBytes -= found.size.objectBytes + found.size.textBytes
+    return found
+  }
+  return (before: unknown, command: unknown, state: unknown): void => {
+    budgetBytes += surveyBytesPerCommand
+    const after = budgetBytes > 0 ? surveyOf(state) : undefined
+    if (after === undefined) return
+    if (after.losses.length > 0) note("losses", () => `${inexact} (${after.losses.join("; ")})`)
+    if (attempted(() => shrinks?.(codecs.command.encode(command))) !== true) return
+    // A longer text or a larger number in the same place doesn't count as growth.
+    const hasGrown = after.size.objectBytes > (surveyOf(before)?.size.objectBytes ?? Infinity)
+    if (hasGrown) note("shrinks", () => `the command ${lineOf(command)} ${problems.shrinks}`)
+  }
+}
+
+const watching = <S, C, R, Q, A>(
+  reducer: Reducer<S, C, R, Q, A>,
+  definition: Definition,
+  note: Note
+): Reducer<S, C, R, Q, A> => {
+  const { isFullFor, schemas, usesTime } = definition
+  const inspect = inspectorOf(definition, note)
+  return {
+    ...reducer,
+    apply: (before, command, at) => {
+      const blame = (kind: string, problem: string): void =>
+        note(kind, () => `the command ${lineOf(command)} ${problem}`)
+      attempted(
+        () => isFullFor?.(command, before),
+        (error) => blame("isFullFor", `passes isFullFor only because that throws ${describe(error)}`)
+      )
+      const next = watchingMath(
+        () => reducer.apply(before, command, at),
+        (name) => blame(name, `calls Math.${name}, ${problems.math}`)
+      )
+      if (schemas.event === undefined && (next.events?.length ?? 0) > 0) blame("events", problems.events)
+      if (!usesTime && next.timers !== undefined) blame("timers", problems.timers)
+      inspect(before, command, next.state)
+      return next
+    }
+  }
+}
+
+export class Hazards<S, C, R, Q, A> {
+  /** The newest version. Its `reducer`, which computes the expected answers, also finds hazards. */
+  readonly watched: Machine<S, C, R, Q, A>
+  /** The first finding of each kind. */
+  readonly #found = new Map<string, string>()
+
+  constructor(tested: TestedMachine<S, C, R, Q, A>) {
+    const note: Note = (kind, text) => void (this.#found.has(kind) || this.#found.set(kind, text()))
+    const machine = machineOf(tested)
+    const newest = newestOf(machine)
+    const chain = definitionsOf(machine)
+    this.watched = chain ? { ...newest, reducer: watching(newest.reducer, Arr.lastNonEmpty(chain), note) } : newest
+    const version = chain?.find(({ isUnnumbered }) => isUnnumbered)?.version
+    if (version === undefined) return
+    note(
+      "version",
+      () =>
+        `version ${version} has no number, so the commands of a client with its definition count as those of `
+        + `version 1, and are converted. Add "version: ${version}" to it`
+    )
+  }
+
+  /** Avoids Effect's logger, whose lines `it.effect` hides. */
+  warn(): void {
+    for (const text of this.#found.values()) process.emitWarning(`Simulation.check: ${text}`)
+  }
+}

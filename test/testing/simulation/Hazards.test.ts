@@ -1,0 +1,82 @@
+/** A simulation warns of the mistakes that servers accept, and of nothing in a healthy machine. */
+import { assert, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as HashMap from "effect/HashMap"
+import * as Schema from "effect/Schema"
+import { vi } from "vitest"
+import * as StateMachine from "../../../src/services/StateMachine.ts"
+import type { TestedMachine } from "../../../src/testing/rules/TestedMachine.ts"
+import * as Simulation from "../../../src/testing/Simulation.ts"
+
+const warningsOf = Effect.fn(function*<S>(machine: TestedMachine<S, number, void, void, void>) {
+  const warn = vi.spyOn(process, "emitWarning").mockImplementation(() => {})
+  yield* Effect.addFinalizer(() => Effect.sync(() => warn.mockRestore()))
+  const requests = { command: () => 3, query: () => undefined }
+  yield* Simulation.check(machine, requests, { seeds: 1, size: 1, faultyMs: 100 })
+  return warn.mock.calls.map(([text]) => String(text))
+}, Effect.scoped)
+
+const base = { command: Schema.Int, result: Schema.Void, query: Schema.Void, answer: Schema.Void, respond: () => {} }
+
+const sum = { ...base, state: Schema.Finite, initial: 0, apply: (state: number) => ({ state, result: undefined }) }
+
+class Card extends Schema.Class<Card>("Card")({ points: Schema.Int }) {
+  #isUsed = false
+  get isUsed(): boolean {
+    return this.#isUsed
+  }
+}
+
+const mistakes = {
+  "3 returns events, which servers drop": warningsOf(
+    StateMachine.make({ ...sum, apply: (state) => ({ state, result: undefined, events: ["paid"] }) })
+  ),
+  "3 sets timers, which never fire": warningsOf(
+    StateMachine.make({ ...sum, apply: (state) => ({ state, result: undefined, timers: { due: null } }) })
+  ),
+  "3 calls Math.pow": warningsOf(
+    StateMachine.make({ ...sum, apply: (_, years) => ({ state: Math.pow(1.05, years), result: undefined }) })
+  ),
+  "Card drops its field #isUsed": warningsOf(StateMachine.make({
+    ...base,
+    state: Schema.NullOr(Card),
+    initial: null,
+    apply: (_, points) => ({ state: new Card({ points }), result: undefined })
+  })),
+  "3 adds to the state, but shrinks marks it": warningsOf(StateMachine.make({
+    ...base,
+    state: Schema.Array(Schema.Int),
+    initial: [],
+    shrinks: () => true,
+    apply: (all, n) => ({ state: [...all, n], result: undefined })
+  })),
+  "3 passes isFullFor only because that throws RangeError": warningsOf(
+    StateMachine.make({ ...sum, isFullFor: (n) => "x".repeat(-n) === "" })
+  ),
+  "version 2 has no number": warningsOf(StateMachine.upgrade(StateMachine.make(sum), StateMachine.make(sum)))
+}
+
+it.effect.each(Object.entries(mistakes))("warns once: %s", ([text, warnings]) =>
+  Effect.map(warnings, (found) => {
+    assert.lengthOf(found, 1)
+    assert.include(found[0], text)
+  }))
+
+it.effect("warns of nothing in a healthy machine or plain object, and restores Math", () =>
+  Effect.gen(function*() {
+    const { pow } = Math
+    const typed = StateMachine.make({
+      ...base,
+      state: Schema.HashMap(Schema.Int, Schema.String),
+      initial: HashMap.make([3, ""]),
+      shrinks: () => true,
+      apply: (all, n, { index }) => ({
+        state: HashMap.set(all, n, `${index * Math.pow(10, n)}`),
+        result: undefined,
+        events: []
+      })
+    })
+    const plain = { initial: { total: 0 }, apply: (state: { total: number }, n: number) => void (state.total += n) }
+    assert.deepStrictEqual([yield* warningsOf(typed), yield* warningsOf(plain)], [[], []])
+    assert.strictEqual(Math.pow, pow)
+  }))
