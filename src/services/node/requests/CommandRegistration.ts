@@ -47,6 +47,10 @@ const replyWithoutLog = (received: Received | undefined, answer: Uint8Array): Ui
     ? refusedBySchema
     : finishOf(received)?.(answer) ?? answer
 
+/** If the log shows no earlier attempt, the caller gets the same refusal as without a session. */
+const refusing = (refusal: Uint8Array, received: Received | undefined): Finish => (answer) =>
+  replyWithoutLog(received, isUnreadable(answer) ? refusal : answer)
+
 const earlyCaller = ({ resume }: Batch, at: number, finish: Finish | undefined) => (ending: Ending): void =>
   resume(finish === undefined ? ending : Exit.map(ending, finish), at)
 
@@ -112,7 +116,7 @@ export const make = (parts: Parts, early: EarlyCommands, admit: Admit) => {
       if (isEarly && runEarly(work, { ...asked, command }, admission, origin, earlyCaller(batch, at, finish))) {
         return undefined
       }
-      const finishing = ifUnreadable === undefined ? finish : replacing(ifUnreadable, finish)
+      const finishing = ifUnreadable === undefined ? finish : refusing(ifUnreadable, received)
       const requestId = requests.proposal(nowMs, taken.length, resume, at, release, origin, finishing)
       traces?.began(requestId, nowMs, span)
       if (isEarly) return { requestId, bytes: work.voided(command), sequenced }
