@@ -44,7 +44,7 @@ describe("state machines beside the store", () => {
       for (const [program, name] of [[both, undefined], [Counter.layer, "orders"]] as const) {
         const { cluster } = yield* clusterOf(program)
         const { message } = yield* failureOf(Counter.on(cluster.client, name).propose({ add: 1 }))
-        assert.include(message, "Check the machine's name")
+        assert.match(message, /Check the machine's name.*alone: true/)
       }
     }))
 

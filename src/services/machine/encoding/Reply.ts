@@ -92,6 +92,9 @@ export const withoutReason: Uint8Array = unreadableBecause(
     + "upgrade all servers before you send new kinds of requests"
 )
 
+/** The client adds this, because servers send `withoutReason`, and clients recognize its bytes. */
+const aloneAdvice = ". The client of a Machine needs layerClient({ alone: true }) exactly if it runs without the store"
+
 const failed = 2
 
 /** The reply to a request of a limited token that the state does not permit. */
@@ -205,8 +208,10 @@ export const read = <V>(
       return Effect.fail(new Malformed({ message: `not applied: ${keyReusedText}`, reason: "KeyReused" }))
     default: {
       if (isTooNew(reply)) return Effect.suspend(() => Effect.fail(readTooNew(reply)))
-      const reason = readMessage(reply[0] === unreadable[0] && reply.length > 1 ? reply : withoutReason)
-      return Effect.fail(new Malformed({ message: `not applied: ${reason}`, reason: "Unreadable" }))
+      const explained = reply[0] === unreadable[0] && reply.length > 1 ? reply : withoutReason
+      const reason = readMessage(explained)
+      const advice = reason === readMessage(withoutReason) ? aloneAdvice : ""
+      return Effect.fail(new Malformed({ message: `not applied: ${reason}${advice}`, reason: "Unreadable" }))
     }
   }
 }
