@@ -8,12 +8,12 @@ import * as Result from "effect/Result"
 import * as TextFile from "../../layers/wire/TextFile.ts"
 import { MachineList, machinesPath } from "../../server/api/MachinesApi.ts"
 import { prefixes, safeRepeat } from "../../services/errors/OutcomePrefix.ts"
+import * as JsonText from "../../services/text/JsonText.ts"
 import { visible } from "../../services/text/VisibleText.ts"
 import * as Client from "../Client.ts"
 import type { FailedAttempt } from "../data/AnyServer.ts"
 import { CommandFailed, failed, notMet, usageError } from "../ExitCodes.ts"
 import * as InputFile from "../text/InputFile.ts"
-import * as JsonText from "../text/JsonText.ts"
 import * as MachineRequests from "./MachineRequests.ts"
 
 interface Flags extends Client.Flags {

@@ -11,11 +11,11 @@ import { failureHeader, machinesPath } from "../../server/api/MachinesApi.ts"
 import { rowOf } from "../../services/errors/ErrorTable.ts"
 import { type Explanation, fromSystem, isRefusal } from "../../services/errors/Obstacle.ts"
 import { withoutOutcome } from "../../services/errors/OutcomePrefix.ts"
+import * as JsonText from "../../services/text/JsonText.ts"
 import { visible } from "../../services/text/VisibleText.ts"
 import type { Flags } from "../Client.ts"
 import { askInTurn, FailedAttempt } from "../data/AnyServer.ts"
 import { CommandFailed, failed, notMet, usage, usageError } from "../ExitCodes.ts"
-import * as JsonText from "../text/JsonText.ts"
 
 export interface Server extends Security {
   readonly url: string

@@ -5,7 +5,7 @@
  */
 import * as Result from "effect/Result"
 import { inOneLine } from "../../features/queue/client/QueueApi.ts"
-import * as JsonText from "../text/JsonText.ts"
+import * as JsonText from "../../services/text/JsonText.ts"
 
 const withoutLineBreak = (text: string): string => text.replace(/\r?\n$/, "")
 

@@ -17,7 +17,7 @@ import * as Arguments from "../../layers/kv/client/StoreArguments.ts"
 import type { Entry, Key } from "../../layers/kv/KeyValueClient.ts"
 import { describeSchemaError } from "../../server/api/SchemaProblem.ts"
 import { Base64, decodeBase64, encodeBase64, keyJson } from "../../server/api/store/KeyRanges.ts"
-import * as JsonText from "../text/JsonText.ts"
+import * as JsonText from "../../services/text/JsonText.ts"
 
 const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true })
 

@@ -5,10 +5,10 @@ import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import * as TextFile from "../../layers/wire/TextFile.ts"
 import * as TxnFormat from "../../server/api/store/TxnFormat.ts"
+import * as JsonText from "../../services/text/JsonText.ts"
 import * as Client from "../Client.ts"
 import { CommandFailed, notMet, usageError } from "../ExitCodes.ts"
 import * as InputFile from "../text/InputFile.ts"
-import * as JsonText from "../text/JsonText.ts"
 import * as TxnResults from "./TxnResults.ts"
 
 const read = Effect.fnUntraced(function*(file: string) {

@@ -5,6 +5,7 @@
 import * as Effect from "effect/Effect"
 import type * as HttpServerRequest from "effect/http/HttpServerRequest"
 import * as Stream from "effect/Stream"
+import * as JsonText from "../../services/text/JsonText.ts"
 import { ChunkBuffer } from "../wire/ChunkBuffer.ts"
 
 /** A body longer than this, in bytes, is not read to its end: the connection closes. */
@@ -123,6 +124,10 @@ const tooLong = (bytesMax: number = jsonBytesMax): string => `body: at most ${by
 
 export type Json = { readonly value: unknown } | { readonly problem: string } | "NoLength"
 
+/** A content type without a length shows that a body was lost. `curl -X POST` sends neither. */
+export const announcesBody = (request: HttpServerRequest.HttpServerRequest): boolean =>
+  request.headers["content-type"] !== undefined
+
 /**
  * Reads the body as JSON, whatever its content type is, because `curl -d` declares a form. A
  * missing body counts as `{}`, unless a content type says that there was one.
@@ -133,17 +138,19 @@ export const json = (
 ): Effect.Effect<Json> =>
   Effect.map(Effect.orDie(read(request, bytesMax)), (body): Json => {
     if (body._tag === "TooLong") return { problem: tooLong(bytesMax) }
-    if (body._tag === "NoLength") return request.headers["content-type"] === undefined ? { value: {} } : "NoLength"
+    if (body._tag === "NoLength") return announcesBody(request) ? "NoLength" : { value: {} }
     return parseJson(body.bytes)
   })
 
 const utf8 = new TextDecoder("utf-8", { fatal: true })
 
 /** Parses a body. An empty one counts as `{}`. */
-export const parseJson = (bytes: Uint8Array): Exclude<Json, "NoLength"> => {
+export const parseJson = (bytes: Uint8Array, strictness?: JsonText.Strictness): Exclude<Json, "NoLength"> => {
   try {
     const text = utf8.decode(bytes)
-    return { value: text.trim() === "" ? {} : JSON.parse(text) as unknown }
+    const value: unknown = text.trim() === "" ? {} : JSON.parse(text)
+    const loss = JsonText.lossIn(text, strictness)
+    return loss === undefined ? { value } : { problem: `body: ${loss}` }
   } catch {
     return { problem: "body: must be JSON" }
   }

@@ -56,7 +56,7 @@ export const readLong = Effect.fnUntraced(function*<A>(
       limitBytes
     })
   }
-  const parsed = RequestBody.parseJson(body.bytes)
+  const parsed = RequestBody.parseJson(body.bytes, { hasExactNumbers: true })
   if ("problem" in parsed) return yield* new Errors.BadRequest({ message: parsed.problem })
   if (isExcessive(parsed.value)) {
     return yield* new Errors.BadRequest({ message: `body: has too many ${items}, or nests them too deeply` })

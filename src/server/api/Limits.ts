@@ -27,9 +27,6 @@ export const watchHeartbeat = "15 seconds"
 /** The longest body with the payload of a procedure. */
 export const payloadBytesMax = 4 << 20
 
-/** The most digits in a row, in a payload whose schema has a bigint or a `BigDecimal`. */
-export const payloadDigitsMax = 1000
-
 /** The longest body with statements. Base64 takes a third more than the 32 MiB of values. */
 export const sqlBodyBytesMax = 48 << 20
 

@@ -22,5 +22,11 @@ export const unreadBytesMax: number = defaultOf("unreadEventBytes")
 /** Each event counts for so many further bytes, because it takes memory besides its own. */
 export const eventOverheadBytes = 100
 
+/** The most digits of a bigint or a `BigDecimal` in a new request to a `Machine`, at every door. */
+export const payloadDigitsMax = 1000
+
+/** The same for other typed machines, which have no JSON route and may hold the keys of RSA. */
+export const requestDigitsMax = 5000
+
 /** The most bytes of an initial state. It becomes a part of the command that opens the machine. */
 export const initialBytesMax = 1 << 20

@@ -28,6 +28,7 @@ it.each<readonly [string, string, Schema.Codec<unknown, unknown>]>([
   [`"red" | "blue"`, `"red"`, Schema.Literals(["red", "blue"])],
   ["integer", "3", Schema.Int.check(Schema.isGreaterThan(2))],
   ["string", `"lamp"`, Schema.String.annotate({ examples: ["lamp"] })],
+  ["decimal", `""`, Schema.String.annotate({ format: "decimal" })],
   ["Array<string | null>", "[]", Schema.Array(Schema.NullOr(Schema.String))],
   ["[boolean, ...Array<boolean>]", "[false]", Schema.NonEmptyArray(Schema.Boolean)],
   ["{ [key]: integer }", "{}", Schema.Record(Schema.String, Schema.Int)],

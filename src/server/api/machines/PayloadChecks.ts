@@ -1,55 +1,148 @@
 /** Refuses payloads that a schema would take, but that would stall the server or be misread. */
-import * as Predicate from "effect/Predicate"
-import type * as SchemaAST from "effect/SchemaAST"
-import { allParts } from "../../../services/machine/encoding/SchemaLayout.ts"
-import { payloadDigitsMax } from "../Limits.ts"
+import * as HashSet from "effect/HashSet"
+import * as Result from "effect/Result"
+import * as Schema from "effect/Schema"
+import * as SchemaAST from "effect/SchemaAST"
+import { problemOf } from "../../../services/machine/encoding/LongNumbers.ts"
+import { findRepresentation } from "../../../services/machine/encoding/SchemaLayout.ts"
+import { payloadDigitsMax } from "../../../services/machine/Limits.ts"
+import { changed } from "../../../services/machine/state/SchemaCompiler.ts"
+import * as JsonText from "../../../services/text/JsonText.ts"
 
-const isBigNumber = (ast: SchemaAST.AST): boolean =>
-  ast._tag === "BigInt" || Object(ast.annotations?.representation).id === "effect/schema/BigDecimal"
-
-export const hasBigNumbers = (ast: SchemaAST.AST): boolean => allParts(ast).some(isBigNumber)
+type AnySchema = Schema.Codec<unknown, unknown>
+type Checks = ReadonlyArray<SchemaAST.Check<never>>
 
 /** The lookbehind keeps the search linear. */
 const longNumber = new RegExp(`(?<!\\d)\\d{${payloadDigitsMax + 1}}`)
 
-/** The time to encode a bigint grows with the square of its length: seconds for 100,000 digits. */
+/** Looks at the text, because parsing millions of digits takes seconds too. */
 export const numberProblem = (json: object): string | undefined =>
-  longNumber.test(JSON.stringify(json))
-    ? `body: has a number of more than ${payloadDigitsMax} digits; send a shorter one`
-    : undefined
+  longNumber.test(JSON.stringify(json)) ? `body: ${problemOf(payloadDigitsMax)}` : undefined
 
-const writtenDate = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}(?:Z|[+-]\d\d:\d\d(?:\[.+\])?)$/
-const isoDate = /^(\d{4}-\d\d-\d\d)(?:[T ]\d\d:\d\d(?::\d\d(?:\.\d+)?)?(?:Z|[+-]\d\d:?\d\d)(?:\[.+\])?)?$/i
-
-const isClearDate = (text: string): boolean => {
-  const day = isoDate.exec(text)?.[1]
-  return day !== undefined && new Date(day).toJSON()?.startsWith(day) === true
-}
-
-const textsIn = (json: unknown): ReadonlyArray<unknown> =>
-  Predicate.isObjectOrArray(json) ? Object.values(json).flatMap(textsIn) : [json]
+const isoDate =
+  /^((?:\d{4}|[+-]\d{6})-\d\d-\d\d)(?:[T ]\d\d:\d\d(?::\d\d(?:\.\d+)?)?(?:Z|[+-]\d\d:?\d\d)(?:\[.+\])?)?$/i
 
 /**
  * JavaScript guesses the meaning of `01/02/2024`, moves 30 February to March, and reads a time
- * without an offset in the server's zone. `again` is the decoded field as JSON again, which
- * shows the texts that have become dates.
+ * without an offset in the server's zone. If a space stands for the `T`, it reads the year 0001 as
+ * 2001.
  */
-export const dateProblem = (field: string, json: unknown, again: unknown): string | undefined => {
-  // A hash collection writes its entries in another order, so a plain text may meet a date.
-  const unchanged = new Set(textsIn(again))
-  const find = (given: unknown, written: unknown, path: string): string | undefined => {
-    if (typeof given === "string" && typeof written === "string") {
-      return unchanged.has(given) || !writtenDate.test(written) || isClearDate(given)
-        ? undefined
-        : `${path}: must be a date that exists, written like 2024-01-31, 2024-01-31T10:00:00Z `
-          + "or 2024-01-31T10:00:00+01:00"
-    }
-    if (!Predicate.isObjectOrArray(given) || !Predicate.isObjectOrArray(written)) return undefined
-    for (const [name, value] of Object.entries(given)) {
-      const problem = find(value, Reflect.get(written, name), `${path}.${name}`)
-      if (problem !== undefined) return problem
-    }
-    return undefined
+const clearDate = Schema.makeFilter((text: string) => {
+  const day = isoDate.exec(text)?.[1]
+  return (day !== undefined && !/^00.{8} /.test(text) && new Date(day).toJSON()?.startsWith(day) === true)
+    || "must be a date that exists, written like 2024-01-31, 2024-01-31T10:00:00Z or 2024-01-31T10:00:00+01:00"
+})
+
+const zonedExample = "2024-01-31T10:00:00.000+01:00[Europe/Berlin]"
+
+const decimal = "[+-]?(?:\\d+(?:\\.\\d*)?|\\.\\d+)(?:[eE][+-]?\\d+)?"
+
+/** JavaScript and Effect read an empty text as 0, and JavaScript reads any word as NaN. */
+const written = (pattern: string, example: string): SchemaAST.Check<string> =>
+  Schema.isPattern(new RegExp(`^${pattern}$`, "u"), { message: `must be a number, written like "${example}"` })
+
+const wholeText = written("\\s*(?:[+-]?\\d+|0[xX][\\da-fA-F]+)\\s*", "42")
+const decimalText = written(decimal, "19.99")
+const numberText = written(`\\s*(?:${decimal}|[+-]?Infinity|NaN)\\s*`, "19.99")
+
+const unrounded = Schema.makeFilter((text: string) => /\d/.test(text) ? JsonText.roundingOf(text.trim()) : undefined)
+
+const exactJson = Schema.makeFilter((text: string) =>
+  Result.isSuccess(Result.try(() => JSON.parse(text))) ? JsonText.lossIn(text, { hasExactNumbers: true }) : undefined
+)
+
+const distinctKeys = Schema.makeFilter((entries: ReadonlyArray<readonly [unknown, unknown]>) =>
+  HashSet.size(HashSet.fromIterable(entries.map(([key]) => key))) === entries.length || "has a key twice"
+)
+
+interface Rule {
+  readonly checks: Checks
+  /** Tells the kind of a text in a JSON Schema. */
+  readonly annotations?: Schema.Annotations.Documentation<string>
+}
+
+/**
+ * Returns the rule for the JSON from which `link` makes a value of `ast`. A sample shows how it
+ * reads text, because a program's own format, such as `31.01.2024` or `12%`, must keep working.
+ */
+const ruleOf = (ast: SchemaAST.AST, { to, transformation }: SchemaAST.Link): Rule | undefined => {
+  const type = findRepresentation(ast)?.id?.replace("effect/schema/", "") ?? ast._tag
+  if (to._tag === "Arrays" && (type === "HashMap" || type === "ReadonlyMap")) {
+    return to.rest[0]?._tag === "Arrays" ? { checks: [distinctKeys] } : undefined
   }
-  return find(json, again, field)
+  if (to._tag !== "String") return undefined
+  if (to.annotations?.expected === Schema.toEncoded(Schema.fromJsonString(Schema.Unknown)).ast.annotations?.expected) {
+    return { checks: [exactJson] }
+  }
+  const encoding = [new SchemaAST.Link(Schema.String.ast, transformation)]
+  const alone = Schema.make<AnySchema>(changed(ast, { encoding, checks: undefined, context: undefined }))
+  const rewrites = (text: string, expected: string = text): boolean =>
+    Result.getOrUndefined(Result.try(() => Schema.encodeSync(alone)(Schema.decodeSync(alone)(text)))) === expected
+  switch (type) {
+    case "Date":
+    case "DateTimeUtc":
+      return rewrites("2024-01-31T10:00:00.000Z")
+        ? { checks: [clearDate], annotations: { format: "date-time" } }
+        : undefined
+    case "DateTimeZoned":
+      return rewrites(zonedExample) ? { checks: [clearDate], annotations: { examples: [zonedExample] } } : undefined
+    case "BigDecimal":
+      return rewrites("1e1", "10") ? { checks: [decimalText], annotations: { format: "decimal" } } : undefined
+    case "BigInt":
+      return to.checks === undefined && rewrites("0x10", "16") ? { checks: [wholeText] } : undefined
+    case "Number":
+      return rewrites("0x10", "16") ? { checks: [numberText, unrounded] } : undefined
+    default:
+      return undefined
+  }
+}
+
+const withRule = (ast: SchemaAST.AST, rule: Rule | undefined): SchemaAST.AST =>
+  rule === undefined ? ast : changed(ast, {
+    checks: [...ast.checks ?? [], ...rule.checks],
+    annotations: { ...rule.annotations, ...ast.annotations }
+  })
+
+/** Returns the fields of `ast` that hold its parts, with each part replaced. */
+const mappedParts = (ast: SchemaAST.AST, replace: (part: SchemaAST.AST) => SchemaAST.AST): object => {
+  switch (ast._tag) {
+    case "Objects":
+      return {
+        propertySignatures: ast.propertySignatures.map(({ name, type }) =>
+          new SchemaAST.PropertySignature(name, replace(type))
+        ),
+        indexSignatures: ast.indexSignatures.map(({ parameter, type }) =>
+          new SchemaAST.IndexSignature(parameter, replace(type))
+        )
+      }
+    case "Arrays":
+      return { elements: ast.elements.map(replace), rest: ast.rest.map(replace) }
+    case "Union":
+      return { types: ast.types.map(replace) }
+    case "Declaration":
+      return { typeParameters: ast.typeParameters.map(replace) }
+    case "Suspend":
+      return { thunk: () => replace(ast.thunk()) }
+    default:
+      return {}
+  }
+}
+
+/**
+ * Returns the JSON codec of a schema, with a check wherever a conversion would change a value in
+ * silence. The log never sees these checks.
+ */
+export const strictCodec = (schema: AnySchema): AnySchema => {
+  const known = new Map<SchemaAST.AST, SchemaAST.AST>()
+  const strict = (ast: SchemaAST.AST): SchemaAST.AST => {
+    const found = known.get(ast)
+    if (found !== undefined) return found
+    const encoding = ast.encoding?.map((link, i) =>
+      new SchemaAST.Link(withRule(strict(link.to), i === 0 ? ruleOf(ast, link) : undefined), link.transformation)
+    )
+    const made = changed(ast, { ...mappedParts(ast, strict), encoding })
+    known.set(ast, made)
+    return made
+  }
+  return Schema.make<AnySchema>(strict(Schema.toCodecJson(schema).ast))
 }

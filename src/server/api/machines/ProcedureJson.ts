@@ -5,6 +5,7 @@ import * as Record from "effect/Record"
 import * as Schema from "effect/Schema"
 import * as SchemaAST from "effect/SchemaAST"
 import { withoutOutcome } from "../../../services/errors/OutcomePrefix.ts"
+import * as LongNumbers from "../../../services/machine/encoding/LongNumbers.ts"
 import { constructorOf } from "../../../services/procedures/Payloads.ts"
 import {
   type AnyReply,
@@ -19,7 +20,7 @@ import * as Errors from "../Errors.ts"
 import * as JsonBody from "../JsonBody.ts"
 import { failureStatus, type ProcedureDescription } from "../MachinesApi.ts"
 import { bad } from "../RequestOptions.ts"
-import { dateProblem, hasBigNumbers, numberProblem } from "./PayloadChecks.ts"
+import { numberProblem, strictCodec } from "./PayloadChecks.ts"
 
 type AnySchema = Schema.Codec<unknown, unknown>
 
@@ -59,7 +60,7 @@ const withOptionalDefaults = (schema: AnySchema): AnySchema => {
 }
 
 const jsonSchemaOf = (schema: AnySchema): Record<string, unknown> => {
-  const { definitions, schema: root } = Schema.toJsonSchemaDocument(schema, { onExcessProperty: "error" })
+  const { definitions, schema: root } = Schema.toJsonSchemaDocument(strictCodec(schema), { onExcessProperty: "error" })
   return Object.keys(definitions).length === 0 ? root : { ...root, $defs: definitions }
 }
 
@@ -77,12 +78,10 @@ const statusOf = ({ ast }: AnySchema, error: unknown): number => {
 
 const decoderOf = (procedure: Procedure, payload: AnySchema | undefined): ProcedureJson["decode"] => {
   const { _tag } = procedure
-  const fields: Record<string, AnySchema> = Object(payload).fields ?? {}
-  const names = Object.keys(fields)
-  const codec = Schema.toCodecJson(payload ?? Schema.Struct({}))
+  const names = Object.keys(Object(payload).fields ?? {})
+  const codec = strictCodec(payload ?? Schema.Struct({}))
   const construct = constructorOf(procedure) ?? Effect.succeed
-  const mayStall = hasBigNumbers(codec.ast)
-  const encoders = Object.entries(Record.map(fields, (field) => Schema.encodeEffect(Schema.toCodecJson(field))))
+  const mayStall = LongNumbers.areIn(codec.ast)
   return Effect.fnUntraced(function*(json) {
     if (!Predicate.isObject(json)) return yield* bad(`body: must be a JSON object with the payload of ${_tag}`)
     const unknown = Object.keys(json).find((name) => !names.includes(name))
@@ -90,14 +89,6 @@ const decoderOf = (procedure: Procedure, payload: AnySchema | undefined): Proced
     const tooLong = mayStall ? numberProblem(json) : undefined
     if (tooLong !== undefined) return yield* bad(tooLong)
     const decoded = yield* JsonBody.decode(codec, json)
-    for (const [name, encode] of encoders) {
-      // A secret may forbid its encoding as JSON.
-      const again = name in json
-        ? yield* Effect.orElseSucceed(encode(Object(decoded)[name]), () => undefined)
-        : undefined
-      const unclear = dateProblem(name, json[name], again)
-      if (unclear !== undefined) return yield* bad(unclear)
-    }
     const made = yield* Effect.mapError(
       construct(Object(decoded)),
       ({ message }) => new Errors.BadRequest({ message: withoutOutcome(message) })

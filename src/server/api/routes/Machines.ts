@@ -2,6 +2,7 @@
 import * as Effect from "effect/Effect"
 import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import * as Schema from "effect/Schema"
+import * as RequestBody from "../../../layers/http/RequestBody.ts"
 import { passingAll } from "../../../services/composition/Marks.ts"
 import * as ErrorResponse from "../../../services/errors/ErrorResponse.ts"
 import { withoutOutcome } from "../../../services/errors/OutcomePrefix.ts"
@@ -116,7 +117,11 @@ const keyAdvice = ({ hasKey, kind, name }: Callable): string => {
 
 const run = Effect.fnUntraced(function*(caller: Caller, node: Node, asked: Asked) {
   const { params, request } = asked
-  const json = yield* JsonBody.readLong(request, Schema.Unknown, payloadBytesMax, "values")
+  const json = yield* Effect.catchTag(
+    JsonBody.readLong(request, Schema.Unknown, payloadBytesMax, "values"),
+    "LengthRequired",
+    (error) => RequestBody.announcesBody(request) ? Effect.fail(error) : Effect.succeed({})
+  )
   const machine = yield* RunningMachines.find(caller, params.name)
   const procedure = machine.procedures.find(({ name }) => name === params.procedure)
   if (procedure === undefined) {

@@ -6,6 +6,7 @@ import * as Effect from "effect/Effect"
 import { Buffer } from "node:buffer"
 import * as RequestBody from "../../../layers/http/RequestBody.ts"
 import { run, type Steps } from "../../../services/scheduling/SlicedWork.ts"
+import * as JsonText from "../../../services/text/JsonText.ts"
 import { jsonDepthMax, sqlValuesMax } from "../Limits.ts"
 
 type Parsed = Exclude<RequestBody.Json, "NoLength"> | "TooMany"
@@ -30,6 +31,7 @@ class Parser {
   #at: number
   #values = 0
   #sinceYield = 0
+  #loss: string | undefined
 
   constructor(bytes: Uint8Array, sliceBytes: number) {
     this.#bytes = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
@@ -79,7 +81,9 @@ class Parser {
     if (this.#values > sqlValuesMax) throw new RangeError("too many values")
     const text = utf8.decode(bytes.subarray(this.#at, end))
     this.#at = end
-    return JSON.parse(text)
+    const value: unknown = JSON.parse(text)
+    if (typeof value === "object") this.#loss ??= JsonText.lossIn(text)
+    return value
   }
 
   #name(): string {
@@ -133,6 +137,7 @@ class Parser {
       if (!isFirst && !this.#skips(comma)) throw new SyntaxError("expected a comma")
       const name = isList ? undefined : this.#name()
       const value = yield* this.#value(depth + 1)
+      if (name !== undefined && Object.hasOwn(fields, name)) this.#loss ??= JsonText.givenTwice(name)
       if (name === undefined) items.push(value)
       // An assignment would treat the name `__proto__` differently.
       else Object.defineProperty(fields, name, { value, configurable: true, enumerable: true, writable: true })
@@ -143,7 +148,7 @@ class Parser {
   *parse(): Steps<Parsed> {
     try {
       const value = yield* this.#value(0)
-      if (this.#peek() === undefined) return { value }
+      if (this.#peek() === undefined) return this.#loss === undefined ? { value } : { problem: `body: ${this.#loss}` }
     } catch {
       if (this.#values > sqlValuesMax) return "TooMany"
     }

@@ -1,6 +1,7 @@
 /** Shows a node the schemas that a typed machine shares with its clients. */
 import type * as Schema from "effect/Schema"
 import type { Role } from "../../errors/RaftErrors.ts"
+import type { Limit } from "../encoding/LongNumbers.ts"
 import type { Codec, CodecMaker } from "../encoding/ValueCodec.ts"
 import type { RequestKind } from "./Requests.ts"
 
@@ -17,6 +18,7 @@ export interface VersionSchema {
   readonly codecs: { readonly command: Codec<unknown> }
   /** Makes codecs of these schemas. The node of `titan-raft/promise` has another copy of Effect. */
   readonly maker: CodecMaker
+  readonly limits?: { readonly command: Limit | undefined }
   readonly conversions?: { readonly isKnown?: ((command: unknown) => boolean) | undefined }
   readonly declared?: () => { readonly roleFor?: (kind: RequestKind, request: Uint8Array) => Role | undefined }
 }

@@ -7,11 +7,13 @@ import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import * as Marks from "../../composition/Marks.ts"
 import { type Role, SubscriptionFailed } from "../../errors/RaftErrors.ts"
+import * as CommandLevels from "../compatibility/CommandLevels.ts"
 import * as ConsumerEntries from "../encoding/ConsumerEntries.ts"
 import * as Envelope from "../encoding/Envelope.ts"
 import * as Reply from "../encoding/Reply.ts"
 import { unknownProcedures } from "../encoding/SchemaChanges.ts"
 import { isPositionQuery, requestIn } from "../encoding/SubscriptionMessages.ts"
+import { voided } from "../encoding/TimeEntries.ts"
 import type { Service } from "../interface/MachineService.ts"
 import { isComplete, type PromptQuery } from "../interface/PromptQueries.ts"
 import type { ReadContext, RequestKind } from "../interface/Requests.ts"
@@ -138,9 +140,16 @@ export class Translator {
 
   command(bytes: Uint8Array, head: Uint8Array = bytes, running: Layouts.VersionSchema = this.#running): Translated {
     const client = Envelope.versionOf(head)
-    const command = Envelope.strip(bytes)
-    if (ConsumerEntries.isMarked(command) || this.#isUnchecked("command", running, client)) return { command }
+    const sent = Envelope.strip(bytes)
+    if (ConsumerEntries.isMarked(sent)) return { command: sent }
     const reader = this.#readerFor(client, running)
+    const isUnchecked = this.#isUnchecked("command", running, client)
+    const tooLong = isUnchecked && !this.#seesClientBytes.command
+      ? undefined
+      : reader.limits?.command?.ofBytes(CommandLevels.read(sent).content)
+    if (isUnchecked && tooLong === undefined) return { command: sent }
+    // The check of roles decodes even a refused command.
+    const command = tooLong === undefined ? sent : voided
     const offer = this.#offer("command", running, reader)
     if (client !== undefined && !Envelope.hasFingerprint(head, offer.fingerprint)) {
       // If an earlier version has applied the command, its result has the layout that is expected.
@@ -149,6 +158,7 @@ export class Translator {
     }
     // Released clients show the text of a failure, but no other.
     const refuse = client === undefined ? Reply.failure : Reply.unreadableBecause
+    if (tooLong !== undefined) return { command, refusal: refuse(`the command ${tooLong}`) }
     const problem = client === undefined ? offer.withOldest.request(command) : undefined
     if (problem !== undefined) return { command, refusal: refuse(problem) }
     const finish = client === undefined ? undefined : offer.tellIfUnreadable

@@ -5,6 +5,7 @@ export interface Shape {
   readonly $ref?: string
   readonly $defs?: Readonly<Record<string, Shape>>
   readonly type?: string
+  readonly format?: string
   readonly enum?: ReadonlyArray<unknown>
   readonly anyOf?: ReadonlyArray<Shape>
   readonly oneOf?: ReadonlyArray<Shape>
@@ -62,7 +63,7 @@ const alternativesOf = (shape: Shape, all: Definitions): ReadonlyArray<string> =
   const members = membersOf(shape)
   if (members !== undefined) return [...new Set(members.flatMap((member) => alternativesOf(member, all)))]
   if (shape.type === "object") return [objectText(shape, all)]
-  return [shape.type === "array" ? arrayText(shape, all) : shape.type ?? "any"]
+  return [shape.type === "array" ? arrayText(shape, all) : shape.format ?? shape.type ?? "any"]
 }
 
 const textOf = (shape: Shape, all: Definitions): string => alternativesOf(shape, all).join(" | ")

@@ -6,6 +6,7 @@ import * as Rpc from "effect/rpc/Rpc"
 import * as Schedule from "effect/Schedule"
 import * as Schema from "effect/Schema"
 import { writeFileSync } from "node:fs"
+import { connect } from "node:net"
 import { join } from "node:path"
 import * as Tokens from "../../../../src/layers/http/Tokens.ts"
 import * as Machine from "../../../../src/services/Machine.ts"
@@ -24,6 +25,15 @@ const assertRefused = ({ isTyped, json, status }: Answer, expected: number, text
   assert.deepStrictEqual([status, isTyped, json.outcome], [expected, false, "not-applied"], json.message)
   assert.include(json.message, text)
 }
+
+/** Sends what `curl -X POST` does: neither a length nor chunks. Returns the status. */
+const postWithoutBody = (url: string, header: string): Effect.Effect<number> =>
+  Effect.promise(async () => {
+    const { host, hostname, pathname, port } = new URL(url)
+    const socket = connect(Number(port), hostname)
+    socket.write(`POST ${pathname} HTTP/1.1\r\nhost: ${host}\r\n${header}\r\nconnection: close\r\n\r\n`)
+    return Number((await socket.toArray()).join("").split(" ")[1])
+  })
 
 const Plain = StateMachine.reducer({ command: Schema.Int, state: Schema.Int, initial: 0, apply: (a, b) => a + b })
 
@@ -84,6 +94,8 @@ it.live("a server describes procedures, refuses mistakes by name, and applies a 
     assertRefused(yield* call("Add"), 400, "count: is missing")
     assertRefused(yield* call("Add", [1]), 400, "must be a JSON object")
     assertRefused(yield* call("Add", "{"), 400, "must be JSON")
+    assertRefused(yield* call("Add", `{"count":1,"count":2}`), 400, `"count" occurs twice`)
+    assertRefused(yield* call("Add", `{"count":1.00000000000000001}`), 400, "would become 1;")
     assertRefused(yield* call("Add?consistency=stale", one), 400, "only for queries")
     assertRefused(yield* call("Add?dry-run=true", one), 400, "no such parameter")
     assertRefused(yield* call("Add", one, { "idempotency-key": "a" }), 400, "primaryKey")
@@ -206,5 +218,9 @@ it.live("each of three servers answers with the rights of the caller's token", (
       assertRefused(yield* request(`${url}/v1/machines/shop/Stock`, {}), 401, "token")
       assert.deepStrictEqual((yield* as("team", "")).json.machines.map(({ name }: { name: string }) => name), ["till"])
       assert.strictEqual((yield* until(as("admin", "/shop/Reset", {}))).status, 200)
+      const reset = `${url}/v1/machines/shop/Reset`
+      const token = `authorization: Bearer ${made.admin.token}`
+      assert.strictEqual(yield* postWithoutBody(reset, token), 200)
+      assert.strictEqual(yield* postWithoutBody(reset, `${token}\r\ncontent-type: application/json`), 411)
     }
   }))

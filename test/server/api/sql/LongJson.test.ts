@@ -5,7 +5,7 @@ import { sqlValuesMax } from "../../../../src/server/api/Limits.ts"
 import * as LongJson from "../../../../src/server/api/sql/LongJson.ts"
 
 const sample = String
-  .raw` {"a" : [1, -2e3,null, [  ], {   }, "€\ud83d\ude00 é\\", "\"],"], "__proto__":{"b":[true]},"c":1,"c":2} `
+  .raw` {"a" : [1, -2e3,null, [  ], {   }, "€\ud83d\ude00 é\\", "\"],"], "__proto__":{"b":[true]},"c":1,"d":2} `
 
 it.live("parses like JSON.parse, after any change of one character", () =>
   Effect.gen(function*() {
@@ -15,6 +15,16 @@ it.live("parses like JSON.parse, after any change of one character", () =>
         const bytes = Buffer.from(text)
         assert.deepStrictEqual(yield* LongJson.parse(bytes, 2 + at % 20), parseJson(bytes), text)
       }
+    }
+  }))
+
+it.live("refuses a name that occurs twice, in a long object or a short one", () =>
+  Effect.gen(function*() {
+    const bytes = Buffer.from(`[{"sql":"a","values":[],"sql":"b"},"${"x".repeat(50)}"]`)
+    for (const sliceBytes of [10, 50, 100]) {
+      assert.deepStrictEqual(yield* LongJson.parse(bytes, sliceBytes), {
+        problem: `body: "sql" occurs twice in the same object`
+      })
     }
   }))
 

@@ -1,0 +1,99 @@
+/**
+ * Finds the numbers in a request that would stall a server. SchemaBinary's time for a bigint grows
+ * with the square of its length: 20 s for 400 kB. A decimal such as `1e300000` is short, but its
+ * sum with 1 is not. Only new requests are checked, never the commands of a log.
+ */
+import * as BigDecimal from "effect/BigDecimal"
+import * as Redacted from "effect/Redacted"
+import * as Result from "effect/Result"
+import * as Schema from "effect/Schema"
+import type * as SchemaAST from "effect/SchemaAST"
+import { allParts, findRepresentation } from "./SchemaLayout.ts"
+import { type Codec, codec, findWithin, lenientCodec } from "./ValueCodec.ts"
+
+const isDecimal = (ast: SchemaAST.AST): boolean => findRepresentation(ast)?.id === "effect/schema/BigDecimal"
+
+const holdsBigInt = (ast: SchemaAST.AST): boolean =>
+  ast._tag === "BigInt" || /^effect\/schema\/(BigDecimal|ByteSize|Duration)$/.test(findRepresentation(ast)?.id ?? "")
+
+export const areIn = (ast: SchemaAST.AST): boolean => allParts(ast).some(holdsBigInt)
+
+export const problemOf = (digitsMax: number): string =>
+  `has a number of more than ${digitsMax} digits, counting the zeros of an exponent; send a shorter one`
+
+const isBeyond = (value: bigint, limit: bigint): boolean => value >= limit || (value < 0n && -value >= limit)
+
+/** Returns a test for numbers with too many digits when they are written without an exponent. */
+const exceeding = (digitsMax: number): (root: unknown) => boolean => {
+  const bound = 10n ** BigInt(digitsMax)
+  const isLong = (value: unknown): boolean => {
+    if (typeof value === "bigint") return isBeyond(value, bound)
+    if (Redacted.isRedacted(value)) return findWithin(Redacted.value(value), isLong) !== undefined
+    if (!BigDecimal.isBigDecimal(value)) return false
+    return Math.abs(value.scale) > digitsMax
+      || (value.scale < 0 && isBeyond(value.value, 10n ** BigInt(digitsMax + value.scale)))
+  }
+  return (root) => findWithin(root, isLong) !== undefined
+}
+
+/** All bytes of an encoded bigint but the last are at least this. So are those of Chinese text. */
+const high = 0x80
+
+/**
+ * Returns a copy in which ASCII interrupts each long run of high bytes, or `undefined` if there is
+ * none. The copy decodes quickly. A text or a byte array stays one, whereas a bigint ends early.
+ * The last `step` bytes of a run stay, because a valid number or the next length may be there.
+ */
+const interrupted = (bytes: Uint8Array, step: number): Uint8Array | undefined => {
+  let copy: Uint8Array | undefined
+  let start = 0
+  for (let at = 0; at < bytes.length; at++) {
+    if ((bytes[at] ?? 0) < high) start = at + 1
+    else if (at - start > 2 * step) {
+      // Replaces one whole character, which has at most four bytes.
+      const endOf = (from: number): number =>
+        [0, 1, 2].map((i) => from + i).find((i) => (bytes[i] ?? 0) >= 0xc0) ?? from + 3
+      const first = endOf(start + step)
+      start = endOf(first + 1)
+      copy ??= new Uint8Array(bytes)
+      copy.fill(0x41, first, start)
+    }
+  }
+  return copy
+}
+
+export interface Limit {
+  /** Returns the reason why a client must not send the value, if there is one. */
+  readonly ofValue: (value: unknown) => string | undefined
+  /** Does the same for a server, which must not decode the bytes before. */
+  readonly ofBytes: (bytes: Uint8Array) => string | undefined
+}
+
+/** Returns `undefined` for a schema without such numbers, whose requests so pay nothing. */
+export const limitOf = <T>(
+  schema: Schema.Codec<T, unknown>,
+  decode: Codec<T>["decode"],
+  digitsMax: number
+): Limit | undefined => {
+  if (!areIn(schema.ast)) return undefined
+  const hasDecimals = allParts(schema.ast).some(isDecimal)
+  const isLong = exceeding(digitsMax)
+  const problem = problemOf(digitsMax)
+  let unchecked: Codec<unknown> | undefined
+  const decodeCopy = (copy: Uint8Array): unknown => {
+    const encoded = Schema.toEncoded(schema)
+    return (unchecked ??= lenientCodec(codec(encoded), encoded, () => true)).decode(copy)
+  }
+  return {
+    ofValue: (value) => isLong(value) ? problem : undefined,
+    ofBytes: (bytes) => {
+      // A byte holds between two and three digits.
+      if (!hasDecimals && 3 * bytes.length < digitsMax) return undefined
+      const copy = interrupted(bytes, digitsMax / 2)
+      const trial = copy && Result.try(() => isLong(decodeCopy(copy)))
+      if (trial?._tag === "Failure") return `does not fit the server's schema, or ${problem}`
+      // Other checks answer for bytes that the schema refuses.
+      return trial?.success || Result.getOrUndefined(Result.try(() => isLong(decode(bytes)))) ? problem : undefined
+    }
+  }
+}
