@@ -1,6 +1,7 @@
 /**
  * Posts each transfer to `WEBHOOK_URL`, in order, until the receiver answers with 2xx. A transfer
- * can arrive again after a crash or a timeout, so the receiver must drop an `id` that it knows.
+ * can arrive again after a crash or a timeout, so the receiver must drop a request whose header
+ * `Idempotency-Key` it knows. The transfer's own `id` would repeat after the restore of a backup.
  */
 import { Config, Effect, Layer } from "effect"
 import { FetchHttpClient, HttpBody, HttpClient } from "effect/http"
@@ -13,7 +14,11 @@ export const WebhookLive = Layer.unwrap(Effect.gen(function*() {
   return Machine.fromContract(Wallet).layerConsumer(
     "webhook",
     { start: "oldest" },
-    (event) => http.post(url, { body: HttpBody.jsonUnsafe(event) }).pipe(Effect.scoped, Effect.timeout("5 seconds"))
+    (event, { id }) =>
+      http.post(url, { headers: { "idempotency-key": id }, body: HttpBody.jsonUnsafe(event) }).pipe(
+        Effect.scoped,
+        Effect.timeout("5 seconds")
+      )
   )
 })).pipe(
   Layer.provide(FetchHttpClient.layer),

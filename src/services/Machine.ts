@@ -254,7 +254,7 @@ const define = (shared: Shared): Untyped => {
   const clientOf = (raft: RaftClient["Service"], machine: string | undefined) =>
     Consumers.withHost(Clients.make(commands, queries, on(raft, machine), () => on(marking(raft), machine)), {
       machine,
-      whileLeading: LocalNodes.find(raft),
+      onEachNode: LocalNodes.find(raft),
       events: (node, after) => on(node, machine).events({ after }),
       version: shared.version
     })

@@ -33,6 +33,8 @@ export const firstLevel = {
   consumers: 8,
   /** The leader's checks decide about a command, not those of each server (`LeaderTrust.ts`). */
   leaderChecks: 9,
+  /** Events have ids (`EventIds.ts`), and a consumer's position can lie within an entry. */
+  eventPositions: 9,
 
   // The key-value store
 

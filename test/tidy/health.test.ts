@@ -25,9 +25,9 @@ const stall = (ms: number) => withLeader({ stalled: { work: "Apply", from: 5, to
 const store = (used: number) => withLeader({ limits: [{ name: "store-bytes", used, max: 100 }] })
 const expiring = (ms: number) => withLeader({ certificates: [{ name: "server", validUntilMs: timeMs + ms }] })
 const seeing = (fields: Parameters<typeof peer>[1]) => withLeader({ peers: [peer("n3", fields)] })
-const consuming = (backlogBytes: number, failures = 1) => {
+const consuming = (backlogBytes: number, failures = 1, isMissing = false) => {
   const mail = { name: "mail", position: 7, backlog: 2, backlogBytes, backlogBytesMax: 100, failures, error: "down" }
-  return withLeader({ ownMachines: [{ machine: "shop", entries: 9, consumers: [mail] }] })
+  return withLeader({ ownMachines: [{ machine: "shop", entries: 9, consumers: [{ ...mail, isMissing }] }] })
 }
 const keeping = (member: SilentMember) =>
   view([up("n1", { keptVoters: { count: 3, replaceAfterMs: 300_000, silent: [member] } }), up("n2"), down("n3", 9000)])
@@ -97,6 +97,10 @@ const clusters: Readonly<Record<Name, ClusterView>> = {
   archivesDiffer: withLeader({ archive: { location: "/a", lagMs: 0, failures: 0 } }),
   consumerFails: consuming(1, 5),
   consumerHangs: consuming(1, 0),
+  consumerWaits: withLeader({
+    ownMachines: [{ machine: "shop", entries: 9, waitingConsumers: [{ name: "mail", reason: "it needs a level" }] }]
+  }),
+  consumerMissing: consuming(1, 1, true),
   consumerBehind: consuming(26),
   consumerFull: consuming(100),
   elections: recently({ leaderChanges: 5 }),

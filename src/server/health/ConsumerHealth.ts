@@ -1,9 +1,9 @@
-/** Finds the consumers of events that keep failing or are far behind. */
+/** Finds the consumers of events that wait, keep failing or are far behind. */
 import type { ConsumerStatus } from "../../services/status/OwnMachine.ts"
 import type { ServerStatus } from "../../services/status/ServerStatus.ts"
 import { visible } from "../../services/text/VisibleText.ts"
 import { byteSize, counted, shellWord } from "../../services/text/Wording.ts"
-import { answeredStatuses, type ClusterAnswers } from "./ClusterHealth.ts"
+import { answeredStatuses, type ClusterAnswers, currentStatuses } from "./ClusterHealth.ts"
 import { type Finding, finding, problems } from "./Problems.ts"
 
 /** Returns the leader's status, because its limit counts, or else the one with the latest state. */
@@ -18,9 +18,14 @@ export const describeConsumer = (machine: string | undefined, name: string): str
 export const dropArguments = (machine: string | undefined, name: string): string =>
   visible((machine === undefined ? [name] : [machine, name]).map(shellWord).join(" "))
 
+const wordsFor = (machine: string | undefined, name: string): Readonly<Record<"consumer" | "names", string>> => ({
+  consumer: describeConsumer(machine, name),
+  names: dropArguments(machine, name)
+})
+
 const findingsOf = (id: string, machine: string | undefined, consumer: ConsumerStatus): ReadonlyArray<Finding> => {
   const { backlog, backlogBytes, backlogBytesMax, error = "", failures = 0, name } = consumer
-  const words = { consumer: describeConsumer(machine, name), names: dropArguments(machine, name) }
+  const words = wordsFor(machine, name)
   const share = backlogBytes / backlogBytesMax
   const findings: Array<Finding> = []
   if (failures >= problems.consumerFails.threshold) {
@@ -39,7 +44,32 @@ const findingsOf = (id: string, machine: string | undefined, consumer: ConsumerS
   return findings
 }
 
+/** Another server may have a new consumer that the leader's program lacks. */
+const waits = (answers: ClusterAnswers, { id, ownMachines = [] }: ServerStatus): ReadonlyArray<Finding> =>
+  ownMachines.flatMap(({ consumers = [], machine, waitingConsumers = [] }) => {
+    const isKnown = (name: string): boolean => [...consumers, ...waitingConsumers].some((one) => one.name === name)
+    const elsewhere = currentStatuses(answers).flatMap((status) =>
+      status.ownMachines?.find((one) => one.machine === machine)?.waitingConsumers?.map(({ name }) => name) ?? []
+    )
+    const lacked = [...new Set(elsewhere)].filter((name) => !isKnown(name))
+      .map((name) => ({ name, reason: `the program of the leader ${id} doesn't have it yet` }))
+    const missing = consumers.filter(({ backlog, isMissing }) => isMissing === true && backlog > 0)
+    return [
+      ...[...waitingConsumers, ...lacked].flatMap(({ name, reason }) =>
+        reason === undefined
+          ? []
+          : finding("consumerWaits", [id], { ...wordsFor(machine, name), detail: ` (${visible(reason)})` })
+      ),
+      ...missing.map(({ backlog, name }) =>
+        finding("consumerMissing", [id], { ...wordsFor(machine, name), value: counted(backlog, "event") })
+      )
+    ]
+  })
+
 export const troubledConsumers = (answers: ClusterAnswers): ReadonlyArray<Finding> => {
   const { id = "", ownMachines = [] } = latestStatus(answers) ?? {}
-  return ownMachines.flatMap(({ consumers = [], machine }) => consumers.flatMap((one) => findingsOf(id, machine, one)))
+  return [
+    ...ownMachines.flatMap(({ consumers = [], machine }) => consumers.flatMap((one) => findingsOf(id, machine, one))),
+    ...answers.leader === undefined ? [] : waits(answers, answers.leader)
+  ]
 }

@@ -18,6 +18,17 @@ export const problems = {
     text: "the consumer {consumer} makes no progress{detail}",
     advice: `repair its handler. ${giveUp}`
   },
+  consumerWaits: {
+    ...ofConsumers,
+    text: "the consumer {consumer} waits{detail}",
+    advice: "it goes on by itself once the cause is gone. Until a new consumer has begun, the machine keeps only its "
+      + "latest events, and a consumer that starts \"now\" gets none of them"
+  },
+  consumerMissing: {
+    ...ofConsumers,
+    text: "the program of the leader {servers} has no consumer {consumer}, so nothing handles its {value}",
+    advice: "deploy a program that has it. If you have removed or renamed it, run titan machine drop-consumer {names}"
+  },
   consumerBehind: {
     ...ofConsumers,
     // As a share of the limit.

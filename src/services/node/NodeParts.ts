@@ -5,6 +5,7 @@
 import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
 import type * as Scope from "effect/Scope"
+import { ticked } from "../../domain/Event.ts"
 import { hostedBy } from "../machine/interface/HostedMachines.ts"
 import { LeaderlessClock } from "../status/LeaderlessClock.ts"
 import { LogProgress } from "../status/LogProgress.ts"
@@ -25,6 +26,7 @@ import { MemoryKeeper } from "./memory/MemoryKeeper.ts"
 import type { NodePart } from "./NodePart.ts"
 import type * as Observers from "./Observers.ts"
 import { BatchClock } from "./own-entries/BatchTimes.ts"
+import { ConsumerOpenings } from "./own-entries/ConsumerOpenings.ts"
 import * as DeliveryLevel from "./own-entries/DeliveryLevel.ts"
 import { refusingForgeries } from "./own-entries/Forgeries.ts"
 import { KeyAging } from "./own-entries/KeyAging.ts"
@@ -115,7 +117,13 @@ const sourcesOf = (base: MainLoops, { levels, memory, schemas, timelines, upgrad
   const declarations = new SchemaDeclarations({ ...base, hold, schemas })
   const openings = new MachineOpenings({ machine, transport, hold, isDeclaring: declarations.isDeclaring })
   const refusals = [DeliveryLevel.make(base, levels), refusingForgeries(hosted)]
-  const sources = [timelines, openings, declarations, clocks, ...agings, ...refusals, ...upgrades.sources]
+  const consumers = hosted.all.flatMap((one) => {
+    const delivery = one.machine.nodeHooks?.delivery
+    if (delivery === undefined) return []
+    delivery.consumers.local.onAdded = () => base.offer(ticked)
+    return [new ConsumerOpenings({ hosted: one, delivery, levels, transport, isFrozen })]
+  })
+  const sources = [timelines, openings, declarations, ...consumers, clocks, ...agings, ...refusals, ...upgrades.sources]
   return { clocks, agings, sources }
 }
 

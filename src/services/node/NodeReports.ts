@@ -35,7 +35,9 @@ const ownMachinesOf = ({ machine, options, state }: NodeParts): ReadonlyArray<Ow
     const keys = nodeHooks?.delivery?.keys.size ?? 0
     const consumers = nodeHooks?.delivery?.consumers.report(options.backlogBytesMax) ?? []
     const conversion = nodeHooks?.delivery?.convertsEvents() === true && { convertsEvents: true }
-    return Object.assign(own, keys > 0 && { keys }, consumers.length > 0 && { consumers }, conversion)
+    const waitingConsumers = nodeHooks?.delivery?.consumers.listWaiting() ?? []
+    const waiting = waitingConsumers.length > 0 && { waitingConsumers }
+    return Object.assign(own, keys > 0 && { keys }, consumers.length > 0 && { consumers }, waiting, conversion)
   })
 
 const statusOf = (node: NodeParts, peers: Status["peers"], timeMs: number): Status => {

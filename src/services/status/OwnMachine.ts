@@ -12,7 +12,9 @@ export const ConsumerStatus = Schema.Struct({
   backlogBytesMax: Schema.Finite,
   /** The failed attempts at the next event under one leader, and the error of the last one. */
   failures: Schema.optionalKey(Schema.Int),
-  error: Schema.optionalKey(Schema.String)
+  error: Schema.optionalKey(Schema.String),
+  /** Present if this server's program doesn't have the consumer. */
+  isMissing: Schema.optionalKey(Schema.Boolean)
 })
 export type ConsumerStatus = typeof ConsumerStatus.Type
 
@@ -28,6 +30,14 @@ export const OwnMachine = Schema.Struct({
   /** The number of idempotency keys. Absent if it has none. */
   keys: Schema.optionalKey(Schema.Finite),
   consumers: Schema.optionalKey(Schema.Array(ConsumerStatus)),
+  /**
+   * The consumers of this server's program that the machine doesn't know yet, or that the leader
+   * can't run. Only the leader has a `reason`, unless it is about to begin.
+   */
+  waitingConsumers: Schema.optionalKey(Schema.Array(Schema.Struct({
+    name: Schema.String,
+    reason: Schema.optionalKey(Schema.String)
+  }))),
   /** Present while the switch to a later version would convert its events. */
   convertsEvents: Schema.optionalKey(Schema.Boolean)
 })

@@ -3,14 +3,14 @@
  * A real program has a server of its own. Here, one program serves a node until the program dies.
  */
 import * as Effect from "effect/Effect"
-import type { WhileLeading } from "../../services/client/LocalNodes.ts"
+import type { OnEachNode } from "../../services/client/LocalNodes.ts"
 import type { Program } from "./Program.ts"
 import type { Servers } from "./Servers.ts"
 
 /** The time between two checks for a dead program. */
 const pauseMs = 250
 
-export const make = (servers: Servers): (program: Program) => WhileLeading => {
+export const make = (servers: Servers): (program: Program) => OnEachNode => {
   const hosts = new WeakMap<object, Program>()
   const claim = (program: Program, node: object): Effect.Effect<void> =>
     Effect.suspend(() => {
@@ -21,5 +21,11 @@ export const make = (servers: Servers): (program: Program) => WhileLeading => {
       hosts.set(node, program)
       return Effect.void
     })
-  return (program) => (work) => servers.whileLeading((node) => Effect.flatMap(claim(program, node), () => work(node)))
+  return (program) => (work) =>
+    servers.onEachNode((node) =>
+      work({
+        ...node,
+        whileLeading: (lead) => node.whileLeading((term) => Effect.flatMap(claim(program, node), () => lead(term)))
+      })
+    )
 }

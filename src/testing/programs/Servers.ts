@@ -19,7 +19,7 @@ import { step } from "../../domain/Step.ts"
 import * as TransportMemory from "../../layers/peer/TransportMemory.ts"
 import * as StorageMemory from "../../layers/storage/StorageMemory.ts"
 import type { NodeOptions } from "../../server/Assembly.ts"
-import type { WhileLeading } from "../../services/client/LocalNodes.ts"
+import type { OnEachNode } from "../../services/client/LocalNodes.ts"
 import { purity } from "../../services/machine/audit/StateAudit.ts"
 import type { StateMachine } from "../../services/StateMachine.ts"
 import { type TestedLayers, testedLayers } from "../cluster/ClusterOptions.ts"
@@ -127,10 +127,10 @@ export class Servers {
     return this.#cluster?.nodes.leader ?? Effect.undefined
   }
 
-  readonly whileLeading: WhileLeading = (work) =>
+  readonly onEachNode: OnEachNode = (work) =>
     Effect.forever(
       Effect.suspend(() =>
-        Effect.raceFirst(this.#cluster?.nodes.whileLeading(work) ?? Effect.never, Deferred.await(this.#nextCluster))
+        Effect.raceFirst(this.#cluster?.nodes.onEachNode(work) ?? Effect.never, Deferred.await(this.#nextCluster))
       )
     )
 

@@ -97,7 +97,7 @@ export class Stage {
   /** A fault that waits for a cue listens here. */
   onCue: (cue: string) => void = () => {}
   readonly #feature: Feature
-  readonly #whileLeadingOf: (program: Program) => LocalNodes.WhileLeading
+  readonly #nodesOf: (program: Program) => LocalNodes.OnEachNode
 
   constructor({ clock, feature, note, servers, simulator }: Parts) {
     this.simulator = simulator
@@ -105,7 +105,7 @@ export class Stage {
     this.servers = servers
     this.note = note
     this.#feature = feature
-    this.#whileLeadingOf = LeaderWork.make(servers)
+    this.#nodesOf = LeaderWork.make(servers)
     this.troubles = new Troubles(() => simulator.nowMs)
   }
 
@@ -155,7 +155,7 @@ export class Stage {
     const troubles = new Troubles(() => this.nowMs)
     const store = KeyValueClient.make(client)
     const program = new Program({ place, name, process, link, client, store, draws, troubles })
-    LocalNodes.attach(client, this.#whileLeadingOf(program))
+    LocalNodes.attach(client, this.#nodesOf(program))
     this.programs.push(program)
     return program
   })

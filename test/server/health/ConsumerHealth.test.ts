@@ -32,6 +32,28 @@ it("the leader's view counts, and without a leader the latest one", () => {
   assert.deepStrictEqual(troubledConsumers(leaderless).map(({ ids }) => ids), [["n3"]])
 })
 
+it("a consumer that waits, or that the leader's program lacks, is a problem", () => {
+  const texts = (leader: object, follower: object = {}) => {
+    const having = (fields: object) => ({ ownMachines: [{ machine: "shop", entries: 9, ...fields }] })
+    return troubledConsumers(surveyOf(view([up("n1", having(leader)), up("n2", having(follower))]))).map((one) =>
+      one.text
+    )
+  }
+  const starting = { waitingConsumers: [{ name: "mail" }] }
+  assert.deepStrictEqual(texts(starting, starting), [])
+  assert.deepStrictEqual(texts(shop({}), starting), [])
+  assert.deepStrictEqual(texts({ waitingConsumers: [{ name: "mail", reason: "upgrade n3" }] }, starting), [
+    "the consumer mail of shop waits (upgrade n3)"
+  ])
+  assert.deepStrictEqual(texts({}, starting), [
+    "the consumer mail of shop waits (the program of the leader n1 doesn't have it yet)"
+  ])
+  assert.deepStrictEqual(texts(shop({ isMissing: true, backlog: 0 })), [])
+  assert.deepStrictEqual(texts(shop({ isMissing: true })), [
+    "the program of the leader n1 has no consumer mail of shop, so nothing handles its 2 events"
+  ])
+})
+
 it("a limited token sees the backlogs of its machines, but no errors", () => {
   const failing = { failures: 5, error: "https://secret@example.org" }
   const status = { ...FakeNode.make("n1").status, ownMachines: [shop(failing), shop(failing, "bank")] }

@@ -177,9 +177,9 @@ describe.each([true, false])("a consumer of a machine that runs alone: %s", (alo
         Layer.provide(Second.layerConsumer("mail", { start: "now" }, mail.send), Second.layerClient({ alone }))
       )
       yield* deploy(Machine.dropEvents)
-      const { machineVersions } = yield* cluster.node(yield* cluster.awaitLeader).status
+      const { machineVersions, ownMachines } = yield* cluster.node(yield* cluster.awaitLeader).status
       assert.match(machineVersions?.[0]?.failure ?? "", /a consumer has not handled/)
-      assert.match((yield* consumers)[0]?.error ?? "", /waits for the switch/)
+      assert.match(ownMachines?.[0]?.waitingConsumers?.[0]?.reason ?? "", /need the switch to version 2/)
       yield* deploy((text) => ({ text }))
       yield* till.Emit({ events: ["b"] })
       yield* TestClock.adjust("1 second")

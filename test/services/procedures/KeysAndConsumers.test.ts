@@ -12,7 +12,7 @@ import * as TestClock from "effect/testing/TestClock"
 import * as Store from "../../../src/features/KeyValueStore.ts"
 import * as StateMachine from "../../../src/services/StateMachine.ts"
 import * as TestCluster from "../../../src/testing/TestCluster.ts"
-import { connect, fill, withTill } from "../../fixtures/deliveries.ts"
+import { connect, fill, type OnOffered, withTill } from "../../fixtures/deliveries.ts"
 import { copyOf } from "../../fixtures/replay.ts"
 import { open, record, restored } from "../../layers/recordedCluster.ts"
 import { recover } from "../../layers/soleServer.ts"
@@ -21,26 +21,44 @@ import { Till, TillLive } from "./till.ts"
 
 const machines = () => withTill
 
+/** Collects the ids with which each event has been offered to the handler. */
+const idsOfEvents = () => {
+  const all = new Map<string, Set<string>>()
+  const note: OnOffered = (event, id) => void all.set(event, new Set(all.get(event)).add(id))
+  return { note, of: (events: string) => [...events].map((event) => Array.from(all.get(event) ?? [])) }
+}
+
 /** Repeats the orders in `paid`, pays a new one, and expects its event after those in `backlog`. */
-const assertHolds = Effect.fnUntraced(function*(directory: string, paid: string, backlog: string) {
+const assertHolds = Effect.fnUntraced(function*(directory: string, paid: string, backlog: string, note?: OnOffered) {
   // With "now", a consumer whose position is lost would skip its backlog.
-  const { take, till } = yield* connect(yield* open(directory, machines), "now")
+  const { take, till } = yield* connect(yield* open(directory, machines), "now", note)
   for (const [i, order] of [...paid, "z"].entries()) assert.strictEqual(yield* till.Pay({ order, cents: 1 }), i + 1)
   assert.strictEqual(yield* till.Total(), paid.length + 1)
   for (const order of [...backlog, "z"]) assert.strictEqual(yield* take, order)
 }, Effect.scoped)
 
 describe("keys and the position of a consumer", () => {
-  it.live("are read from deliveries-1", () =>
-    quietly(Effect.flatMap(copyOf("deliveries-1"), (directory) => assertHolds(directory, "abcd", "d"))))
+  it.live.each([["deliveries-1", /^0-\d+-0$/], ["deliveries-2", /^[1-9]\d*-\d+-0$/]] as const)(
+    "are read from %s",
+    ([fixture, id]) =>
+      Effect.gen(function*() {
+        const ids = idsOfEvents()
+        yield* assertHolds(yield* copyOf(fixture), "abcd", "d", ids.note)
+        assert.match(ids.of("d").join(), id)
+      }).pipe(quietly)
+  )
 
   it.live("outlast a restore from a backup, and from an archive", () =>
     Effect.gen(function*() {
       const cluster = yield* record(machines)
       // The file of the backup must stay open after `fill`.
-      const backup = yield* fill(cluster, Scope.provide(cluster.backup, yield* Effect.scope))
-      yield* assertHolds(yield* restored(backup), "ab", "b")
-      yield* assertHolds(yield* restored(cluster.upTo(backup)), "abcd", "d")
+      const ids = idsOfEvents()
+      const backup = yield* fill(cluster, Scope.provide(cluster.backup, yield* Effect.scope), 2, ids.note)
+      yield* assertHolds(yield* restored(backup), "ab", "b", ids.note)
+      yield* assertHolds(yield* restored(cluster.upTo(backup)), "abcd", "d", ids.note)
+      // Each restored cluster has had an order z of its own.
+      assert.deepStrictEqual(ids.of("abcdz").map(({ length }) => length), [1, 1, 1, 1, 2])
+      assert.lengthOf(new Set(ids.of("abcdz").flat()), 6)
     }).pipe(quietly))
 
   it.live.each([["before", 0, "bcd"], ["after", 2, "d"]] as const)(
@@ -48,15 +66,19 @@ describe("keys and the position of a consumer", () => {
     ([, handledLater, backlog]) =>
       Effect.gen(function*() {
         const directory = yield* temporaryDirectory
-        yield* Effect.scoped(
-          Effect.flatMap(open(directory, machines), (server) => fill(server, server.node.takeSnapshot, handledLater))
-        )
+        const ids = idsOfEvents()
+        yield* Effect.scoped(Effect.flatMap(
+          open(directory, machines),
+          (server) => fill(server, server.node.takeSnapshot, handledLater, ids.note)
+        ))
         yield* recover(directory)
         const { index } = yield* Effect.scoped(
           Effect.flatMap(open(directory, machines), ({ node }) => Effect.map(node.status, (one) => one.snapshot.last))
         )
         assert.isAbove(index, 1e9)
-        yield* assertHolds(directory, "abcd", backlog)
+        yield* assertHolds(directory, "abcd", backlog, ids.note)
+        assert.deepStrictEqual(ids.of("abcdz").map(({ length }) => length), [1, 1, 1, 1, 1])
+        assert.lengthOf(new Set(ids.of("abcdz").flat()), 5)
       }).pipe(quietly)
   )
 })

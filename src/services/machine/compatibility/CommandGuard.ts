@@ -6,11 +6,11 @@ import * as Effect from "effect/Effect"
 import type { LogIndex } from "../../../domain/Entry.ts"
 import * as Levels from "../../../domain/Levels.ts"
 import type { StorageError } from "../../Storage.ts"
+import { kindOf } from "../encoding/OwnEntryKinds.ts"
 import * as SchemaChanges from "../encoding/SchemaChanges.ts"
 import { behindWrapper } from "../encoding/SchemaLayout.ts"
 import * as SchemaNotes from "../encoding/SchemaNotes.ts"
 import { isFramed } from "../encoding/ValueCodec.ts"
-import * as VersionEntries from "../encoding/VersionEntries.ts"
 import { type Check, type CommandChecks, type CommandReader, direct, type Stored } from "../interface/CommandChecks.ts"
 import type { Format } from "../interface/Extensions.ts"
 import type { StateMachine } from "../interface/MachineService.ts"
@@ -171,8 +171,7 @@ interface Options {
   readonly save: ((notes: Uint8Array) => Effect.Effect<void, StorageError>) | undefined
 }
 
-const changesSchema = (command: Uint8Array): boolean =>
-  SchemaNotes.declared(command) !== undefined || VersionEntries.isMarked(command)
+const changesSchema = (command: Uint8Array): boolean => kindOf(command)?.changesSchema === true
 
 export class CommandGuard {
   readonly #options: Options

@@ -5,13 +5,9 @@
 import * as Effect from "effect/Effect"
 import { memoize } from "effect/Function"
 import { hasFeature } from "../../../support/Features.ts"
-import { isBookkeeping } from "../encoding/Bookkeeping.ts"
-import * as ConsumerEntries from "../encoding/ConsumerEntries.ts"
-import * as KeyEntries from "../encoding/KeyEntries.ts"
+import { kindOf } from "../encoding/OwnEntryKinds.ts"
 import { behindWrapper } from "../encoding/SchemaLayout.ts"
-import * as SchemaNotes from "../encoding/SchemaNotes.ts"
 import * as TimeEntries from "../encoding/TimeEntries.ts"
-import * as VersionEntries from "../encoding/VersionEntries.ts"
 import type { Check, CommandChecks, CommandReader, Gate, Stored } from "../interface/CommandChecks.ts"
 import type { Format } from "../interface/Extensions.ts"
 import type { Service } from "../interface/MachineService.ts"
@@ -29,9 +25,12 @@ const admitting = <A>(gate: Gate, admit: Gate["admit"], apply: () => Effect.Effe
     return Effect.ensuring(Effect.suspend(apply), Effect.sync(() => void (gate.admit = undefined)))
   })
 
-/** Voids one of Titan's own entries that a client has packed into a command. */
+/**
+ * Voids one of Titan's own entries that a client has packed into a command. A declaration, which
+ * needs no level, changes nothing inside the machine.
+ */
 const withoutOwnEntry = (committed: Committed): Committed =>
-  isBookkeeping(committed.command) || VersionEntries.isMarked(committed.command)
+  (kindOf(committed.command)?.firstLevel ?? 0) > 0
     ? { ...committed, command: TimeEntries.voided }
     : committed
 
@@ -70,12 +69,7 @@ class CheckedWrapper implements CommandChecks {
   }
 
   /** No client has packed Titan's own entries, so the wrapper must not unpack them. */
-  readonly #isOfTitan = ({ command }: Committed): boolean =>
-    (hasFeature(this, "ownMachines") && TimeEntries.isMarked(command))
-    || (hasFeature(this, "machineVersions") && VersionEntries.isMarked(command))
-    || (hasFeature(this, "idempotencyKeys") && KeyEntries.isAging(command))
-    || (hasFeature(this, "consumers") && ConsumerEntries.isMarked(command))
-    || SchemaNotes.declared(command) !== undefined
+  readonly #isOfTitan = ({ command }: Committed): boolean => this.level >= (kindOf(command)?.firstLevel ?? Infinity)
 
   readonly #applyChecked: Service["apply"] = (commands, store) => {
     let verdict: Effect.Effect<void> = Effect.void

@@ -20,11 +20,19 @@ const name = Schema.String.check(Schema.isMaxLength(64))
 export const Progress = Schema.Struct({
   /** The consumer has handled all events up to this index. It is 0 before the oldest one. */
   position: Schema.Int,
-  /** Until it has handled an event, it begins with the oldest one that is kept after `position`. */
+  /**
+   * True once it has handled an event from after its registration. Until then, a consumer without
+   * `since` begins with the oldest event that the leader keeps after `position`.
+   */
   hasBegun: Schema.Boolean,
   /** The failed attempts at the next event, and the error of the last one. */
   failures: Schema.Int,
-  error: Schema.String.check(Schema.isMaxLength(errorLengthMax))
+  error: Schema.String.check(Schema.isMaxLength(errorLengthMax)),
+  // The machine stores the fields below from `firstLevel.eventPositions` on.
+  /** It has also handled so many events of the entry `index`, which has more. */
+  within: Schema.optionalKey(Schema.Struct({ index: Schema.Int, count: Schema.Int })),
+  /** The index of its registration. Servers may lack earlier events, but no later ones. */
+  since: Schema.optionalKey(Schema.Int)
 })
 export type Progress = typeof Progress.Type
 

@@ -28,6 +28,8 @@ export interface UpgradeHooks {
   readonly trialBytes: () => number
   /** Returns true if this process has applied a command. The machine then refuses `beginning`. */
   readonly hasCommands: () => boolean
+  /** Counts the drops of consumers in this process. A backlog may have made a trial fail. */
+  readonly consumerDrops: () => number
   /** Releases the result of `tryNext`. */
   readonly discard: () => void
   /** Returns the entry that starts a machine at `version`. The machine must have had no command. */

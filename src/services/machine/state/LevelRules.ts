@@ -15,6 +15,7 @@ export interface Rules {
   readonly checksReplays: boolean
   readonly hasKeys: boolean
   readonly hasConsumers: boolean
+  readonly hasEventPositions: boolean
   readonly encodings: Encodings
 }
 
@@ -43,5 +44,6 @@ export const rulesAt = (level: number): Rules => ({
   checksReplays: level >= firstLevel.checkedReplays,
   hasKeys: level >= firstLevel.idempotencyKeys,
   hasConsumers: level >= firstLevel.consumers,
+  hasEventPositions: level >= firstLevel.eventPositions,
   encodings: encodingsAt(level)
 })

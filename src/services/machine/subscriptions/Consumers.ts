@@ -2,23 +2,32 @@
 import * as Schema from "effect/Schema"
 import type { LogIndex } from "../../../domain/Entry.ts"
 import { renumbered, type Renumbering } from "../../../domain/Numbering.ts"
-import type { ConsumerStatus } from "../../status/OwnMachine.ts"
+import type { ConsumerStatus, OwnMachine } from "../../status/OwnMachine.ts"
 import * as ConsumerEntries from "../encoding/ConsumerEntries.ts"
 import { jsonBytes } from "../encoding/SchemaNotes.ts"
+import type { Rules } from "../state/LevelRules.ts"
 import type { EventHistory } from "./EventHistory.ts"
+import { type LocalConsumer, LocalConsumers } from "./LocalConsumers.ts"
+
+type Progress = ConsumerEntries.Progress
+
+const nobody: ReadonlyArray<LocalConsumer> = []
 
 const stored = jsonBytes(Schema.Struct({
-  format: Schema.Literal(1),
+  /** Format 2 has the fields `within` and `since`. */
+  format: Schema.Literals([1, 2]),
   all: Schema.Array(Schema.Tuple([Schema.String, ConsumerEntries.Progress])),
   dropped: Schema.Array(Schema.Tuple([Schema.String, Schema.Int]))
 }))
 
 export class Consumers {
   readonly name = "consumers"
+  readonly local = new LocalConsumers()
   readonly #history: EventHistory
-  #all = new Map<string, ConsumerEntries.Progress>()
+  #all = new Map<string, Progress>()
   /** A program may still have a dropped consumer, which must not begin with the oldest event. */
   #dropped = new Map<string, LogIndex>()
+  drops = 0
 
   constructor(history: EventHistory) {
     this.#history = history
@@ -28,8 +37,23 @@ export class Consumers {
     return this.#all.size + this.#dropped.size
   }
 
-  has(name: string): boolean {
-    return this.#all.has(name)
+  get index(): LogIndex {
+    return this.#history.index
+  }
+
+  progressOf(name: string): Progress | undefined {
+    return this.#all.get(name)
+  }
+
+  idOf(index: LogIndex, place: number): string {
+    return this.#history.ids.idOf(index, place)
+  }
+
+  /** The leader asks after each turn. */
+  listUnknown(): ReadonlyArray<LocalConsumer> {
+    let unknown: Array<LocalConsumer> | undefined
+    for (const one of this.local.all) if (!this.#all.has(one.name)) (unknown ??= []).push(one)
+    return unknown ?? nobody
   }
 
   #hold(): void {
@@ -37,21 +61,26 @@ export class Consumers {
   }
 
   /** The reply depends on no event, because servers may keep different ones. */
-  apply(entry: ConsumerEntries.ConsumerEntry): Uint8Array {
+  apply(entry: ConsumerEntries.ConsumerEntry, { hasEventPositions }: Pick<Rules, "hasEventPositions">): Uint8Array {
     const { name } = entry
     const { index } = this.#history
     const known = this.#all.get(name)
     if (entry._tag === "Drop") {
       if (this.#all.delete(name)) this.#dropped.set(name, index)
+      this.drops++
     } else if (entry._tag === "Open") {
       const position = entry.start === "now" ? index : this.#dropped.get(name) ?? 0
-      this.#all.set(name, known ?? { position, hasBegun: false, failures: 0, error: "" })
+      const since = hasEventPositions && { since: index }
+      this.#all.set(name, known ?? { position, hasBegun: false, failures: 0, error: "", ...since })
       this.#dropped.delete(name)
     } else if (known !== undefined && known.position <= entry.progress.position && entry.progress.position < index) {
-      this.#all.set(name, entry.progress)
+      const { since: _, within, ...progress } = entry.progress
+      const { since } = known
+      this.#all.set(name, { ...progress, ...hasEventPositions && within && { within }, ...since && { since } })
     }
     this.#hold()
     this.#history.trim()
+    if (entry._tag !== "Report" && this.#all.has(name) !== (known !== undefined)) this.local.notify(name, entry._tag)
     return ConsumerEntries.reply(this.#all.get(name) ?? known)
   }
 
@@ -63,23 +92,38 @@ export class Consumers {
   }
 
   report(backlogBytesMax: number): ReadonlyArray<ConsumerStatus> {
-    return Array.from(this.#all, ([name, { error, failures, position }]) => {
+    return Array.from(this.#all, ([name, { error, failures, position, within }]) => {
       const { bytes, events } = this.#history.countAfter(position)
-      const status: ConsumerStatus = { name, position, backlog: events, backlogBytes: bytes, backlogBytesMax }
+      const backlog = Math.max(0, events - (within?.count ?? 0))
+      const status: ConsumerStatus = { name, position, backlog, backlogBytes: bytes, backlogBytesMax }
+      if (!this.local.has(name)) Object.assign(status, { isMissing: true })
       return error === "" || events === 0 ? status : Object.assign(status, { failures, error })
     })
   }
 
+  listWaiting(): NonNullable<OwnMachine["waitingConsumers"]> {
+    return [...this.local.all].flatMap(({ name, waitsBecause: reason }) =>
+      reason !== undefined ? [{ name, reason }] : this.#all.has(name) ? [] : [{ name }]
+    )
+  }
+
   renumber(renumbering: Renumbering): void {
     for (const [name, one] of this.#all) {
-      this.#all.set(name, { ...one, position: renumbered(renumbering, one.position) })
+      const { position, since, within } = one
+      this.#all.set(name, {
+        ...one,
+        position: renumbered(renumbering, position),
+        ...within && { within: { ...within, index: renumbered(renumbering, within.index) } },
+        ...since && { since: renumbered(renumbering, since) }
+      })
     }
     for (const [name, index] of this.#dropped) this.#dropped.set(name, renumbered(renumbering, index))
     this.#hold()
   }
 
   capture(): Iterable<Uint8Array> {
-    return [stored.encode({ format: 1, all: [...this.#all], dropped: [...this.#dropped] })]
+    const format = [...this.#all.values()].some(({ since, within }) => since ?? within) ? 2 : 1
+    return [stored.encode({ format, all: [...this.#all], dropped: [...this.#dropped] })]
   }
 
   /** Must precede the restore of the history, which needs the positions. */

@@ -196,7 +196,7 @@ export class CommandRunner<S, C, R> {
       if (next.timers !== undefined && !usesTime) this.#warnings.add(warnings.timers)
       // This is the last step that may throw, and it then changes nothing.
       if (next.timers !== undefined && usesTime) timers.change(next.timers)
-      if (events !== undefined) history.add(events)
+      if (events !== undefined) history.add(events, this.rules.hasEventPositions ? term : 0)
       this.state = next.state
       this.results?.add(index, reply)
       this.observe?.(next.state, { before, command: command.value, result: next.result, index })
@@ -237,7 +237,7 @@ export class CommandRunner<S, C, R> {
     const timeMs = hasTimersAndEvents ? TimeEntries.decode(command) : undefined
     if (timeMs !== undefined) return this.#applyTime(timeMs, committed, failures)
     const entry = hasConsumers ? ConsumerEntries.decode(command) : undefined
-    if (entry !== undefined) return consumers.apply(entry)
+    if (entry !== undefined) return consumers.apply(entry, this.rules)
     const elapsedMs = hasKeys ? KeyEntries.elapsedIn(command) : undefined
     if (elapsedMs === undefined) return execute()
     keys.age(elapsedMs)

@@ -4,6 +4,7 @@ import * as Effect from "effect/Effect"
 import { findRefusingClock, hasOwnCode } from "../audit/ImpureSchemas.ts"
 import * as ConsumerEntries from "../encoding/ConsumerEntries.ts"
 import { isKeyed } from "../encoding/KeyEntries.ts"
+import { kindOf } from "../encoding/OwnEntryKinds.ts"
 import * as Reply from "../encoding/Reply.ts"
 import { isPositionQuery, positions } from "../encoding/SubscriptionMessages.ts"
 import type { MachineClock } from "../encoding/TimeEntries.ts"
@@ -71,6 +72,7 @@ const versionsOf = (running: RunningVersion): UpgradeHooks => ({
   running: () => running.number,
   formatOf: (version) => running.find(version)?.format,
   hasCommands: () => running.hasCommands,
+  consumerDrops: () => running.consumers.drops,
   trialBytes: running.trialBytes,
   tryNext: tryNextOf(running),
   discard: running.discard,
@@ -91,9 +93,8 @@ const admissionOf = (running: RunningVersion, hasEvents: boolean): Admission => 
   const has = (name: keyof Admission): boolean => running.all.some(({ admission }) => admission[name] !== undefined)
   return {
     ...((has("roleFor") || hasEvents) && {
-      // A writer could otherwise make a consumer skip events, or block the machine with a new one.
       roleFor: (kind, request) =>
-        ConsumerEntries.isMarked(request) ? "admin" : running.current.admission.roleFor?.(kind, request)
+        kindOf(request)?.writer === "admin" ? "admin" : running.current.admission.roleFor?.(kind, request)
     }),
     ...(has("shrinks") && {
       // A new key is growth.
@@ -119,12 +120,20 @@ const memoryOf = (running: RunningVersion): NonNullable<NodeHooks["stateInHeap"]
   demandOf: (command) => needsNoRoom(running, command) ? "None" : "Growth"
 })
 
-const deliveryOf = (running: RunningVersion, chain: Chain): Delivery => ({
-  keys: running.keys,
-  consumers: running.consumers,
-  convertsEvents: () => chain.some(({ conversions, version }) => version > running.number && conversions?.event),
-  needsNoRoom: (command) => needsNoRoom(running, command)
-})
+const deliveryOf = (running: RunningVersion, chain: Chain): Delivery => {
+  const convertsEvents = (): boolean =>
+    chain.some(({ conversions, version }) => version > running.number && conversions?.event)
+  return {
+    keys: running.keys,
+    consumers: running.consumers,
+    convertsEvents,
+    switchAwaitedBy: (version) =>
+      running.number < version && convertsEvents()
+        ? `its events need the switch to version ${version}, which converts them`
+        : undefined,
+    needsNoRoom: (command) => needsNoRoom(running, command)
+  }
+}
 
 const hashingOf = (running: RunningVersion): StateHashing => ({
   get version() {

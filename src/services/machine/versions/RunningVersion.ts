@@ -5,10 +5,9 @@ import * as Stream from "effect/Stream"
 import type { LogIndex } from "../../../domain/Entry.ts"
 import * as SlicedWork from "../../scheduling/SlicedWork.ts"
 import { refused, SnapshotLevel } from "../compatibility/StateRestoring.ts"
-import { isBookkeeping } from "../encoding/Bookkeeping.ts"
+import { kindOf } from "../encoding/OwnEntryKinds.ts"
 import * as ReducerContent from "../encoding/ReducerContent.ts"
 import * as Reply from "../encoding/Reply.ts"
-import * as SchemaNotes from "../encoding/SchemaNotes.ts"
 import type { ConversionEncodings } from "../encoding/StateEncoding.ts"
 import * as VersionEntries from "../encoding/VersionEntries.ts"
 import type { Service } from "../interface/MachineService.ts"
@@ -29,8 +28,9 @@ const notBegun = 0
 
 const isSwitch = ({ command }: Committed): boolean => VersionEntries.isMarked(command)
 
+/** A version entry gets here only below its level, where it is an ordinary command. */
 const isOfClient = ({ command }: Committed): boolean =>
-  !isBookkeeping(command) && SchemaNotes.declared(command) === undefined
+  kindOf(command) === undefined || VersionEntries.isMarked(command)
 
 export class RunningVersion {
   readonly history: EventHistory

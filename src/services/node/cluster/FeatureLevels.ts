@@ -9,7 +9,7 @@ import type { Event } from "../../../domain/Event.ts"
 import * as LevelChange from "../../../domain/LevelChange.ts"
 import * as Levels from "../../../domain/Levels.ts"
 import type { NodeId } from "../../../domain/NodeId.ts"
-import type { LeaderState, NodeState } from "../../../domain/NodeState.ts"
+import { isLeader, type LeaderState, type NodeState } from "../../../domain/NodeState.ts"
 import { levelMax } from "../../../support/Features.ts"
 import { phrases } from "../../errors/ReleasedTexts.ts"
 import * as AnnouncedLayouts from "../../machine/compatibility/AnnouncedLayouts.ts"
@@ -20,7 +20,8 @@ import type { StateMachine } from "../../StateMachine.ts"
 import type { Status } from "../../status/NodeStatus.ts"
 import { StorageError } from "../../Storage.ts"
 import type { Announcing } from "./LevelExchange.ts"
-import { adviceOnHold, type UpgradeHold } from "./UpgradeHold.ts"
+import { findObstacle, type Obstacle } from "./MemberSupport.ts"
+import type { UpgradeHold } from "./UpgradeHold.ts"
 
 type Machine = StateMachine["Service"]
 
@@ -85,37 +86,6 @@ export const check = (machine: Machine, entries: ReadonlyArray<Entry>): Effect.E
   return problem === undefined ? Effect.void : Effect.fail(unsupported(problem))
 }
 
-/** Returns the servers that have not announced that they support `level`. */
-export const lacking = (
-  servers: Iterable<NodeId>,
-  announced: ReadonlyMap<NodeId, number>,
-  level: number
-): ReadonlyArray<NodeId> => [...servers].filter((id) => (announced.get(id) ?? 0) < level)
-
-const withoutNotes = "from which messages arrive but no feature level (a Transport without supportedLevels and " +
-  "supportedMachines must deliver the field note of messages)"
-
-/**
- * Returns the advice for members that don't support something yet. `announced` has the connected
- * ones, and `holders` those that hold upgrades.
- */
-export const listToUpgrade = (
-  servers: ReadonlyArray<NodeId>,
-  announced: ReadonlyMap<NodeId, unknown>,
-  { exchange }: Announcing,
-  holders: ReadonlyArray<NodeId> = []
-): string => {
-  const absent = servers.filter((id) => !announced.has(id))
-  const silent = servers.filter((id) => exchange?.isSilent(id) === true)
-  const earlier = servers.filter((id) => announced.has(id) && !silent.includes(id))
-  return [
-    ...(earlier.length === 0 ? [] : [`upgrade ${earlier.join(" ")}`]),
-    ...(silent.length === 0 ? [] : [`upgrade ${silent.join(" ")}, ${withoutNotes}`]),
-    ...(absent.length === 0 ? [] : [`connect ${absent.join(" ")}, which this leader can't reach`]),
-    ...(holders.length === 0 ? [] : [adviceOnHold(holders)])
-  ].join(", and ")
-}
-
 /** Clients try again for so long while members don't connect, as in a cluster that is starting. */
 const absenceMsMax = 3000
 
@@ -177,9 +147,19 @@ export class FeatureLevels {
     this.#offer({ _tag: "RaiseLevel", announced })
   }
 
-  /** Returns the advice for members that lack a level, or hold it back. */
-  adviceFor(servers: ReadonlyArray<NodeId>, holders: ReadonlyArray<NodeId>): string {
-    return listToUpgrade(servers, this.announced, this.#transport, holders)
+  /** Returns the members that keep the level from rising to `needed`. */
+  obstacleTo(state: LeaderState, needed: number, announced = this.announced): Obstacle | undefined {
+    return findObstacle(this.#transport, {
+      members: state.role.progress.keys(),
+      announced,
+      supports: (level = 0) => level >= needed,
+      holders: this.hold.holders(state)
+    })
+  }
+
+  /** Does the same for Titan's level. */
+  obstacleToTitanLevel(state: LeaderState, needed: number): Obstacle | undefined {
+    return this.obstacleTo(state, needed, this.#titanSupported === 0 ? this.announced : this.#announcedOfTitan)
   }
 
   /** Is 0 unless a user's machine runs alone and needs Titan's level. */
@@ -247,15 +227,13 @@ export class FeatureLevels {
     inForce: number,
     supported: () => ReadonlyMap<NodeId, number>
   ): Uint8Array | "Soon" | undefined {
-    if (needed <= inForce || state.role._tag !== "Leader") return undefined
-    const announced = supported()
-    const servers = lacking(state.role.progress.keys(), announced, needed)
-    const holders = this.hold.holders(state)
-    if (servers.length + holders.length === 0) return "Soon"
+    if (needed <= inForce || !isLeader(state)) return undefined
+    const obstacle = this.obstacleTo(state, needed, supported())
+    if (obstacle === undefined) return "Soon"
     const message =
       `this command ${phrases.levelTooLow} ${needed}, and the cluster uses level ${inForce} until all members ` +
-      `support a higher one: ${listToUpgrade(servers, announced, this.#transport, holders)}`
-    return Reply.tooNew({ message, servers: [...new Set([...servers, ...holders])] })
+      `support a higher one: ${obstacle.advice}`
+    return Reply.tooNew({ message, servers: obstacle.servers })
   }
 
   #use(levels: Levels.Levels): void {

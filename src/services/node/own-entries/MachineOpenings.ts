@@ -10,8 +10,8 @@ import { levelIn } from "../../machine/encoding/NamedRequests.ts"
 import * as Reply from "../../machine/encoding/Reply.ts"
 import type { NamedMachines } from "../../machine/interface/Extensions.ts"
 import { plainWords } from "../../machine/interface/MachineNames.ts"
-import { listToUpgrade } from "../cluster/FeatureLevels.ts"
 import { isSettled } from "../cluster/Leadership.ts"
+import { findObstacle } from "../cluster/MemberSupport.ts"
 import type { UpgradeHold } from "../cluster/UpgradeHold.ts"
 import type { NodeBase } from "../NodePart.ts"
 import type { OwnEntry, Source, TooNew } from "./OwnEntries.ts"
@@ -75,18 +75,21 @@ export class MachineOpenings implements Source {
     // Only the leader's declaration is missing, which needs no other member.
     if (isInForce === true) return "Soon"
     const announced = this.#announced(state)
-    const lacking = [...state.role.progress.keys()].filter((id) => (levelIn(announced.get(id), name) ?? -1) < level)
-    const holders = this.#parts.hold.holders(state)
-    if (lacking.length + holders.length === 0) {
+    const obstacle = findObstacle(this.#parts.transport, {
+      members: state.role.progress.keys(),
+      announced,
+      supports: (machines) => (levelIn(machines, name) ?? -1) >= level,
+      holders: this.#parts.hold.holders(state)
+    })
+    if (obstacle === undefined) {
       this.#demanded.set(name, Math.max(level, this.#demanded.get(name) ?? 0))
       return "Soon"
     }
-    const servers = [...new Set([...lacking, ...holders])]
+    const { advice, lacking, servers } = obstacle
     const wordsFor = this.#parts.machine.machines?.wordsFor ?? plainWords
     const words = wordsFor(name)
     const what = `${level === 0 ? "" : `feature level ${level} of `}the ${words.kind} ${words.name}`
     const how = words.builtIn === undefined || lacking.length === 0 ? "" : `; each needs ${words.builtIn.setting}`
-    const advice = listToUpgrade(lacking, announced, this.#parts.transport, holders)
     const message = `${what} takes commands once every member has it: ${advice}${how}`
     if ([...announced.values()].some((supported) => levelIn(supported, name) !== undefined)) {
       return Reply.tooNew({ message, servers })

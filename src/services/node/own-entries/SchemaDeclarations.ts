@@ -9,15 +9,15 @@ import type { LeaderState, NodeState } from "../../../domain/NodeState.ts"
 import { Agreement, declarable, type Member, type Verdict } from "../../machine/compatibility/Agreement.ts"
 import { layoutOf } from "../../machine/compatibility/AnnouncedLayouts.ts"
 import type { Schemas } from "../../machine/compatibility/StartupCheck.ts"
-import { isBookkeeping } from "../../machine/encoding/Bookkeeping.ts"
+import { isBookkeeping } from "../../machine/encoding/OwnEntryKinds.ts"
 import * as Reply from "../../machine/encoding/Reply.ts"
 import type { SchemaLayout } from "../../machine/encoding/SchemaLayout.ts"
 import * as TimeEntries from "../../machine/encoding/TimeEntries.ts"
 import { hostedBy, unappliedLayout } from "../../machine/interface/HostedMachines.ts"
 import type { Declarations, Hosted, HostedMachines } from "../../machine/interface/NodeHooks.ts"
 import { nearest } from "../../machine/requests/Layouts.ts"
-import { listToUpgrade } from "../cluster/FeatureLevels.ts"
 import { isSettled } from "../cluster/Leadership.ts"
+import { findObstacle } from "../cluster/MemberSupport.ts"
 import type { UpgradeHold } from "../cluster/UpgradeHold.ts"
 import type { NodeBase } from "../NodePart.ts"
 import type { OwnEntry, Source, TooNew } from "./OwnEntries.ts"
@@ -183,14 +183,18 @@ export class SchemaDeclarations implements Source {
 
   #refusal(state: LeaderState, part: string, lacking: ReadonlyArray<NodeId> = []): TooNew {
     const { hold, now, transport } = this.#parts
-    const holders = hold.holders(state)
-    const servers = [...new Set([...lacking, ...holders])]
-    if (servers.length === 0) {
+    const connected = new Map(transport.supportedMachines()).set(state.id, {})
+    const obstacle = findObstacle(transport, {
+      members: state.role.progress.keys(),
+      announced: connected,
+      supports: (_, id) => !lacking.includes(id),
+      holders: hold.holders(state)
+    })
+    if (obstacle === undefined) {
       return transport.exchange?.confirm(state.role.progress.keys()) === false ? "Soon" : undefined
     }
-    const connected = new Map(transport.supportedMachines()).set(state.id, {})
+    const { advice, servers } = obstacle
     if (now() < this.#patientUntilMs && !servers.some((id) => connected.has(id))) return "Soon"
-    const advice = listToUpgrade(lacking, connected, transport, holders)
     const message = `the cluster takes ${part} only while every member knows it. If it is new, ${advice}. `
       + "If your newest release has removed it, upgrade the client"
     return Reply.tooNew({ message, servers })

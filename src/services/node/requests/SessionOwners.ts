@@ -19,7 +19,7 @@ import { firstLevel } from "../../../support/Features.ts"
 import { Forbidden, NotLeader, Overloaded } from "../../errors/RaftErrors.ts"
 import { untilLevelPart } from "../../errors/Refusal.ts"
 import { needsEverything } from "../../machine/interface/Rights.ts"
-import { type FeatureLevels, lacking } from "../cluster/FeatureLevels.ts"
+import type { FeatureLevels } from "../cluster/FeatureLevels.ts"
 import { isSettled } from "../cluster/Leadership.ts"
 import type { Timelines } from "../own-entries/Timelines.ts"
 import type { CommandRequests } from "./CommandRequests.ts"
@@ -30,7 +30,7 @@ import * as TimelineRequests from "./TimelineRequests.ts"
 interface Parts extends Pick<RequestParts, "applier" | "now" | "requests" | "turns" | "pacedWrites"> {
   readonly all: NodeRequests
   readonly openSessionOf: CommandRequests["openSessionOf"]
-  readonly levels: Pick<FeatureLevels, "adviceFor" | "announced" | "hold">
+  readonly levels: Pick<FeatureLevels, "obstacleTo">
   readonly timelines: Timelines
 }
 
@@ -85,12 +85,10 @@ const proposals = (parts: Parts, name: string): Omit<OwnedRequests, "openSession
 const refusalOfLevel = ({ levels, turns }: Parts): Forbidden | undefined => {
   const state = turns.state()
   if (!isLeader(state) || Levels.latest(state.levels) >= firstLevel.sessionOwners) return undefined
-  const { announced } = levels
-  const servers = lacking(state.role.progress.keys(), announced, firstLevel.sessionOwners)
-  const holders = levels.hold.holders(state)
-  if (servers.length + holders.length === 0) return undefined
-  if (servers.includes(state.id)) return needsEverything("write")
-  const part = `${untilLevelPart} ${firstLevel.sessionOwners}: ${levels.adviceFor(servers, holders)}`
+  const obstacle = levels.obstacleTo(state, firstLevel.sessionOwners)
+  if (obstacle === undefined) return undefined
+  if (obstacle.lacking.includes(state.id)) return needsEverything("write")
+  const part = `${untilLevelPart} ${firstLevel.sessionOwners}: ${obstacle.advice}`
   return new Forbidden({ needed: "write", part })
 }
 

@@ -11,6 +11,7 @@ import { announcedName, type Versioned } from "../../machine/interface/UpgradeTa
 import type { VersionStatus } from "../../status/VersionStatus.ts"
 import type { FeatureLevels } from "../cluster/FeatureLevels.ts"
 import { isSettled } from "../cluster/Leadership.ts"
+import { findObstacle, type Obstacle } from "../cluster/MemberSupport.ts"
 import { type OwnEntry, retryMs, type Source, type TooNew } from "../own-entries/OwnEntries.ts"
 import { MemberTrial, type Parts as MemberParts } from "./MemberTrial.ts"
 import * as SwitchStep from "./SwitchStep.ts"
@@ -35,6 +36,8 @@ interface Round {
   isDrained?: boolean
   isAppended?: boolean
   askedMs?: number
+  /** The drops of consumers before the latest trial. After another one, the leader tries again. */
+  drops?: number
 }
 
 export class UpgradeCoordinator implements Source {
@@ -68,12 +71,19 @@ export class UpgradeCoordinator implements Source {
     return this.#round.version >= this.machine.versions.newest
   }
 
-  #lacking(state: NodeState, version: number): ReadonlyArray<NodeId> {
-    const announced = this.#parts.transport.supportedMachines()
+  #obstacle(state: NodeState, version: number): Obstacle | undefined {
+    const { levels, transport } = this.#parts
     const name = announcedName(this.machine.name)
-    return members(state.configuration.latest).filter((id) =>
-      id !== state.id && (announced.get(id)?.[name] ?? 1) < version
-    )
+    return findObstacle(transport, {
+      members: members(state.configuration.latest),
+      announced: transport.supportedMachines(),
+      supports: (machines, id) => id === state.id || (machines?.[name] ?? 1) >= version,
+      holders: levels.hold.holders(state)
+    })
+  }
+
+  #lacking(state: NodeState, version: number): ReadonlyArray<NodeId> {
+    return this.#obstacle(state, version)?.lacking ?? []
   }
 
   #canRun(state: NodeState, version: number): boolean {
@@ -160,13 +170,16 @@ export class UpgradeCoordinator implements Source {
     round.isNew ||= Log.isBlank(state.log) || (isSettled(state) && (!this.machine.isOpen() || round.version < oldest))
     round.isNew &&= !this.machine.versions.hasCommands()
     const needsNoTrial = round.version < oldest || (round.isNew && this.#canRun(state, newest))
+    const drops = this.machine.versions.consumerDrops()
+    if (round.phase._tag === "Failed" && drops !== round.drops) round.phase = { ...round.phase, retryAtMs: nowMs }
+    if (!SwitchStep.isTrial(round.phase)) round.drops = drops
     const before = round.phase
     if (round.isDrained === true) round.phase = SwitchStep.onDrained(before, state.log.lastIndex)
     round.isDrained = false
     const phase = SwitchStep.onTurn(round.phase, {
       nowMs,
       isPossible: !needsNoTrial && this.#canRun(state, round.version + 1)
-        && this.#parts.levels.hold.holders(state).length === 0,
+        && this.#obstacle(state, round.version + 1) === undefined,
       members: members(state.configuration.latest),
       lastIndex: state.log.lastIndex,
       bytes: state.snapshot.sizeBytes + state.unsnapshottedBytes

@@ -197,7 +197,7 @@ describe("a history of events", () => {
     const history = new EventHistory(Schema.String)
     for (const index of indices) {
       history.advance(index)
-      history.add(history.encode(["a"]))
+      history.add(history.encode(["a"]), 1)
     }
     return history
   }
@@ -223,7 +223,7 @@ describe("a history of events", () => {
     const event = new Uint8Array(1_000_000)
     for (let index = 1; index <= count; index++) {
       history.advance(index)
-      history.add([event])
+      history.add([event], 1)
     }
     assert.strictEqual(cursor.next()?._tag, tag)
   })

@@ -1,0 +1,68 @@
+/** Lists the entries that Titan writes for a machine, and tells them from the commands of clients. */
+import { firstLevel } from "../../../support/Features.ts"
+import * as ConsumerEntries from "./ConsumerEntries.ts"
+import * as KeyEntries from "./KeyEntries.ts"
+import * as SchemaNotes from "./SchemaNotes.ts"
+import * as TimeEntries from "./TimeEntries.ts"
+import * as VersionEntries from "./VersionEntries.ts"
+
+export interface Kind {
+  readonly isMarked: (command: Uint8Array) => boolean
+  /** Below this feature level, a machine gets the marked bytes as an ordinary command. */
+  readonly firstLevel: number
+  /** The leader refuses its own entries from every client, and the others without that role. */
+  readonly writer: "leader" | "admin"
+  /** The entries concern only machines with this hook (`NodeHooks.ts`). */
+  readonly hook: "clocks" | "versions"
+  /** True if later commands may have another schema. The other kinds are bookkeeping. */
+  readonly changesSchema: boolean
+}
+
+const kinds: Readonly<Record<string, Kind>> = {
+  declaration: {
+    isMarked: (command) => SchemaNotes.declared(command) !== undefined,
+    firstLevel: 0,
+    writer: "leader",
+    hook: "versions",
+    changesSchema: true
+  },
+  time: {
+    isMarked: TimeEntries.isMarked,
+    firstLevel: firstLevel.ownMachines,
+    writer: "leader",
+    hook: "clocks",
+    changesSchema: false
+  },
+  version: {
+    isMarked: VersionEntries.isMarked,
+    firstLevel: firstLevel.machineVersions,
+    writer: "leader",
+    hook: "versions",
+    changesSchema: true
+  },
+  agingOfKeys: {
+    isMarked: KeyEntries.isAging,
+    firstLevel: firstLevel.idempotencyKeys,
+    writer: "leader",
+    hook: "versions",
+    changesSchema: false
+  },
+  // A mere writer could otherwise make a consumer skip events, or block the machine with a new one.
+  consumer: {
+    isMarked: ConsumerEntries.isMarked,
+    firstLevel: firstLevel.consumers,
+    writer: "admin",
+    hook: "versions",
+    changesSchema: false
+  }
+}
+
+const all = Object.values(kinds)
+
+const findMarked = (command: Uint8Array): Kind | undefined => all.find(({ isMarked }) => isMarked(command))
+
+/** Returns `undefined` for the command of a client. All marks begin with the byte 0. */
+export const kindOf = (command: Uint8Array): Kind | undefined => command[0] === 0 ? findMarked(command) : undefined
+
+/** Returns true for the time, the aging of keys and a consumer's position. They need no schema. */
+export const isBookkeeping = (command: Uint8Array): boolean => kindOf(command)?.changesSchema === false

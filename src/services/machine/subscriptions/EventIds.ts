@@ -1,0 +1,58 @@
+/**
+ * Remembers the term and the first index of each entry with events, from which their ids are made.
+ *
+ * An index alone would not do. After `titan recover`, an entry that was never committed can have
+ * the index of one that the lost servers have delivered. And a recovery gives the last entries
+ * other indices, so a repetition would look new. A term and an index name one entry for ever.
+ */
+import * as Schema from "effect/Schema"
+import type { LogIndex, Term } from "../../../domain/Entry.ts"
+import type { Renumbering } from "../../../domain/Numbering.ts"
+
+/** The entries from the index `from` on have this term. Recoveries have added `shift` to them. */
+const Span = Schema.Struct({ from: Schema.Int, term: Schema.Int, shift: Schema.Int })
+type Span = typeof Span.Type
+
+export const Stored = Schema.Struct({ format: Schema.Literal(1), spans: Schema.Array(Span) })
+
+/** Snapshots of earlier levels have no terms, so all servers use 0 for the events of their time. */
+const beforeIds: Span = { from: 0, term: 0, shift: 0 }
+
+export class EventIds {
+  #spans: ReadonlyArray<Span> = []
+
+  #spanOf(index: LogIndex): Span {
+    return this.#spans.findLast(({ from }) => from <= index) ?? beforeIds
+  }
+
+  /** Called for each entry with events. The history has no events up to `floor`. */
+  add(index: LogIndex, term: Term, floor: LogIndex): void {
+    const last = this.#spans.at(-1) ?? beforeIds
+    if (last.term === term && last.shift === 0) return
+    const first = this.#spans.indexOf(this.#spanOf(floor))
+    this.#spans = [...this.#spans.slice(Math.max(first, 0)), { from: index, term, shift: 0 }]
+  }
+
+  /** `place` counts the events of the entry from 0. */
+  idOf(index: LogIndex, place: number): string {
+    const { shift, term } = this.#spanOf(index)
+    return `${term}-${index - shift}-${place}`
+  }
+
+  renumber({ after, by }: Renumbering): void {
+    if (this.#spans.length === 0) return
+    const moved = [{ ...this.#spanOf(after), from: after + 1 }, ...this.#spans.filter(({ from }) => from > after)]
+    this.#spans = [
+      ...this.#spans.filter(({ from }) => from <= after),
+      ...moved.map(({ from, shift, term }) => ({ from: from + by, term, shift: shift + by }))
+    ]
+  }
+
+  capture(): typeof Stored.Type | undefined {
+    return this.#spans.length === 0 ? undefined : { format: 1, spans: this.#spans }
+  }
+
+  restore(stored: typeof Stored.Type | undefined): void {
+    this.#spans = stored?.spans ?? []
+  }
+}

@@ -1,0 +1,50 @@
+/**
+ * The consumers that the program of this server has for one machine. They are no part of the
+ * state, because programs differ during a deployment.
+ */
+import * as Effect from "effect/Effect"
+import * as Latch from "effect/Latch"
+import type * as Scope from "effect/Scope"
+
+export interface LocalConsumer {
+  readonly name: string
+  readonly start: "oldest" | "now"
+  /** The version of the machine whose events the handler expects. */
+  readonly version: number
+  /** Opens when the machine applies an entry that registers or drops the consumer. */
+  readonly changed: Latch.Latch
+  /** The number of times that an operator has dropped it while this program had it. */
+  drops: number
+  /** The reason why the leader doesn't run it, for the status. */
+  waitsBecause: string | undefined
+}
+
+export class LocalConsumers {
+  readonly all = new Set<LocalConsumer>()
+  /** Lets an idle leader register the consumer. */
+  onAdded: (() => void) | undefined
+
+  /** Keeps the consumer until the scope closes. */
+  add(given: Pick<LocalConsumer, "name" | "start" | "version">): Effect.Effect<LocalConsumer, never, Scope.Scope> {
+    const add = Effect.sync(() => {
+      const { name, start, version } = given
+      const consumer = { name, start, version, changed: Latch.makeUnsafe(), drops: 0, waitsBecause: undefined }
+      this.all.add(consumer)
+      this.onAdded?.()
+      return consumer
+    })
+    return Effect.acquireRelease(add, (consumer) => Effect.sync(() => this.all.delete(consumer)))
+  }
+
+  has(name: string): boolean {
+    return [...this.all].some((one) => one.name === name)
+  }
+
+  notify(name: string, change: "Open" | "Drop"): void {
+    for (const consumer of this.all) {
+      if (consumer.name !== name) continue
+      if (change === "Drop") consumer.drops++
+      consumer.changed.openUnsafe()
+    }
+  }
+}

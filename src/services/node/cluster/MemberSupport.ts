@@ -1,0 +1,46 @@
+/**
+ * Decides whether all members support something new: a feature level, a machine, a part of a
+ * command, a version or a consumer. If they don't, it names them, and says what to do.
+ */
+import type { NodeId } from "../../../domain/NodeId.ts"
+import type { Announcing } from "./LevelExchange.ts"
+import { adviceOnHold } from "./UpgradeHold.ts"
+
+export interface Question<A> {
+  readonly members: Iterable<NodeId>
+  /** The announcements of this server, and of the members that it is connected to. */
+  readonly announced: ReadonlyMap<NodeId, A>
+  /** Gets `undefined` for a member that is not connected. */
+  readonly supports: (announcement: A | undefined, id: NodeId) => boolean
+  /** The members that hold upgrades (`UpgradeHold.ts`). */
+  readonly holders: ReadonlyArray<NodeId>
+}
+
+export interface Obstacle {
+  readonly lacking: ReadonlyArray<NodeId>
+  /** The members that lack it, and those that hold upgrades. */
+  readonly servers: ReadonlyArray<NodeId>
+  readonly advice: string
+}
+
+const withoutNotes = "from which messages arrive but no feature level (a Transport without supportedLevels and " +
+  "supportedMachines must deliver the field note of messages)"
+
+/** Returns `undefined` if all members support it, and none holds upgrades. */
+export const findObstacle = <A>(
+  { exchange }: Pick<Announcing, "exchange">,
+  { announced, holders, members, supports }: Question<A>
+): Obstacle | undefined => {
+  const lacking = [...members].filter((id) => !supports(announced.get(id), id))
+  if (lacking.length + holders.length === 0) return undefined
+  const absent = lacking.filter((id) => !announced.has(id))
+  const silent = lacking.filter((id) => exchange?.isSilent(id) === true)
+  const earlier = lacking.filter((id) => announced.has(id) && !silent.includes(id))
+  const advice = [
+    ...(earlier.length === 0 ? [] : [`upgrade ${earlier.join(" ")}`]),
+    ...(silent.length === 0 ? [] : [`upgrade ${silent.join(" ")}, ${withoutNotes}`]),
+    ...(absent.length === 0 ? [] : [`connect ${absent.join(" ")}, which this leader can't reach`]),
+    ...(holders.length === 0 ? [] : [adviceOnHold(holders)])
+  ].join(", and ")
+  return { lacking, servers: [...new Set([...lacking, ...holders])], advice }
+}

@@ -1,0 +1,240 @@
+/**
+ * Gives the events of a machine to one consumer, during one term of a leader. It talks to the node
+ * itself, so it needs no token, and a deposed leader can store no position.
+ */
+import * as Cause from "effect/Cause"
+import type * as Clock from "effect/Clock"
+import * as Effect from "effect/Effect"
+import * as Latch from "effect/Latch"
+import * as Stream from "effect/Stream"
+import type { LogIndex } from "../../domain/Entry.ts"
+import { Compacted } from "../errors/Compacted.ts"
+import * as ConsumerEntries from "../machine/encoding/ConsumerEntries.ts"
+import type { Delivery as Hooks } from "../machine/interface/NodeHooks.ts"
+import type { LocalConsumer } from "../machine/subscriptions/LocalConsumers.ts"
+import { retrying, waitWarning } from "../retries/Retry.ts"
+import type { Emitted } from "../StateMachine.ts"
+import { visible } from "../text/VisibleText.ts"
+import * as Backoff from "../time/Backoff.ts"
+import { monotonicMs } from "../time/MonotonicClock.ts"
+
+type Progress = ConsumerEntries.Progress
+
+export interface Parts<R> {
+  readonly consumer: LocalConsumer
+  readonly hooks: Hooks
+  readonly handler: (event: unknown, at: { index: LogIndex; id: string }) => Effect.Effect<unknown, unknown, R>
+  readonly events: (after: LogIndex) => Stream.Stream<Emitted<unknown>, unknown>
+  readonly propose: (
+    entry: Uint8Array
+  ) => Effect.Effect<Uint8Array, { readonly _tag: string; readonly message: string }>
+  readonly clock: Clock.Clock
+}
+
+const pauses: Backoff.Growth = { firstMs: 250, longestMs: 60_000 }
+
+/** The shortest time between two entries with a position. A crash repeats the events of so long. */
+const storeEveryMs = 100
+
+const hangingMs = 60_000
+
+/** Handlers that never wait would otherwise keep the leader from sending its heartbeats. */
+const sliceMs = 5
+
+/** The pause between two looks at a switch, or at the reason why the consumer isn't registered. */
+const lookEveryMs = 1000
+
+/** A new cluster opens its machines and raises its level within so many looks. */
+const quietLooks = 5
+
+const causesMax = 4
+
+/** Only a cause tells why `fetch` has failed. A cause that is no error may hold secrets. */
+const causesOf = (error: unknown, left = causesMax): string => {
+  const { cause } = Object(error)
+  if (!(cause instanceof Error) || left === 0) return ""
+  return `; ${cause.name}: ${cause.message || (Object(cause).code ?? "")}${causesOf(cause, left - 1)}`
+}
+
+const textOf = (cause: Cause.Cause<unknown>): string => {
+  const [first] = Cause.prettyErrors(cause)
+  return first === undefined
+    ? "the handler was interrupted"
+    : `${first.name}: ${first.message}${causesOf(Cause.squash(cause))}`
+}
+
+/** An error may quote a receiver's answer, which must not forge lines or command a terminal. */
+const logFailure = (cause: Cause.Cause<unknown>, text: string): Effect.Effect<void> => {
+  const line = "a consumer has failed, and tries the same event again"
+  const hasControls = visible(text) !== text || /[^\P{Cc}\n]/u.test(Cause.pretty(cause))
+  return Effect.logWarning(line, hasControls ? visible(text) : cause)
+}
+
+const lackOfEvents = (revision: LogIndex): string =>
+  `this leader lacks the events up to index ${revision}, because it ran a program without them. `
+  + "Let another server lead (titan transfer-leader). If no server has them, drop the consumer"
+
+export class Delivery<R> {
+  readonly #parts: Parts<R>
+  readonly #changed = Latch.makeUnsafe()
+  /** Is open while the handler runs. */
+  readonly #busy = Latch.makeUnsafe()
+  readonly #warn: ReturnType<typeof waitWarning>
+  #attempts = 0
+  #sliceEndMs = 0
+  /** Each server has its own oldest event, and may lack those up to this index. */
+  #optionalUpTo = 0
+  #progress: Progress = { position: 0, hasBegun: false, failures: 0, error: "" }
+
+  constructor(parts: Parts<R>) {
+    this.#parts = parts
+    this.#warn = waitWarning(`the consumer ${parts.consumer.name}`)
+  }
+
+  #note(progress: Progress): void {
+    this.#progress = progress
+    this.#changed.openUnsafe()
+  }
+
+  #untilDone(work: () => Effect.Effect<unknown, unknown, R>): Effect.Effect<unknown, never, R> {
+    return Effect.catchCause(Effect.suspend(work), (cause) => {
+      const { failures } = this.#progress
+      const text = textOf(cause)
+      const error = text.slice(0, ConsumerEntries.errorLengthMax).toWellFormed()
+      this.#busy.closeUnsafe()
+      this.#note({ ...this.#progress, failures: failures + 1, error })
+      const pauseMs = Backoff.pauseMs(pauses, failures)
+      return logFailure(cause, text).pipe(
+        Effect.annotateLogs({ failures: failures + 1, pauseMs }),
+        Effect.andThen(Effect.sleep(pauseMs)),
+        Effect.flatMap(() => this.#untilDone(work))
+      )
+    })
+  }
+
+  #attempt(event: unknown, index: LogIndex, id: string): Effect.Effect<unknown, unknown, R> {
+    this.#attempts++
+    this.#busy.openUnsafe()
+    const work = this.#parts.handler(event, { index, id })
+    if (Effect.isEffect(work)) return Effect.scoped(work)
+    throw new TypeError("the handler of a consumer must return an Effect; wrap a promise in Effect.tryPromise")
+  }
+
+  #onHandled(index: LogIndex, count: number, isLast: boolean): void {
+    const { hasBegun, position } = this.#progress
+    this.#busy.closeUnsafe()
+    this.#note(
+      isLast
+        ? { position: index, hasBegun: hasBegun || index > this.#optionalUpTo, failures: 0, error: "" }
+        : { position, hasBegun, failures: 0, error: "", within: { index, count } }
+    )
+  }
+
+  /** Lets the event loop run if the present slice is over. */
+  #pace(): Effect.Effect<void> {
+    const { clock } = this.#parts
+    if (monotonicMs(clock) < this.#sliceEndMs) return Effect.void
+    return Effect.map(Effect.yieldNow, () => void (this.#sliceEndMs = monotonicMs(clock) + sliceMs))
+  }
+
+  readonly #handle = ({ events, index }: Emitted<unknown>): Effect.Effect<void, never, R> => {
+    const { within } = this.#progress
+    // During a deployment, the former leader may have had more events for this entry.
+    const first = within?.index === index ? Math.min(within.count, events.length - 1) : 0
+    const from = (place: number): Effect.Effect<void, never, R> => {
+      const id = this.#parts.hooks.consumers.idOf(index, place)
+      return Effect.flatMap(this.#untilDone(() => this.#attempt(events[place], index, id)), () => {
+        const isLast = place + 1 >= events.length
+        this.#onHandled(index, place + 1, isLast)
+        return isLast ? this.#pace() : Effect.flatMap(this.#pace(), () => from(place + 1))
+      })
+    }
+    return from(first)
+  }
+
+  /** Shows the reason in the status, and logs it from time to time. */
+  #waitWhile(findReason: () => string | undefined, pause: Effect.Effect<unknown>): Effect.Effect<void> {
+    const { consumer } = this.#parts
+    return Effect.gen(function*() {
+      for (let looks = 0, reason = findReason(); reason !== undefined; reason = findReason()) {
+        consumer.waitsBecause = reason || undefined
+        if (looks++ % 60 === quietLooks && reason !== "") yield* Effect.logWarning(`a consumer waits: ${reason}`)
+        yield* pause
+      }
+      consumer.waitsBecause = undefined
+    })
+  }
+
+  #deliverAfter(position: LogIndex): Effect.Effect<void, unknown, R> {
+    return Effect.catch(Stream.runForEach(this.#parts.events(position), this.#handle), (error) => {
+      if (!(error instanceof Compacted) || error.revision <= position) return Effect.fail(error)
+      const { revision } = error
+      return revision <= this.#optionalUpTo
+        ? this.#deliverAfter(revision)
+        : this.#waitWhile(() => lackOfEvents(revision), Effect.sleep(lookEveryMs))
+    })
+  }
+
+  readonly #deliver = (): Effect.Effect<void, unknown, R> => {
+    const { consumer, hooks } = this.#parts
+    const switched = this.#waitWhile(() => hooks.switchAwaitedBy(consumer.version), Effect.sleep(lookEveryMs))
+    return Effect.flatMap(switched, () => this.#deliverAfter(this.#progress.position))
+  }
+
+  /** Reports a handler that hangs. An interruption could repeat work that is only slow. */
+  readonly #watch: Effect.Effect<never> = Effect.forever(Effect.gen({ self: this }, function*() {
+    yield* this.#busy.await
+    const attempt = this.#attempts
+    yield* Effect.sleep(hangingMs)
+    if (this.#attempts !== attempt || !this.#busy.isOpen()) return
+    const error = `the handler has not finished one event for over ${hangingMs / 1000} s; give it a time limit`
+    this.#note({ ...this.#progress, error })
+    yield* Effect.logWarning(error)
+  }))
+
+  /** Every entry is safe to repeat. */
+  readonly #store: Effect.Effect<never> = Effect.forever(Effect.gen({ self: this }, function*() {
+    const { consumer: { name }, propose } = this.#parts
+    yield* this.#changed.await
+    this.#changed.closeUnsafe()
+    let attempts = 0
+    const report = Effect.suspend(() =>
+      propose(ConsumerEntries.encode({ _tag: "Report", name, progress: this.#progress }))
+    )
+    yield* Effect.orDie(retrying(
+      Effect.flatMap(report, ConsumerEntries.progressIn),
+      () => true,
+      (error) => ++attempts > quietLooks ? this.#warn(error) : Effect.void
+    ))
+    yield* Effect.sleep(storeEveryMs)
+  }))
+
+  /** Waits for an entry that registers or drops the consumer, and then leaves its `apply`. */
+  readonly #nextChange: Effect.Effect<void> = Effect.gen({ self: this }, function*() {
+    const { changed } = this.#parts.consumer
+    yield* changed.await
+    changed.closeUnsafe()
+    yield* Effect.yieldNow
+  })
+
+  /** Ends if an operator drops the consumer. */
+  readonly run: Effect.Effect<void, never, R> = Effect.gen({ self: this }, function*() {
+    const { consumer, hooks: { consumers } } = this.#parts
+    // `ConsumerOpenings.ts` registers the consumer, or notes why it can't.
+    yield* this.#waitWhile(
+      () => consumers.progressOf(consumer.name) === undefined ? consumer.waitsBecause ?? "" : undefined,
+      Effect.timeoutOption(this.#nextChange, lookEveryMs)
+    )
+    const { drops } = consumer
+    const progress = consumers.progressOf(consumer.name)
+    if (progress === undefined) return
+    const { since, ...stored } = progress
+    this.#progress = { ...stored, failures: 0, error: "" }
+    this.#optionalUpTo = since ?? (stored.hasBegun ? 0 : consumers.index)
+    const dropped = Effect.repeat(this.#nextChange, { until: () => consumer.drops > drops })
+    yield* Effect.raceAllFirst([dropped, this.#store, this.#watch, this.#untilDone(this.#deliver)])
+    yield* Effect.logWarning(
+      "an operator has dropped this consumer, but the program has it, so it goes on with new events"
+    )
+  })
+}
