@@ -1,4 +1,4 @@
-/** Lists the entries that Titan writes for a machine, and tells them from the commands of clients. */
+/** Lists the entries that Titan writes for a machine, and tells them from its commands. */
 import { firstLevel } from "../../../support/Features.ts"
 import * as ConsumerEntries from "./ConsumerEntries.ts"
 import * as KeyEntries from "./KeyEntries.ts"

@@ -5,9 +5,8 @@ import { renumbered, type Renumbering } from "../../../domain/Numbering.ts"
 import type { ConsumerStatus, OwnMachine } from "../../status/OwnMachine.ts"
 import * as ConsumerEntries from "../encoding/ConsumerEntries.ts"
 import { jsonBytes } from "../encoding/SchemaNotes.ts"
-import type { Rules } from "../state/LevelRules.ts"
+import { type LocalConsumer, LocalConsumers } from "../interface/LocalConsumers.ts"
 import type { EventHistory } from "./EventHistory.ts"
-import { type LocalConsumer, LocalConsumers } from "./LocalConsumers.ts"
 
 type Progress = ConsumerEntries.Progress
 
@@ -61,7 +60,7 @@ export class Consumers {
   }
 
   /** The reply depends on no event, because servers may keep different ones. */
-  apply(entry: ConsumerEntries.ConsumerEntry, { hasEventPositions }: Pick<Rules, "hasEventPositions">): Uint8Array {
+  apply(entry: ConsumerEntries.ConsumerEntry, hasEventPositions: boolean): Uint8Array {
     const { name } = entry
     const { index } = this.#history
     const known = this.#all.get(name)

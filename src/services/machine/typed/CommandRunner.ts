@@ -237,7 +237,7 @@ export class CommandRunner<S, C, R> {
     const timeMs = hasTimersAndEvents ? TimeEntries.decode(command) : undefined
     if (timeMs !== undefined) return this.#applyTime(timeMs, committed, failures)
     const entry = hasConsumers ? ConsumerEntries.decode(command) : undefined
-    if (entry !== undefined) return consumers.apply(entry, this.rules)
+    if (entry !== undefined) return consumers.apply(entry, this.rules.hasEventPositions)
     const elapsedMs = hasKeys ? KeyEntries.elapsedIn(command) : undefined
     if (elapsedMs === undefined) return execute()
     keys.age(elapsedMs)
