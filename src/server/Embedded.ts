@@ -51,7 +51,7 @@ export interface Settings extends Pick<Options.Options, "token"> {
   readonly name: Name
 }
 
-/** Without a token, this program could not call the other servers. */
+/** The token serves while this server is no voter, and with a leader of an earlier version. */
 const checkToken = ({ cluster, values: { tokens } }: Startup.Checked, token: Settings["token"]) => {
   const hasOthers = cluster.begins._tag === "Join" || cluster.urls.size > 1
   return tokens !== undefined && token === undefined && hasOthers

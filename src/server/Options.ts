@@ -79,7 +79,10 @@ export interface Options extends Omit<OptionNames.FlagOptions, WithOtherTypes | 
   readonly allowPlaintext?: boolean | undefined
   /** A file with the hashes of the tokens that clients may use. Without it, clients need none. */
   readonly tokens?: string | undefined
-  /** The token with which this program calls the other servers, if they need one. */
+  /**
+   * Is required if the servers have `tokens`. The program of a voter has all rights. It has only
+   * those of this token while its server joins or is a learner, or the leader runs Titan 0.6 or older.
+   */
   readonly token?: string | Redacted.Redacted | undefined
   /** A file with that token, instead of `token`. */
   readonly tokenFile?: string | undefined

@@ -15,6 +15,11 @@ export const memberPath = "/rpc/member"
 
 export const memberHeader = "titan-member"
 
+/** A server asks here whether the pass in `passHeader` is from this process (`ProgramPasses.ts`). */
+export const passPath = "/rpc/pass"
+
+export const passHeader = "titan-pass"
+
 export const all: ReadonlySet<string> = new Set([peerPath, clientPath, memberPath])
 
 /**

@@ -24,7 +24,7 @@ import { type Answer, forbiddenAnswer, type Request } from "./Responses.ts"
 /** Open to monitoring without a token, because these paths reveal nothing of the stored data. */
 const publicPaths: ReadonlySet<string> = new Set(["/livez", "/readyz"])
 
-const isOpen = (path: string): boolean => publicPaths.has(path) || RpcPaths.all.has(path)
+const isOpen = (path: string): boolean => publicPaths.has(path) || RpcPaths.all.has(path) || path === RpcPaths.passPath
 
 /**
  * The tokens that may use a route. "all": those with the role for all data. "part": also limited

@@ -23,7 +23,8 @@ const routes: ReadonlyArray<Route> = [
   { path: "/v1/sql/:name/(v[23]/pipeline|v3/cursor)", method: "POST" },
   { path: RpcPaths.peerPath, method: "GET" },
   { path: RpcPaths.clientPath, method: "GET" },
-  { path: RpcPaths.memberPath, method: "GET" }
+  { path: RpcPaths.memberPath, method: "GET" },
+  { path: RpcPaths.passPath, method: "GET" }
 ]
 
 const patterns = routes.map(({ method, path }) => ({

@@ -37,6 +37,7 @@ export const ownFirst = ({ isCurrent, url: own }: OwnServer, leader: Route, now:
   const isOwnUsable = (): boolean => isCurrent() && now() >= avoidedUntilMs
   return {
     isOwnUsable,
+    own,
     isAnyServer: false,
     next: (tried) => !tried.has(own) && isOwnUsable() ? own : leader.next(tried),
     onAnswer: (url) => {

@@ -175,6 +175,8 @@ export interface Shared {
   readonly request: Pick<FrameClient.Options, "ca" | "headers">
   /** Returns the member at a URL, if the client runs in a server. */
   readonly idAt?: ((url: string) => Effect.Effect<string | undefined>) | undefined
+  /** Returns further headers for one attempt to connect, if the client is a server's program. */
+  readonly passFor?: ((url: string) => Effect.Effect<Record<string, string>, never, Scope.Scope>) | undefined
   readonly refusals: Refusals
   /** The ping timeouts after which the latest connections to these URLs were closed. */
   readonly silences: Map<string, number>
@@ -254,12 +256,16 @@ export const open = Effect.fnUntraced(
     broken: Effect.Effect<void>
   ) {
     const { gateway, url } = target
-    const request = { ...requestFor(shared, target), timeoutMs, id: yield* shared.idAt?.(url) ?? Effect.undefined }
+    const common = { ...requestFor(shared, target), timeoutMs, id: yield* shared.idAt?.(url) ?? Effect.undefined }
     const address = WebSocketRoute.address(gateway ?? url, gateway === undefined ? path : memberPath)
     if ("problem" in address) return yield* new Unreachable({ reason: address.problem })
     const opened = yield* Deferred.make<void, Unreachable>()
     const opening = Effect.gen(function*() {
       const beganMs = performance.now()
+      const request = {
+        ...common,
+        headers: { ...common.headers, ...yield* shared.passFor?.(url) ?? Effect.succeed({}) }
+      }
       const framed = yield* withFrames({ ...request, url: address.httpUrl }, shared.refusals)
       return { beganMs, framed, socket: framed?.socket ?? (yield* openWebSocket({ ...request, url: address.url })) }
     })
