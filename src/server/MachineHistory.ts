@@ -74,6 +74,13 @@ export interface Change<S> {
   readonly version: number
   readonly before: S
   readonly state: S
+  /**
+   * True if the replay arrives at the state of a later snapshot or checksum of the servers. With
+   * `upgrade`, this and the other flags concern the versions that the cluster ran.
+   *
+   * @since 0.7.0
+   */
+  readonly isStateVerified: boolean
 }
 
 /**
@@ -91,6 +98,19 @@ export interface Command<S, C extends Procedure, E = unknown> extends Change<S> 
   /** Have the form of `version`. */
   readonly events: ReadonlyArray<E>
   readonly exception?: string
+  /**
+   * True if the servers have kept this result, or a checksum of it. Otherwise it is only what your
+   * handlers compute today, and an edited function may have changed it.
+   *
+   * @since 0.7.0
+   */
+  readonly isResultVerified: boolean
+  /**
+   * True if a later snapshot has the same events for this entry.
+   *
+   * @since 0.7.0
+   */
+  readonly areEventsVerified: boolean
 }
 
 /**
@@ -106,14 +126,17 @@ export interface Switch<S> extends Change<S> {
 }
 
 /**
- * A command under the newest version, beside the result that the cluster gave. A timer that only
- * the cluster fired has no `result`.
+ * A command under the newest version, beside its result under the version that the cluster ran. A
+ * timer that only the cluster fired has no `result`.
  *
  * @category models
  * @since 0.6.0
  */
 export interface Compared<S, C extends Procedure, E = unknown> extends Command<S, C, E> {
-  /** Is `undefined` if the handler threw, or the cluster fired no such timer. */
+  /**
+   * The log has no results, so the earlier version computes this again; see `isResultVerified`. Is
+   * `undefined` if the handler threw, or the cluster fired no such timer.
+   */
   readonly recorded: Outcome<C> | undefined
   /** Have the form of the version that the cluster ran. */
   readonly recordedEvents: ReadonlyArray<unknown>
@@ -185,14 +208,9 @@ const isRefusal = (defect: unknown): defect is CommandUnreadable | HistoryError 
  *
  * **Details**
  *
- * Pass the implementation that the servers ran, with every version of the range. The replay fails
- * when it reaches a stored checksum or a later snapshot that it doesn't match. So only a stream
- * that runs to its end is verified, and it logs the range that nothing verifies.
- *
- * **Gotchas**
- *
- * A cluster drops sessions once their unconfirmed answers exceed 64 MiB. The replay lacks the
- * answers of other machines, so it may then run a command that the cluster refused.
+ * Pass the implementation that the servers ran, with every version of the range. Before it emits a
+ * step, the replay runs ahead to the next snapshot or checksum, and fails if the state, a kept reply
+ * or a kept event differs. Each step says which of its parts these records verify.
  *
  * **Example** (The first command that overdrew an account)
  *

@@ -5,25 +5,43 @@ import * as Result from "effect/Result"
 import * as CommandLevels from "../../services/machine/compatibility/CommandLevels.ts"
 import { withoutKey } from "../../services/machine/encoding/KeyEntries.ts"
 import * as Reply from "../../services/machine/encoding/Reply.ts"
+import { areSame } from "../../services/machine/encoding/SchemaNotes.ts"
 import * as TimeEntries from "../../services/machine/encoding/TimeEntries.ts"
 import { isFramed } from "../../services/machine/encoding/ValueCodec.ts"
 import * as VersionEntries from "../../services/machine/encoding/VersionEntries.ts"
 import type { Service } from "../../services/machine/interface/MachineService.ts"
 import type { Committed } from "../../services/machine/interface/Requests.ts"
+import { latestEncodings } from "../../services/machine/state/LevelRules.ts"
 import type { Run } from "../../services/machine/typed/CommandRunner.ts"
 import type { Chain } from "../../services/machine/typed/Definition.ts"
 import * as ChainService from "../../services/machine/versions/ChainService.ts"
 import { RunningVersion } from "../../services/machine/versions/RunningVersion.ts"
 import { StorageError } from "../../services/Storage.ts"
 import { levelMax } from "../../support/Features.ts"
-import { unreadable } from "./HistoryError.ts"
+import { type HistoryError, unreadable } from "./HistoryError.ts"
 import type { AnyStep, Steps } from "./Steps.ts"
+
+interface Applied {
+  readonly reply: Uint8Array
+  readonly runs: ReadonlyArray<Run>
+}
+
+/** A search for modified states may encode so many bytes at first, and so many more for each entry. */
+const watchBytesFirst = 4 << 20
+const watchBytesPerEntry = 8
+
+const modified = (index: number, run: Run): HistoryError =>
+  unreadable(
+    `at entry ${index}, a handler of version ${run.version} has modified the old state, so the steps would show wrong `
+      + "states. Return a changed copy instead. That needs no new version, if the outcome stays the same"
+  )
 
 /** A machine that tells the runs of its handlers. */
 class Traced {
   readonly running: RunningVersion
   readonly service: Service
   readonly #runs: Array<Run> = []
+  #watchBytes = watchBytesFirst
 
   constructor(chain: Chain) {
     this.running = new RunningVersion(chain)
@@ -31,11 +49,26 @@ class Traced {
     for (const { held } of this.running.all) held.runs = this.#runs
   }
 
-  apply(entry: Committed): Effect.Effect<{ readonly reply: Uint8Array; readonly runs: ReadonlyArray<Run> }> {
+  apply(entry: Committed): Effect.Effect<Applied> {
     return Effect.map(
       this.service.apply([entry]),
       ([reply = Reply.unreadable]) => ({ reply, runs: this.#runs.splice(0) })
     )
+  }
+
+  /** Applies an entry whose states the reader gets. It examines some, the fewer the larger they are. */
+  applyShown(entry: Committed): Effect.Effect<Applied> {
+    if ((this.#watchBytes += watchBytesPerEntry) < 0) return this.apply(entry)
+    const { definition: { content }, held: { state } } = this.running.current
+    const encoded = (): Uint8Array | undefined =>
+      Result.getOrUndefined(Result.try(() => new Uint8Array(content.encode(state, latestEncodings.initial))))
+    const before = encoded()
+    this.#watchBytes -= before === undefined ? watchBytesFirst : Math.max(before.length, 1024)
+    return Effect.flatMap(this.apply(entry), (applied) => {
+      const [run] = applied.runs
+      const isKept = run === undefined || before === undefined || areSame(before, encoded() ?? new Uint8Array())
+      return isKept ? Effect.succeed(applied) : Effect.die(modified(entry.index, run))
+    })
   }
 }
 
@@ -63,6 +96,10 @@ export class Recorder {
   readonly service: Service
   /** The caller takes the steps out. */
   readonly steps: Array<AnyStep> = []
+  /** The first command of the range that the schema has refused. */
+  firstSkipped: number | undefined
+  /** Gets the entries before the range. */
+  observe: ((entry: Committed, runs: ReadonlyArray<Run>) => void) | undefined
   readonly #options: Options
   /** Runs the versions that the cluster ran. */
   readonly #recorded: Traced
@@ -77,16 +114,30 @@ export class Recorder {
     this.service = { ...service, apply, ...(service.format && { format: { ...service.format, apply } }) }
   }
 
+  get running(): RunningVersion {
+    return this.#recorded.running
+  }
+
+  #noteSkipped({ command, index }: Committed, reply: Uint8Array): void {
+    if (Reply.isUnreadable(reply) && isFramed(CommandLevels.read(command).content)) this.firstSkipped ??= index
+  }
+
   #apply(entry: Committed): Effect.Effect<Uint8Array> {
     const { from, steps, upgrade } = this.#options
     const { command, index } = entry
     const { running } = this.#recorded
-    if (index < from) return Effect.map(this.#recorded.apply(entry), ({ reply }) => reply)
+    if (index < from) {
+      return Effect.map(this.#recorded.apply(entry), ({ reply, runs }) => {
+        this.observe?.(entry, runs)
+        return reply
+      })
+    }
     if (upgrade && (isTime(command) || isFramed(CommandLevels.read(command).content))) return this.#compare(entry)
     const before = { version: running.current.definition.version, state: running.current.held.state }
     // A new machine begins with its newest version, and converts nothing.
     const isSwitch = !upgrade && VersionEntries.isMarked(command) && !VersionEntries.decode(command)?.beginning
-    return Effect.map(this.#recorded.apply(entry), ({ reply, runs }) => {
+    return Effect.map(this.#recorded.applyShown(entry), ({ reply, runs }) => {
+      this.#noteSkipped(entry, reply)
       for (const run of runs) this.steps.push(steps.ofRun(index, run))
       const after = { version: running.number, state: running.current.held.state }
       if (isSwitch && after.version > before.version) this.steps.push(steps.ofSwitch(index, before, after))
@@ -125,6 +176,7 @@ export class Recorder {
     const { command, index } = entry
     const tried = this.#tried ??= yield* this.#upgraded(entry)
     const { reply, runs: recorded } = yield* this.#recorded.apply(entry)
+    this.#noteSkipped(entry, reply)
     const [first] = recorded
     if (!isTime(command) && first === undefined) return reply
     const bytes = isTime(command) ? Result.succeed(command) : steps.converted(first as Run, withoutKey(command))
@@ -135,7 +187,7 @@ export class Recorder {
       )
     }
     const runs: ReadonlyArray<Run> = Result.isSuccess(bytes)
-      ? (yield* tried.apply({ ...entry, command: bytes.success })).runs
+      ? (yield* tried.applyShown({ ...entry, command: bytes.success })).runs
       : [skipped(first as Run, state, bytes.failure)]
     if (isTime(command)) this.#compareTimers(index, runs, recorded, tried.running.current.held.state)
     else for (const run of runs) this.steps.push(steps.ofComparison(index, run, first))

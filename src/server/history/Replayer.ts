@@ -1,13 +1,19 @@
-/** Replays a source for one machine, and compares the outcome with what the servers have stored. */
+/**
+ * Replays a source for one machine. A second copy of the machine runs ahead to the next record of
+ * the servers, so that a reader who stops early has got no step that this record contradicts.
+ */
+import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as Pull from "effect/Pull"
 import * as References from "effect/References"
+import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
-import type { Entry } from "../../domain/Entry.ts"
+import type { Entry, LogIndex } from "../../domain/Entry.ts"
 import type { Service } from "../../services/machine/interface/MachineService.ts"
 import type { StateHashing } from "../../services/machine/interface/StateHashing.ts"
 import { restoreContent } from "../../services/node/apply/Applier.ts"
 import * as Checksums from "../../services/node/checksums/Checksums.ts"
-import { StateHashes } from "../../services/node/comparisons/StateHashes.ts"
 import * as Replay from "../../services/node/recovery/Replay.ts"
 import { databaseOf } from "../../services/status/MachineStatus.ts"
 import type { StorageError } from "../../services/Storage.ts"
@@ -17,6 +23,7 @@ import { besideStore } from "./OneMachine.ts"
 import { type Options as RecorderOptions, Recorder } from "./Recorder.ts"
 import type { Check, Content, Source } from "./Sources.ts"
 import type { AnyStep } from "./Steps.ts"
+import { droppedSessions, statesOf, Verified, Verifier } from "./Verifier.ts"
 
 export interface Options extends RecorderOptions {
   readonly name: string
@@ -43,33 +50,8 @@ const restored = Effect.fnUntraced(function*(options: Options, content: Content)
   }
   const own = service.stateHashing as StateHashing
   const hashing: StateHashing = isAlone ? own : Object.create(own, { name: { value: name } })
-  return { machine, recorder, names, hashing, level, sessions }
+  return { machine, recorder, running: recorder.running, names, hashing, level, sessions }
 })
-
-const statesOf = (hashing: StateHashing): Effect.Effect<Checksums.Checksums> =>
-  Effect.flatMap(
-    Checksums.copyStates(hashing),
-    (copies) => Effect.map(new StateHashes(() => 0).hash(copies), Checksums.ofStates)
-  )
-
-const verify = Effect.fnUntraced(
-  function*(options: Options, hashing: StateHashing, since: Checksums.Reading, check: Check) {
-    // Such a machine has another state in each process.
-    if (hashing.replay?.()?.instability !== undefined) return
-    const [what, noted, found] = "results" in check
-      ? ["other results", check.results, Checksums.resultsSince(hashing, since)]
-      : [
-        "another state",
-        "states" in check ? check.states : yield* statesOf((yield* restored(options, check.snapshot)).hashing),
-        yield* statesOf(hashing)
-      ]
-    if (Checksums.findDifferent(noted, found).length === 0) return
-    const message = `up to entry ${check.index}, these handlers compute ${what} than the servers did. Replay with the `
-      + "handlers that ran then. To try a change, declare it as the next version, and pass upgrade: true"
-      + ("snapshot" in check ? `. To go on from the servers' state, pass from: ${check.index + 1}` : "")
-    return yield* new HistoryError({ reason: "Differs", message })
-  }
-)
 
 /** Divides entries into blocks, and puts each check behind its entry. */
 function* tasksOf(entries: ReadonlyArray<Entry>, checks: Array<Check>): Generator<ReadonlyArray<Entry> | Check> {
@@ -85,22 +67,107 @@ function* tasksOf(entries: ReadonlyArray<Entry>, checks: Array<Check>): Generato
 /** A machine logs its failed commands as a server would, but the steps have them. */
 const quietly = Effect.provideService(References.MinimumLogLevel, "None")
 
+const tasksIn = ({ checks, entries }: Source) => {
+  const left = [...checks]
+  return Stream.flatMap(entries, (some) => Stream.fromIterable(tasksOf(some, left), { chunkSize: 1 }))
+}
+
+type Failure = HistoryError | StorageError
+
+/** Runs the second copy. It emits at each snapshot, and at the last checksum of a directory. */
+const verifying = Effect.fnUntraced(function*(source: Source, given: Options) {
+  const options = { ...given, from: Infinity }
+  const copy = yield* restored(options, source.content)
+  const state: Replay.State = { sessions: copy.sessions, level: copy.level, index: source.base }
+  const verifier = new Verifier(copy, source.base)
+  copy.recorder.observe = (entry, runs) => verifier.onApplied(entry, runs)
+  let done = 0
+  const perform = Effect.fnUntraced(function*(task: ReadonlyArray<Entry> | Check) {
+    const next = source.checks[done]
+    if (next !== undefined && "snapshot" in next && !verifier.expectsSnapshot) {
+      yield* verifier.expect(yield* restored(options, next.snapshot))
+    }
+    if ("index" in task) {
+      yield* verifier.verify(task)
+      return ++done === source.checks.length || "snapshot" in task ? [verifier.take()] : []
+    }
+    verifier.beforeBlock(task)
+    yield* quietly(Replay.applyBlock(copy.machine, state, task))
+    return []
+  })
+  return Stream.flatMap(tasksIn(source), (task) => Stream.fromIterableEffect(perform(task)))
+})
+
+const isDifference = (cause: Cause.Cause<Failure>): boolean =>
+  cause.reasons.some((one) => Cause.isFailReason(one) && one.error.reason === "Differs")
+
+/**
+ * Returns a function that runs the second copy as far as a task needs. A damaged object or a missing
+ * version contradicts no earlier step, so that failure waits until the reader gets there.
+ */
+const verifiedFor = Effect.fnUntraced(function*(source: Source, options: Options) {
+  const pull = yield* Stream.toPull(Stream.unwrap(verifying(source, options)))
+  const last = source.checks.at(-1)?.index ?? 0
+  let verified = new Verified()
+  let obstacle: Cause.Cause<Failure> | undefined
+  return Effect.fnUntraced(function*(index: LogIndex, isCheck: boolean): Effect.fn.Return<Verified, Failure> {
+    if (obstacle !== undefined && isCheck) return yield* Effect.failCause(obstacle)
+    if (obstacle !== undefined || index <= verified.upTo || index > last) return verified
+    const next = yield* Effect.exit(Pull.catchDone(pull, () => Effect.die(new Error("the entries end before a check"))))
+    if (Exit.isFailure(next)) {
+      obstacle = next.cause
+      return isDifference(obstacle) ? yield* Effect.failCause(obstacle) : verified = new Verified()
+    }
+    verified = next.value[0]
+    if (verified.lacksSessions) yield* Effect.logWarning(`up to entry ${verified.upTo}, ${droppedSessions}`)
+    return verified
+  })
+})
+
+/** Both copies run the same handlers, but only this one gives its states to the reader. */
+const checkUnchanged = Effect.fnUntraced(function*(hashing: StateHashing, { state }: Verified, { index }: Check) {
+  if (state?.index !== index || Checksums.findDifferent(state.checksums, yield* statesOf(hashing)).length === 0) return
+  const message = `up to entry ${index}, the steps have led to another state than the servers had. `
+    + "Copy the state or the command of a step before you change it, because the replay goes on with them"
+  return yield* new HistoryError({ reason: "Differs", message })
+})
+
+const beginning = (source: Source, range: string, from: LogIndex): string => {
+  const checked = source.checks.at(-1)?.index ?? 0
+  const unchecked = checked < from || checked === 0 ? "them" : `those after ${checked}`
+  return `replaying ${range}${checked < source.last ? `; no stored checksum verifies ${unchecked}` : ""}`
+    + (source.omitted > 0 ? `; ${source.omitted} later ones are left out, because they may not be committed` : "")
+    + "; results are computed again, and isResultVerified tells if the servers kept the same"
+}
+
+const skipping = (index: LogIndex): string =>
+  `the schema refuses the command of entry ${index}, so it has no step, and further ones may be missing too. `
+  + "If you have edited a check since, replay with the former schema"
+
 export const run = Effect.fnUntraced(function*(
   source: Source,
   options: Options
-): Effect.fn.Return<Stream.Stream<AnyStep, HistoryError | StorageError>, HistoryError | StorageError> {
+): Effect.fn.Return<Stream.Stream<AnyStep, Failure>, Failure, Scope.Scope> {
   const { hashing, level, machine, names, recorder, sessions } = yield* restored(options, source.content)
   const state: Replay.State = { sessions, level, index: source.base }
-  const since = Checksums.read(hashing)
-  const checks = [...source.checks]
-  const perform = (task: ReadonlyArray<Entry> | Check): Effect.Effect<void, HistoryError | StorageError> =>
-    "index" in task ? verify(options, hashing, since, task) : quietly(Replay.applyBlock(machine, state, task))
+  const verifiedAt = yield* verifiedFor(source, options)
   const range = `the entries ${Math.max(options.from, source.base + 1)} to ${source.last}`
   let hasSteps = false
-  const take = (): ReadonlyArray<AnyStep> => {
+  const perform = Effect.fnUntraced(function*(task: ReadonlyArray<Entry> | Check) {
+    const verified = yield* "index" in task ? verifiedAt(task.index, true) : verifiedAt(state.index + 1, false)
+    if ("index" in task) return yield* Effect.as(checkUnchanged(hashing, verified, task), [])
+    const hadSkipped = recorder.firstSkipped !== undefined
+    yield* quietly(Replay.applyBlock(machine, state, task))
+    if (!hadSkipped && recorder.firstSkipped !== undefined) yield* Effect.logWarning(skipping(recorder.firstSkipped))
     hasSteps ||= recorder.steps.length > 0
-    return recorder.steps.splice(0)
-  }
+    return recorder.steps.splice(0).map((step): AnyStep =>
+      Object.assign(
+        step,
+        { isStateVerified: verified.isState(step.index) },
+        step._tag !== "Switch" && verified.ofCommand(step.index)
+      )
+    )
+  })
   // An empty stream would look like a history without the fault that its reader seeks.
   const checkFound = Effect.suspend(() => {
     if (hasSteps) return Effect.void
@@ -109,14 +176,9 @@ export const run = Effect.fnUntraced(function*(
     const advice = "Check the name and the range. If it ran without the store, pass alone: true"
     return Effect.fail(notKept(`the cluster had no machine ${options.name}; it had ${others}. ${advice}`))
   })
-  const checked = source.checks.at(-1)?.index ?? 0
-  const unchecked = checked < options.from || checked === 0 ? "them" : `those after ${checked}`
-  yield* Effect.logInfo(
-    `replaying ${range}${checked < source.last ? `; no stored checksum verifies ${unchecked}` : ""}`
-  )
-  return source.entries.pipe(
-    Stream.flatMap((entries) => Stream.fromIterable(tasksOf(entries, checks), { chunkSize: 1 })),
-    Stream.flatMap((task) => Stream.fromIterableEffect(Effect.map(perform(task), take))),
+  yield* Effect.logInfo(beginning(source, range, options.from))
+  return tasksIn(source).pipe(
+    Stream.flatMap((task) => Stream.fromIterableEffect(perform(task))),
     Stream.onEnd(checkFound)
   )
 })

@@ -30,6 +30,8 @@ export interface Source {
   /** The snapshot ends at `base`, and the entries follow it up to `last`. */
   readonly base: LogIndex
   readonly last: LogIndex
+  /** The number of further entries in a directory that are not known to be committed. */
+  readonly omitted: number
   readonly content: Content
   readonly entries: Stream.Stream<ReadonlyArray<Entry>, StorageError>
   /** In the order of their indices. */
@@ -75,7 +77,7 @@ export const ofArchive = Effect.fnUntraced(function*(
       ({ message }) => new StorageError({ reason: "Failed", path: later.name, message })
     )
   }))
-  return { base, last: to, content, entries: log.entries, checks }
+  return { base, last: to, omitted: 0, content, entries: log.entries, checks }
 })
 
 export const ofDirectory = Effect.fnUntraced(function*(
@@ -112,6 +114,7 @@ export const ofDirectory = Effect.fnUntraced(function*(
   return {
     base,
     last: to,
+    omitted: range.to === undefined ? base + entries.length - to : 0,
     content,
     entries: Stream.succeed(entries.slice(0, to - base)),
     checks: checks.filter((one) => base < one.index && one.index <= to)

@@ -20,7 +20,10 @@ import * as SlicedWork from "../../services/scheduling/SlicedWork.ts"
 import { unreadable } from "./HistoryError.ts"
 
 /** `MachineHistory.ts` declares the fields. */
-export type AnyStep = object
+export interface AnyStep {
+  readonly _tag: string
+  readonly index: LogIndex
+}
 
 interface Versioned {
   readonly version: number
@@ -97,7 +100,7 @@ export class Steps {
   }
 
   /** Converts an earlier state only if it is read, because that copies all of it. */
-  #withStates(step: object, before: Versioned, state: Versioned): AnyStep {
+  #withStates(step: AnyStep, before: Versioned, state: Versioned): AnyStep {
     if (before.version === this.#newest.version) {
       return Object.assign(step, { before: before.state, state: state.state })
     }
@@ -106,7 +109,7 @@ export class Steps {
       get: () =>
         Result.getOrThrowWith(Result.try(() => this.#stateOf(one)), (cause) =>
           unreadable(
-            `the state of version ${one.version} at entry ${Object(step).index} can't be converted `
+            `the state of version ${one.version} at entry ${step.index} can't be converted `
               + `(${Reply.describe(cause)}). To read it, replay that version alone`
           ))
     })
@@ -159,12 +162,12 @@ export class Steps {
 
   /** `run` has states of the newest version. `was` is the cluster's run of the same command. */
   ofComparison(index: LogIndex, run: Run, was: Run | undefined): AnyStep {
-    return {
-      ...this.ofRun(index, { ...run, command: this.#commandOf(run), version: this.#newest.version }),
+    const step = this.ofRun(index, { ...run, command: this.#commandOf(run), version: this.#newest.version })
+    return Object.assign(step, {
       recorded: was && this.resultOf(was),
       recordedEvents: was === undefined ? [] : this.#eventsOf(was),
       isChanged: was === undefined || !areSame(was.reply, run.reply) || !this.#haveSameEvents(was, run)
-    }
+    })
   }
 
   ofSwitch(index: LogIndex, before: Versioned, after: Versioned): AnyStep {

@@ -1,0 +1,220 @@
+/**
+ * Compares a replay with the records of the servers. A checksum of a data directory covers the
+ * state or all results. A snapshot has the state, the latest events, and the replies that sessions
+ * and idempotency keys still keep.
+ */
+import * as Effect from "effect/Effect"
+import * as Equal from "effect/Equal"
+import * as Result from "effect/Result"
+import type { Entry, LogIndex, Sequenced } from "../../domain/Entry.ts"
+import type { Sessions } from "../../domain/Session.ts"
+import { fingerprintAt, idAt, isKeyed } from "../../services/machine/encoding/KeyEntries.ts"
+import * as Reply from "../../services/machine/encoding/Reply.ts"
+import { areSame } from "../../services/machine/encoding/SchemaNotes.ts"
+import type { Codec } from "../../services/machine/encoding/ValueCodec.ts"
+import type { Committed } from "../../services/machine/interface/Requests.ts"
+import type { StateHashing } from "../../services/machine/interface/StateHashing.ts"
+import type { EventHistory } from "../../services/machine/subscriptions/EventHistory.ts"
+import type { Run } from "../../services/machine/typed/CommandRunner.ts"
+import type { RunningVersion } from "../../services/machine/versions/RunningVersion.ts"
+import * as Checksums from "../../services/node/checksums/Checksums.ts"
+import { StateHashes } from "../../services/node/comparisons/StateHashes.ts"
+import { HistoryError } from "./HistoryError.ts"
+import type { Check } from "./Sources.ts"
+
+/** A machine in a replay, or as a snapshot has it. */
+export interface Copy {
+  readonly running: RunningVersion
+  readonly hashing: StateHashing
+  readonly sessions: Sessions
+}
+
+export const statesOf = (hashing: StateHashing): Effect.Effect<Checksums.Checksums> =>
+  Effect.flatMap(
+    Checksums.copyStates(hashing),
+    (copies) => Effect.map(new StateHashes(() => 0).hash(copies), Checksums.ofStates)
+  )
+
+/** The outcome for the entries up to one snapshot, or for all of a directory. */
+export class Verified {
+  upTo: LogIndex = 0
+  /** The checksum of the state at `index`, which the servers had too. */
+  state: { readonly index: LogIndex; readonly checksums: Checksums.Checksums } | undefined
+  /** The cluster has dropped sessions or answers that the replay still has. */
+  lacksSessions = false
+  resultsAfter = Infinity
+  readonly results = new Set<LogIndex>()
+  eventsAfter = Infinity
+
+  isState(index: LogIndex): boolean {
+    return index <= (this.state?.index ?? 0) && !this.lacksSessions
+  }
+
+  ofCommand(index: LogIndex): { readonly isResultVerified: boolean; readonly areEventsVerified: boolean } {
+    return {
+      isResultVerified: index <= this.upTo && (index > this.resultsAfter || this.results.has(index)),
+      areEventsVerified: index <= this.upTo && index > this.eventsAfter
+    }
+  }
+}
+
+/** A compatible schema, or another order of a `HashMap`, may give an equal value other bytes. */
+const areEqual = (codec: Codec<unknown> | undefined, a: Uint8Array, b: Uint8Array): boolean =>
+  areSame(a, b) ||
+  (codec !== undefined &&
+    Result.getOrElse(Result.try(() => Equal.equals(codec.decode(a), codec.decode(b))), () => false))
+
+/** The text of an exception depends on the version of Node. */
+const isSameReply = (codec: Codec<unknown>, a: Uint8Array, b: Uint8Array): boolean =>
+  a[0] === b[0] && (a[0] !== Reply.understood || areEqual(codec, a.subarray(1), b.subarray(1)))
+
+function* emittedAfter(history: EventHistory, position: LogIndex) {
+  for (let some = history.after(position); some.length > 0; some = history.after(some.at(-1)?.index ?? Infinity)) {
+    yield* some
+  }
+}
+
+const firstKeptOf = (sessions: Sessions): string =>
+  sessions.save().sessions.map(({ firstKept, id }) => `${id} ${firstKept}`).join()
+
+/** The records of the next snapshot, without its state. */
+interface Kept extends Pick<RunningVersion, "history" | "keys"> {
+  readonly states: Checksums.Checksums
+  readonly sessions: string
+  readonly answers: ReadonlyMap<string, Uint8Array>
+  /** By session and number, or by key. A key may expire and return, and then the later run counts. */
+  readonly compared: Map<string, { readonly index: LogIndex; readonly isSame: boolean }>
+}
+
+export class Verifier {
+  readonly #replayed: Copy
+  readonly #since: Checksums.Reading
+  #verified = new Verified()
+  #kept: Kept | undefined
+  #numbers = new Map<LogIndex, Sequenced>()
+  /** Checksums of results and kept events cover only the entries after a switch or a low level. */
+  #comparableAfter: LogIndex
+  #version: number
+
+  constructor(replayed: Copy, base: LogIndex) {
+    this.#replayed = replayed
+    this.#since = Checksums.read(replayed.hashing)
+    this.#comparableAfter = base
+    this.#version = replayed.running.number
+  }
+
+  get expectsSnapshot(): boolean {
+    return this.#kept !== undefined
+  }
+
+  /** Takes the next snapshot, before the entries that lead to it. */
+  expect({ hashing, running: { history, keys }, sessions }: Copy): Effect.Effect<void> {
+    const answers = sessions.save().sessions.flatMap(({ answers, id }) =>
+      answers.map(({ result, sequence }) => [`${id} ${sequence}`, result] as const)
+    )
+    return Effect.map(statesOf(hashing), (states) => {
+      const compared: Kept["compared"] = new Map()
+      this.#kept = { history, keys, states, sessions: firstKeptOf(sessions), answers: new Map(answers), compared }
+    })
+  }
+
+  beforeBlock(block: ReadonlyArray<Entry>): void {
+    this.#numbers = new Map()
+    for (const { index, payload } of block) {
+      if (payload._tag === "SessionCommand") this.#numbers.set(index, payload.sequenced)
+    }
+  }
+
+  onApplied({ command, index }: Committed, [run]: ReadonlyArray<Run>): void {
+    const { current, number } = this.#replayed.running
+    const isComparable = current.held.results !== undefined
+    if (number !== this.#version || !isComparable) this.#comparableAfter = index
+    this.#version = number
+    const kept = this.#kept
+    if (kept === undefined || run === undefined || run.isTimer || !isComparable) return
+    const compare = (name: string, reply: Uint8Array | undefined): void => {
+      if (reply) kept.compared.set(name, { index, isSame: isSameReply(current.lenient.result, reply, run.reply) })
+    }
+    const sequenced = this.#numbers.get(index)
+    const name = sequenced && `${sequenced.session} ${sequenced.sequence}`
+    if (name !== undefined) compare(name, kept.answers.get(name))
+    if (!isKeyed(command) || !kept.keys.has(command)) return
+    const repeated = Reply.repeatedIn(kept.keys.answer(command, number, () => Reply.unreadable))
+    compare(command.subarray(idAt, fingerprintAt).join(), repeated?.reply)
+  }
+
+  /** Returns the first entry whose events differ. */
+  #compareEvents(theirs: EventHistory): LogIndex | undefined {
+    const { current, history } = this.#replayed.running
+    if (!history.hasEvents) return undefined
+    const from = this.#comparableAfter
+    const after = Math.max(from, history.lostUpTo(from) ?? 0, theirs.lostUpTo(from) ?? 0)
+    this.#verified.eventsAfter = after
+    const expected = emittedAfter(theirs, after)
+    for (const { events, index } of emittedAfter(history, after)) {
+      const other = expected.next().value
+      if (other?.index !== index) return Math.min(index, other?.index ?? index)
+      const isSame = events.length === other.events.length &&
+        events.every((one, i) => areEqual(current.lenient.event, one, other.events[i] as Uint8Array))
+      if (!isSame) return index
+    }
+    return expected.next().value?.index
+  }
+
+  /** Returns the first difference from the records of a snapshot, apart from its state. */
+  #compareKept({ compared, history }: Kept): string | undefined {
+    let first = Infinity
+    for (const { index, isSame } of compared.values()) {
+      if (isSame) this.#verified.results.add(index)
+      else first = Math.min(first, index)
+    }
+    if (first < Infinity) return `at entry ${first}, these handlers compute another result`
+    const index = this.#compareEvents(history)
+    return index === undefined ? undefined : `at entry ${index}, these handlers compute other events`
+  }
+
+  /** Compares the replay, which has just applied the entry of `check`. */
+  readonly verify = Effect.fnUntraced(function*(this: Verifier, check: Check) {
+    const { hashing, sessions } = this.#replayed
+    const { index } = check
+    const verified = this.#verified
+    const kept = this.#kept
+    this.#kept = undefined
+    verified.upTo = index
+    verified.lacksSessions = kept !== undefined && kept.sessions !== firstKeptOf(sessions)
+    // Such a machine has another state in each process.
+    if (hashing.replay?.()?.instability !== undefined) return
+    const [what, noted, found] = "results" in check
+      ? ["other results", check.results, Checksums.resultsSince(hashing, this.#since)]
+      : ["another state", "states" in check ? check.states : kept?.states ?? [], yield* statesOf(hashing)]
+    const difference = Checksums.findDifferent(noted, found).length > 0
+      ? `up to entry ${index}, these handlers compute ${what}`
+      : kept && this.#compareKept(kept)
+    if (difference !== undefined) return yield* differs(difference, check, verified)
+    // A checksum of another schema verifies nothing.
+    if (!noted.some((one) => found.some((own) => own.machine === one.machine && own.layout === one.layout))) return
+    if ("results" in check) verified.resultsAfter = this.#comparableAfter
+    else verified.state = { index, checksums: found }
+  })
+
+  /** Returns the outcome of the checks since the last call. */
+  take(): Verified {
+    const verified = this.#verified
+    this.#verified = new Verified()
+    return verified
+  }
+}
+
+export const droppedSessions = "the cluster has dropped sessions whose unconfirmed answers were too large, "
+  + "so the replay may run commands that the cluster refused"
+
+const differs = (difference: string, check: Check, { lacksSessions }: Verified): HistoryError =>
+  new HistoryError({
+    reason: "Differs",
+    message: `${difference} than the servers did. `
+      + (lacksSessions ? `The cause may be that ${droppedSessions}. ` : "")
+      + "Replay with the handlers that ran then, and with their version of each function that they call. "
+      + "To try a change, declare it as the next version, and pass upgrade: true. "
+      + `To see the steps without this check, pass to: ${check.index - 1}`
+      + ("snapshot" in check ? `. To go on from the servers' state, pass from: ${check.index + 1}` : "")
+  })
