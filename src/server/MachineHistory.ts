@@ -209,8 +209,8 @@ const isRefusal = (defect: unknown): defect is CommandUnreadable | HistoryError 
  * **Details**
  *
  * Pass the implementation that the servers ran, with every version of the range. Before it emits a
- * step, the replay runs ahead to the next snapshot or checksum, and fails if the state, a kept reply
- * or a kept event differs. Each step says which of its parts these records verify.
+ * step, the replay runs ahead to the next snapshot or checksum, and fails if the state, a kept
+ * reply or a kept event differs. Each step says which of its parts these records verify.
  *
  * **Example** (The first command that overdrew an account)
  *

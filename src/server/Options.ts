@@ -81,7 +81,8 @@ export interface Options extends Omit<OptionNames.FlagOptions, WithOtherTypes | 
   readonly tokens?: string | undefined
   /**
    * Is required if the servers have `tokens`. The program of a voter has all rights. It has only
-   * those of this token while its server joins or is a learner, or the leader runs Titan 0.6 or older.
+   * those of this token while its server joins or is a learner, or the leader runs Titan 0.6 or
+   * older.
    */
   readonly token?: string | Redacted.Redacted | undefined
   /** A file with that token, instead of `token`. */

@@ -135,7 +135,7 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "access",
     bug: "any token may do everything on an RPC connection",
     file: "src/layers/client-protocol/ClientHttp.ts",
-    find: "connect(GuardedNode.make(node, () => grant.isRevoked() ? undefined : grant))",
+    find: "connect(GuardedNode.make(node, holderOf(caller)))",
     replace: "connect(node)",
     caughtBy: "tests",
     tests: tokens,

@@ -78,9 +78,9 @@ describe("a replay of files", () => {
       assert.deepStrictEqual(steps.map(({ before, state }) => [before, state]), [[2, 3], [3, 4]])
       const [first, second] = steps.map(({ index }) => index)
       for (const step of steps) assert.deepInclude(step, { isResultVerified: true, areEventsVerified: false })
-      assert.deepStrictEqual(
+      assert.deepStrictEqual<unknown>(
         yield* all(replay(TillLive, { directory, to: first })),
-        steps.slice(0, 1).map((step) => ({ ...step, isResultVerified: false, isStateVerified: false }))
+        [{ ...steps[0], isResultVerified: false, isStateVerified: false }]
       )
       assert.deepStrictEqual(yield* all(replay(TillLive, { directory, from: second })), steps.slice(1))
       yield* assertFails(replay(TillLive, { directory, from: 1 }), "NotKept", /can't replay the entries 1 to/)

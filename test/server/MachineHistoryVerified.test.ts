@@ -15,16 +15,21 @@ import { replay } from "../../src/server/MachineHistory.ts"
 import * as Machine from "../../src/services/Machine.ts"
 import { definitionsOf } from "../../src/services/machine/typed/Definition.ts"
 import * as SessionContent from "../../src/services/snapshot-content/SessionContent.ts"
-import { copyOf } from "../fixtures/replay.ts"
-import { counting, handlers, procedures as ofTill, TillLive } from "../services/procedures/till.ts"
 import { all, assertFails, clientOf, inCluster } from "./bank.ts"
 
-const sale = { payload: { cents: Schema.Int }, success: Schema.Int }
-const procedures = {
-  commands: [Rpc.make("Sell", sale), Rpc.make("Order", { ...sale, primaryKey: ({ cents }) => String(cents) })],
-  queries: [Rpc.make("Count", { success: Schema.Int })],
-  event: Schema.Int
+const proceduresUpTo = (most: number) => {
+  const sale = {
+    payload: { cents: Schema.Int.check(Schema.makeFilter((cents) => cents <= most)) },
+    success: Schema.Int
+  }
+  return {
+    commands: [Rpc.make("Sell", sale), Rpc.make("Order", { ...sale, primaryKey: ({ cents }) => String(cents) })],
+    queries: [Rpc.make("Count", { success: Schema.Int })],
+    event: Schema.Int
+  }
 }
+
+const procedures = proceduresUpTo(100)
 const Shop = Machine.make("shop", procedures)
 const Shop2 = Machine.make("shop", { ...procedures, version: 2, previous: Shop })
 
@@ -73,6 +78,12 @@ const logged = <A, E>(steps: Stream.Stream<A, E>) =>
     return Effect.map(Effect.provide(Stream.runCollect(steps), logger), (steps) => ({ steps, log: lines.join("\n") }))
   })
 
+const stepsOf = (source: Sources.Source, machine: ReturnType<typeof shopWith>) => {
+  const chain = definitionsOf(machine) ?? assert.fail("no handlers")
+  const steps = new Steps(chain, machine.definition)
+  return Stream.unwrap(Replayer.run(source, { name: "shop", isAlone: false, chain, steps, from: 0, upgrade: false }))
+}
+
 describe("a replay", { tags: "slow" }, () => {
   it.effect("says on each step what a snapshot verifies", () =>
     Effect.gen(function*() {
@@ -117,11 +128,11 @@ describe("a replay", { tags: "slow" }, () => {
     Effect.gen(function*() {
       const archive = yield* recording
       yield* assertFails(replay(shopWith({ modifies: true }), { archive }), "Unreadable", /modified the old state/)
-      const reversing = Stream.tap(
+      const clearing = Stream.tap(
         replay(shopWith({}), { archive }),
-        ({ state }) => Effect.sync(() => (state as Array<number>).reverse())
+        ({ state }) => Effect.sync(() => (state as Array<number>).fill(0))
       )
-      yield* assertFails(reversing, "Differs", /Copy the state/)
+      yield* assertFails(clearing, "Differs", /Copy the state/)
     }))
 
   it.effect("verifies no step of a range in which the cluster has dropped sessions", () =>
@@ -139,29 +150,22 @@ describe("a replay", { tags: "slow" }, () => {
       const checks = source.checks.map((one) =>
         "snapshot" in one ? { ...one, snapshot: withoutSessions(one.snapshot) } : one
       )
-      const stepsOf = (machine: ReturnType<typeof shopWith>) => {
-        const chain = definitionsOf(machine) ?? assert.fail("no handlers")
-        const options = { name: "shop", isAlone: false, chain, from: 0, upgrade: false }
-        return Stream.unwrap(
-          Replayer.run({ ...source, checks }, { ...options, steps: new Steps(chain, machine.definition) })
-        )
-      }
-      const { log, steps } = yield* logged(stepsOf(shopWith({})))
+      const { log, steps } = yield* logged(stepsOf({ ...source, checks }, shopWith({})))
       assert.deepStrictEqual(steps.map(flagsOf), ["001", "011", "001", "000"])
       assert.include(log, "the cluster has dropped sessions")
-      assert.include((yield* Effect.flip(all(stepsOf(shopWith({ state: 1 }))))).message, "has dropped sessions")
+      assert.include(
+        (yield* Effect.flip(all(stepsOf({ ...source, checks }, shopWith({ state: 1 }))))).message,
+        "has dropped sessions"
+      )
     }))
 
-  it.live("warns of a command of level 8 that an edited check refuses", () =>
+  it.effect("warns of a command of level 8 that an edited filter refuses", () =>
     Effect.gen(function*() {
-      const directory = yield* copyOf("deliveries-1")
-      const [first] = yield* all(replay(TillLive, { directory }))
-      const commands = ofTill.commands.map((one) =>
-        one._tag === "Pay" ? one.setPayload(one.payloadSchema.check(Schema.makeFilter(() => false))) : one
-      ) as typeof ofTill.commands
-      const stricter = Machine.make("till", { ...ofTill, commands }).implement(counting)(handlers)
-      const { log } = yield* logged(Stream.ignore(replay(stricter, { directory, to: first?.index })))
-      assert.include(log, `the schema refuses the command of entry ${first?.index}`)
-      yield* assertFails(replay(stricter, { directory }), "Differs", /than the servers did/)
+      const source = yield* Sources.ofArchive(yield* recording, {})
+      const content = SessionContent.withLevel(source.content, { level: 8, index: 1 })
+      const stricter = Machine.make("shop", proceduresUpTo(3)).implement(empty)(handlersWith({}))
+      const { log, steps } = yield* logged(stepsOf({ ...source, content, checks: [] }, stricter))
+      assert.lengthOf(steps, 3)
+      assert.include(log, `the schema refuses the command of entry ${source.last}`)
     }))
 })

@@ -52,7 +52,7 @@ export const issue = (node: Service, to: string): Effect.Effect<Record<string, s
     return headerOf(id, pass)
   })
 
-/** The route at which other servers ask about a pass. It needs no token, and tells only yes or no. */
+/** Tells another server whether a pass is from this one. The route needs no token. */
 export const route = (node: Service, urlOf: UrlOf) =>
   HttpRouter.add("GET", passPath, ({ headers }) =>
     Effect.map(node.status, ({ configuration, id }) => {

@@ -15,7 +15,7 @@ export const memberPath = "/rpc/member"
 
 export const memberHeader = "titan-member"
 
-/** A server asks here whether the pass in `passHeader` is from this process (`ProgramPasses.ts`). */
+/** A server asks here about the pass in the header `passHeader` (`ProgramPasses.ts`). */
 export const passPath = "/rpc/pass"
 
 export const passHeader = "titan-pass"

@@ -26,7 +26,7 @@ interface Applied {
   readonly runs: ReadonlyArray<Run>
 }
 
-/** A search for modified states may encode so many bytes at first, and so many more for each entry. */
+/** The search for modified states may encode so many bytes at first, and more for each entry. */
 const watchBytesFirst = 4 << 20
 const watchBytesPerEntry = 8
 
@@ -56,7 +56,7 @@ class Traced {
     )
   }
 
-  /** Applies an entry whose states the reader gets. It examines some, the fewer the larger they are. */
+  /** Applies an entry whose states the reader gets. Large states are examined less often. */
   applyShown(entry: Committed): Effect.Effect<Applied> {
     if ((this.#watchBytes += watchBytesPerEntry) < 0) return this.apply(entry)
     const { definition: { content }, held: { state } } = this.running.current

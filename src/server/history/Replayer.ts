@@ -102,8 +102,8 @@ const isDifference = (cause: Cause.Cause<Failure>): boolean =>
   cause.reasons.some((one) => Cause.isFailReason(one) && one.error.reason === "Differs")
 
 /**
- * Returns a function that runs the second copy as far as a task needs. A damaged object or a missing
- * version contradicts no earlier step, so that failure waits until the reader gets there.
+ * Returns a function that runs the second copy as far as a task needs. A damaged object or a
+ * missing version contradicts no earlier step, so that failure waits until the reader gets there.
  */
 const verifiedFor = Effect.fnUntraced(function*(source: Source, options: Options) {
   const pull = yield* Stream.toPull(Stream.unwrap(verifying(source, options)))

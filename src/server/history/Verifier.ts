@@ -82,7 +82,7 @@ interface Kept extends Pick<RunningVersion, "history" | "keys"> {
   readonly states: Checksums.Checksums
   readonly sessions: string
   readonly answers: ReadonlyMap<string, Uint8Array>
-  /** By session and number, or by key. A key may expire and return, and then the later run counts. */
+  /** By session and number, or by key. If a key expires and returns, the later run counts. */
   readonly compared: Map<string, { readonly index: LogIndex; readonly isSame: boolean }>
 }
 

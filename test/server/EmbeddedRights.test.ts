@@ -138,7 +138,7 @@ describe("a server's program", { tags: "slow" }, () => {
       for (const header of [`${follower.id} guess`, follower.id, "", "%", "n9 a b"]) {
         assert.strictEqual(yield* statusFor(urlOf(leader.id), { [passHeader]: header }), 401)
       }
-      // The dashboard and the etcd port call the leader so, even on a server that has no tokens yet.
+      // The dashboard and the etcd port call the leader so, even if their server has no tokens.
       const cluster = { id: follower.id, url: urlOf(follower.id), urls: new Map(Object.entries(peers)), begins: {} }
       const ofCaller = EmbeddedClient.ofCaller(cluster as never, { tls: undefined, tokens: undefined }, urlOf, token)
       const caller = yield* counterOf(Layer.provide(ofCaller, Layer.succeed(RaftNode, follower.node)))
