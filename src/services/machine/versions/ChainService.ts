@@ -36,6 +36,16 @@ const clockOf = (running: RunningVersion, usesTime: boolean): MachineClock => ({
   sampleDue: (timeMs) => running.current.timers.sampleDue(timeMs)
 })
 
+const idleTimers = "the state machine has waiting timers, which never fire without usesTime. "
+  + "Give it usesTime: true again, and keep that until all timers have fired or are cancelled"
+
+/** A released program may have such timers, so it must still start. */
+const warningOfTimers = (running: RunningVersion): Service["restore"] => (content) =>
+  Effect.tap(running.restore(content), () => {
+    const timers = running.current.timers.size
+    return timers === 0 ? Effect.void : Effect.annotateLogs(Effect.logWarning(idleTimers), { timers })
+  })
+
 const purityOf = (running: RunningVersion): NonNullable<NodeHooks["purity"]> => {
   const mayBeImpure = running.all.some(({ definition: { schemas } }) =>
     !isJsonText(schemas.state) && hasOwnCode(schemas.command)
@@ -174,7 +184,7 @@ export const make = (chain: Chain, running: RunningVersion = new RunningVersion(
         history.renumber(renumbering)
       }),
     snapshot: running.snapshot,
-    restore: running.restore,
+    restore: usesTime ? running.restore : warningOfTimers(running),
     ...(usesTime && { limits: () => running.current.timers.limits() }),
     ...(levels && { levels }),
     ...admissionOf(running, hasEvents),

@@ -2,6 +2,7 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as Logger from "effect/Logger"
 import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
@@ -169,4 +170,25 @@ it("a snapshot has the released bytes for timers at any time", () => {
   finish(timers.replace(0, all))
   const released = Schema.Array(Schema.Struct({ name: Schema.String, atMs: Schema.Finite, command: Schema.Uint8Array }))
   assert.deepStrictEqual([...timers.capture()][1], StateMachine.codec(released).encode(all))
+})
+
+it.effect("a program that has dropped usesTime warns of the timers in its snapshot", () => {
+  const lines: Array<unknown> = []
+  const logger = Logger.layer([Logger.make(({ message }) => lines.push(message))])
+  const schemas = { command: Schema.Int, result: Schema.Int, query: Schema.Void, answer: Schema.Int, state: Schema.Int }
+  const common = { ...schemas, initial: 0, respond: (state: number) => state }
+  const timed = StateMachine.make({
+    ...common,
+    usesTime: true,
+    apply: (state, command, { timeMs }) => ({ state, result: 0, timers: { due: { atMs: timeMs + 600_000, command } } })
+  })
+  const untimed = StateMachine.make({ ...common, apply: (state) => ({ state, result: 0 }) })
+  return Effect.gen(function*() {
+    const cluster = yield* TestCluster.TestCluster
+    yield* timed.on(cluster.client).propose(1)
+    yield* cluster.client.takeSnapshots
+    yield* cluster.crash("n1")
+    yield* cluster.restartWith("n1", { stateMachine: untimed.layer })
+    assert.include(lines.join(), "has waiting timers, which never fire")
+  }).pipe(Effect.provide(Layer.provideMerge(TestCluster.layer({ size: 1, stateMachine: timed.layer }), logger)))
 })
