@@ -10,8 +10,8 @@
  * It sends traces if `OTEL_TRACES_EXPORTER=otlp` and `OTEL_EXPORTER_OTLP_ENDPOINT` are set.
  */
 import { NodeHttpServer, NodeRuntime } from "@effect/platform-node"
-import { Config, Effect, Layer } from "effect"
-import { FetchHttpClient, HttpRouter } from "effect/http"
+import { ByteSize, Config, Effect, Layer } from "effect"
+import { FetchHttpClient, HttpIncomingMessage, HttpRouter } from "effect/http"
 import { OtlpSerialization, OtlpTracer } from "effect/observability"
 import { createServer } from "node:http"
 import { Machine, Server } from "titan-raft"
@@ -35,6 +35,8 @@ const TracesLive = OtlpTracer.layerFromConfig({ resource: { serviceName: "wallet
 
 // Layers close from the top, so the API stops while Titan still answers.
 const MainLive = HttpRouter.serve(ApiLive).pipe(
+  // Effect reads a body of any size, and parsing a huge one would block the leader.
+  Layer.provide(Layer.succeed(HttpIncomingMessage.MaxBodySize, ByteSize.mebibytes(1))),
   Layer.provide([HttpLive, WebhookLive]),
   Layer.provideMerge(TitanLive),
   Layer.provide(TracesLive)

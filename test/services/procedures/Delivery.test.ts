@@ -80,6 +80,15 @@ describe.each([true, false])("a consumer of a machine that runs alone: %s", (alo
       }).pipe(inCluster())
   )
 
+  it.effect("gets the events that follow a drop in its batch", () =>
+    Effect.gen(function*() {
+      const got = yield* consume("now", (event) => event === "bad" ? Effect.never : Effect.void)
+      yield* emit("bad")
+      yield* Effect.all([drop, Effect.andThen(Effect.yieldNow, emit("a"))], { concurrency: 2 })
+      yield* TestClock.adjust("1 second")
+      assert.deepStrictEqual(got, ["a"])
+    }).pipe(inCluster()))
+
   it.effect("begins while a member is down, under a leader that has never met it", () =>
     Effect.gen(function*() {
       const cluster = yield* TestCluster.TestCluster
