@@ -149,6 +149,16 @@ export interface Options<Version, C extends Procedure, Q extends Procedure, E, O
   readonly event?: Schema.Codec<E, unknown>
   /** The least time for which the reply to a `primaryKey` answers repetitions. Default 24 hours. */
   readonly keepKeys?: Durations.Input
+  /**
+   * Lets a procedure use the keys of the one that it replaces, as in `{ Charge: "Pay" }`. A call
+   * that has run under either name then doesn't run again. Keep the entry in all later releases.
+   */
+  readonly sharedKeys?: { readonly [Tag in NoInfer<C>["_tag"]]?: string }
+  /**
+   * The procedures whose stored keys this release may stop finding, because it removes them, or
+   * removes or edits their `primaryKey`. A repetition of an earlier call then runs again.
+   */
+  readonly dropKeys?: ReadonlyArray<string>
   /** The version before this one. Clients can then send the commands that it knows. */
   readonly previous?: Previous<Old>
   /** Converts the commands of older clients and waiting timers, if their form has changed. */
@@ -166,6 +176,8 @@ const optionNames: KnownOptions.Names<UntypedOptions> = {
   queries: true,
   event: true,
   keepKeys: true,
+  sharedKeys: true,
+  dropKeys: true,
   levels: true,
   previous: true,
   convert: true,
@@ -173,11 +185,11 @@ const optionNames: KnownOptions.Names<UntypedOptions> = {
 }
 
 const problemOf = (name: string, options: UntypedOptions): string | undefined => {
-  const { commands, keepKeys, previous, queries, version = 1 } = options
+  const { commands, previous, queries, version = 1 } = options
   if (!isNodeId(name)) return `its name needs ${nodeIdRule}`
   if (previous !== undefined && version === 1) return "it has a previous version, so state its own, such as version: 2"
   if ((previous?.name ?? name) !== name) return `its previous version is named ${previous?.name}; keep that name`
-  return Procedures.problem(commands, queries) ?? Keys.problem(queries, keepKeys)
+  return Procedures.problem(commands, queries) ?? Keys.problem(options)
 }
 
 type Shared = Contract<unknown, Procedure, Procedure, unknown>
@@ -210,6 +222,8 @@ const sharedOf = (name: string, options: UntypedOptions): Shared & { readonly co
         event,
         isKnown,
         keepKeys,
+        sharedKeys: { ...options.sharedKeys },
+        dropKeys: [...options.dropKeys ?? []],
         previous,
         version
       } satisfies Record<keyof UntypedOptions, unknown> as UntypedOptions,
@@ -220,8 +234,8 @@ const sharedOf = (name: string, options: UntypedOptions): Shared & { readonly co
 
 type Schemas = Contracts.Options<AnyRequest, AnyReply, AnyRequest, AnyReply>
 
-const schemasOf = ({ commands, event, keepKeys, levels = [], queries, version = 1 }: UntypedOptions): Schemas => ({
-  [KeyedCommands.rule]: Keys.ruleOf(commands, keepKeys),
+const schemasOf = ({ commands, event, levels = [], queries, version = 1, ...keys }: UntypedOptions): Schemas => ({
+  [KeyedCommands.rule]: Keys.ruleOf({ ...keys, commands, queries }),
   command: Procedures.requests(commands.map(Procedures.plain)),
   result: Procedures.replies(commands),
   query: Procedures.requests(queries),

@@ -35,6 +35,8 @@ export const firstLevel = {
   leaderChecks: 9,
   /** Events have ids (`EventIds.ts`), and a consumer's position can lie within an entry. */
   eventPositions: 9,
+  /** The log records how a machine computes its idempotency keys (`KeyRecords.ts`). */
+  keyRecords: 9,
 
   // The key-value store
 

@@ -7,6 +7,8 @@ export interface Server {
   readonly machineVersions: ReadonlyArray<VersionStatus>
 }
 
+const named = (from: number, to: number): string => from === to ? `version ${from}` : `versions ${from} to ${to}`
+
 const lineOf = (machine: string | undefined, servers: ReadonlyArray<Server>): string => {
   const of = ({ machineVersions }: Server) => machineVersions.find((one) => one.machine === machine)
   const all = servers.flatMap((server) => of(server) ?? [])
@@ -14,11 +16,14 @@ const lineOf = (machine: string | undefined, servers: ReadonlyArray<Server>): st
   const oldest = Math.min(...all.map((one) => one.oldest))
   const runs = `${machine ?? "the state machine"} runs version ${running}`
   if (oldest >= running) return runs
-  const old = oldest === running - 1 ? `version ${oldest}` : `versions ${oldest} to ${running - 1}`
+  const old = named(oldest, running - 1)
   const needing = servers.filter((server) => (of(server)?.needed ?? 1) < running).map(({ id }) => id)
-  return needing.length === 0
-    ? `${runs}; ${old} can leave the program`
-    : `${runs}; keep ${old} until there is a newer snapshot on ${needing.join(" ")}`
+  if (needing.length > 0) return `${runs}; keep ${old} until there is a newer snapshot on ${needing.join(" ")}`
+  // A repeated call needs the version of its first reply, to read it.
+  const kept = Math.max(oldest, Math.min(...all.map((one) => one.neededByKeys ?? running)))
+  if (kept === running) return `${runs}; ${old} can leave the program`
+  const leaving = kept === oldest ? "" : `; ${named(oldest, kept - 1)} can leave the program`
+  return `${runs}${leaving}; keep ${named(kept, running - 1)} until the idempotency keys of that time have expired`
 }
 
 /** Returns a line for each machine with upgrades. `servers` must have all members. */

@@ -30,6 +30,7 @@ import { ConsumerOpenings } from "./own-entries/ConsumerOpenings.ts"
 import * as DeliveryLevel from "./own-entries/DeliveryLevel.ts"
 import { refusingForgeries } from "./own-entries/Forgeries.ts"
 import { KeyAging } from "./own-entries/KeyAging.ts"
+import { KeyRecords } from "./own-entries/KeyRecords.ts"
 import { MachineClocks } from "./own-entries/MachineClocks.ts"
 import { MachineOpenings } from "./own-entries/MachineOpenings.ts"
 import { OwnEntries } from "./own-entries/OwnEntries.ts"
@@ -114,6 +115,10 @@ const sourcesOf = (base: MainLoops, { levels, memory, schemas, timelines, upgrad
     const keys = one.machine.nodeHooks?.delivery?.keys
     return keys === undefined ? [] : [new KeyAging({ hosted: one, keys, clock, isFrozen })]
   })
+  const records = hosted.all.flatMap((one) => {
+    const delivery = one.machine.nodeHooks?.delivery
+    return delivery === undefined ? [] : [new KeyRecords({ hosted: one, delivery, levels, transport, isFrozen })]
+  })
   const declarations = new SchemaDeclarations({ ...base, hold, schemas })
   const openings = new MachineOpenings({ machine, transport, hold, isDeclaring: declarations.isDeclaring })
   const refusals = [DeliveryLevel.make(base, levels), refusingForgeries(hosted)]
@@ -123,7 +128,17 @@ const sourcesOf = (base: MainLoops, { levels, memory, schemas, timelines, upgrad
     delivery.consumers.local.onAdded = () => base.offer(ticked)
     return [new ConsumerOpenings({ hosted: one, delivery, levels, transport, isFrozen })]
   })
-  const sources = [timelines, openings, declarations, ...consumers, clocks, ...agings, ...refusals, ...upgrades.sources]
+  const sources = [
+    timelines,
+    openings,
+    declarations,
+    ...consumers,
+    clocks,
+    ...agings,
+    ...records,
+    ...refusals,
+    ...upgrades.sources
+  ]
   return { clocks, agings, sources }
 }
 

@@ -8,6 +8,7 @@ import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
 import type { LogIndex } from "../../domain/Entry.ts"
 import { anywhere } from "../client/NearbyReads.ts"
+import * as FilledFields from "../machine/keys/FilledFields.ts"
 import type { Access, Emitted, EventOptions, Positioned, ReadOptions, Subscriptions } from "../StateMachine.ts"
 import { IsInHandler } from "./HandlerCommands.ts"
 import { MachineError, type Original, wrap } from "./MachineError.ts"
@@ -85,7 +86,9 @@ const methods = <A>(
     const call = (payload: object | void, options?: ReadOptions): A => send({ ...payload, _tag }, outcomes, options)
     if (construct === undefined) return [_tag, call]
     const constructing = (payload?: object, options?: ReadOptions, origin?: symbol): A =>
-      origin === received ? call(payload) : unwrap(Effect.map(construct(payload), (made) => call(made, options)))
+      origin === received
+        ? send(FilledFields.tagged(FilledFields.received(payload), _tag), outcomes)
+        : unwrap(Effect.map(construct(payload), (made) => send(FilledFields.tagged(made, _tag), outcomes, options)))
     return [_tag, constructing]
   }))
 

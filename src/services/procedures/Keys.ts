@@ -9,17 +9,43 @@ const defaultKeep: Durations.Input = "24 hours"
 
 const secondsOf = (keep: Durations.Input = defaultKeep): number => Durations.toMs(keep) / 1000
 
-export const problem = (queries: ReadonlyArray<Procedure>, keep: Durations.Input | undefined): string | undefined => {
+interface Options {
+  readonly commands: ReadonlyArray<Procedure>
+  readonly queries: ReadonlyArray<Procedure>
+  readonly keepKeys?: Durations.Input | undefined
+  readonly sharedKeys?: { readonly [tag: string]: string | undefined } | undefined
+  readonly dropKeys?: ReadonlyArray<string> | undefined
+}
+
+const sharingProblem = ({ commands, sharedKeys = {} }: Options): string | undefined => {
+  for (const [tag, first] of Object.entries(sharedKeys)) {
+    if (first === undefined) continue
+    if (!commands.some((one) => one._tag === tag && hasKey(one))) {
+      return `sharedKeys names ${tag}, which is no command with a primaryKey; write { NewName: "OldName" }`
+    }
+    if (typeof first !== "string" || Object.hasOwn(sharedKeys, first)) {
+      return `sharedKeys must give ${tag} the first name of its procedure, as in { ${tag}: "OldName" }`
+    }
+  }
+  return undefined
+}
+
+export const problem = (options: Options): string | undefined => {
+  const { dropKeys = [], keepKeys: keep, queries } = options
+  if (!Array.isArray(dropKeys) || dropKeys.some((tag) => typeof tag !== "string")) {
+    return "dropKeys must list the names of procedures, such as [\"Pay\"]"
+  }
   const query = queries.find(hasKey)
   if (query !== undefined) {
     return `the query ${query._tag} has a primaryKey; remove it, because a query is safe to repeat`
   }
   return secondsOf(keep) >= 1 && secondsOf(keep) <= keepSecondsMax
-    ? undefined
+    ? sharingProblem(options)
     : "keepKeys must be a time from a second to 136 years, such as \"24 hours\""
 }
 
-export const ruleOf = (commands: ReadonlyArray<Procedure>, keep: Durations.Input | undefined): KeyRule => {
+export const ruleOf = ({ commands, dropKeys = [], keepKeys: keep, sharedKeys = {} }: Options): KeyRule => {
+  const firstNames = new Map(Object.entries(sharedKeys))
   const methods = new Map<string, () => unknown>(
     commands.filter(hasKey).map(({ _tag, payloadSchema }) => [_tag, Object(payloadSchema).prototype[PrimaryKey.symbol]])
   )
@@ -31,10 +57,11 @@ export const ruleOf = (commands: ReadonlyArray<Procedure>, keep: Durations.Input
     if (typeof key !== "string" || key === "") {
       throw new Error(`primaryKey of ${_tag} must return text that is not empty`)
     }
-    return JSON.stringify([_tag, key])
+    return JSON.stringify([firstNames.get(_tag) ?? _tag, key])
   }
   return {
     keepSeconds: Math.ceil(secondsOf(keep)),
+    dropped: dropKeys,
     tags: new Set(methods.keys()),
     keyOf: methods.size === 0 ? undefined : keyOf
   }

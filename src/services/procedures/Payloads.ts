@@ -8,6 +8,7 @@ import type * as SchemaAST from "effect/SchemaAST"
 import * as SchemaIssue from "effect/SchemaIssue"
 import { describe, Malformed } from "../machine/encoding/Reply.ts"
 import { allParts } from "../machine/encoding/SchemaLayout.ts"
+import * as FilledFields from "../machine/keys/FilledFields.ts"
 import { type MachineError, wrap } from "./MachineError.ts"
 import { countedTag, type Procedure, requestOf } from "./Procedures.ts"
 
@@ -32,10 +33,13 @@ export const constructorOf = (procedure: Procedure): Constructor | undefined => 
   const { ast } = payloadSchema
   if (ast.checks === undefined && !allParts(ast).some(isConstructed)) return undefined
   const isRequest = ast.checks && Schema.is(requestOf(procedure))
+  const hasDefaults = allParts(ast).some(FilledFields.defaultOf)
+  const noted = (given: object | undefined, made: object | void): object | void =>
+    hasDefaults ? FilledFields.noted(made, FilledFields.find(ast, given, made)) : made
   const construct = (payload: object | undefined): Effect.Effect<object | void | typeof hasCountedTag, unknown> =>
     Effect.map(
       Effect.suspend(() => payloadSchema.makeEffect({ ...payload })),
-      (made) => isRequest?.({ ...made, _tag }) === false ? hasCountedTag : made
+      (made) => isRequest?.({ ...made, _tag }) === false ? hasCountedTag : noted(payload, made)
     )
   const finish = (exit: Exit.Exit<object | void | typeof hasCountedTag, unknown>): ReturnType<Constructor> => {
     if (Exit.isSuccess(exit)) {

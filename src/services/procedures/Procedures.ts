@@ -15,6 +15,8 @@ import * as RpcSchema from "effect/rpc/RpcSchema"
 import * as Schema from "effect/Schema"
 import type * as SchemaAST from "effect/SchemaAST"
 import * as SchemaGetter from "effect/SchemaGetter"
+import { allParts } from "../machine/encoding/SchemaLayout.ts"
+import * as FilledFields from "../machine/keys/FilledFields.ts"
 
 /**
  * A result of `Rpc.make` whose payload has fields or is absent, and whose schemas need no service.
@@ -93,20 +95,40 @@ export const replies = (all: ReadonlyArray<Procedure>): Schema.Codec<AnyReply, u
   Schema.Union(all.flatMap(repliesOf))
 
 /**
- * Pairs the payload of a command with its version, for RPC. A browser tells no version, so a
+ * Pairs the payload of a command with its version. A browser tells no version, so a
  * server would otherwise take an old command without its conversion. An old server refuses the
  * pair, whereas it would ignore a further field.
  */
-export const marked = (procedure: Procedure, version: number | undefined): Procedure => {
-  if (version === undefined) return procedure
-  const { payloadSchema } = plain(procedure)
-  const pair = Schema.Tuple([Schema.Literal(version), payloadSchema]).pipe(
+const paired = (payloadSchema: Procedure["payloadSchema"], version: number): Procedure["payloadSchema"] =>
+  Schema.Tuple([Schema.Literal(version), payloadSchema]).pipe(
     Schema.decodeTo(Schema.toType(payloadSchema), {
       decode: SchemaGetter.transform(([, payload]) => payload),
       encode: SchemaGetter.transform((payload) => [version, payload] as const)
     })
   )
-  return (procedure as unknown as Rpc.Rpc<string>).setPayload(pair)
+
+/**
+ * Returns a command as RPC sends it. `RpcClient` fills the defaults, such as a new id for each
+ * click. So a keyed payload names those fields, or its repetition would count as another payload.
+ * An old server ignores that list.
+ */
+export const marked = (procedure: Procedure, version: number | undefined): Procedure => {
+  const { payloadSchema } = plain(procedure)
+  const withPayload = (schema: Procedure["payloadSchema"]): Procedure =>
+    (procedure as unknown as Rpc.Rpc<string>).setPayload(schema)
+  if (!hasKey(procedure) || !isStruct(payloadSchema) || !allParts(payloadSchema.ast).some(FilledFields.defaultOf)) {
+    return version === undefined ? procedure : withPayload(paired(payloadSchema, version))
+  }
+  const list = { [FilledFields.listName]: Schema.optionalKey(Schema.Array(Schema.String)) }
+  // A check of the whole payload might count the list. `make` and the server's client run it.
+  const listing = Schema.Struct({ ...payloadSchema.fields, ...list })
+  const make = (given: object): object => {
+    const made = payloadSchema.make(given)
+    const filled = FilledFields.find(payloadSchema.ast, given, made)
+    return filled.length === 0 ? made : { ...made, [FilledFields.listName]: filled }
+  }
+  const sent = version === undefined ? listing : paired(listing, version)
+  return withPayload(Object.defineProperty(sent, "make", { value: make, enumerable: true }))
 }
 
 /** Servers can't check without the tag, because they would read a log unlike earlier releases. */

@@ -4,6 +4,8 @@
  */
 import * as Arr from "effect/Array"
 import { describe } from "../../services/machine/encoding/Reply.ts"
+import * as KeyedCommands from "../../services/machine/keys/KeyedCommands.ts"
+import * as KeyedTimers from "../../services/machine/keys/KeyedTimers.ts"
 import { latestEncodings } from "../../services/machine/state/LevelRules.ts"
 import { inexact, type Survey, surveying } from "../../services/machine/state/StateContent.ts"
 import { type Definition, definitionsOf } from "../../services/machine/typed/Definition.ts"
@@ -78,6 +80,7 @@ const watching = <S, C, R, Q, A>(
   note: Note
 ): Reducer<S, C, R, Q, A> => {
   const { isFullFor, schemas, usesTime } = definition
+  const keyedTags = schemas[KeyedCommands.rule]?.tags ?? new Set()
   const inspect = inspectorOf(definition, note)
   return {
     ...reducer,
@@ -94,6 +97,7 @@ const watching = <S, C, R, Q, A>(
       )
       if (schemas.event === undefined && (next.events?.length ?? 0) > 0) blame("events", problems.events)
       if (!usesTime && next.timers !== undefined) blame("timers", problems.timers)
+      for (const problem of KeyedTimers.problemsOf(next.timers ?? {}, keyedTags)) note(problem, () => problem)
       inspect(before, command, next.state)
       return next
     }

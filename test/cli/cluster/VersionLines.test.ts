@@ -14,3 +14,13 @@ it("lets a version leave only when every server has said that it needs it no mor
     "ledger runs version 2; version 1 can leave the program"
   ])
 })
+
+it("keeps the versions that have given the replies to stored keys", () => {
+  const lineWith = (running: number, neededByKeys: number) =>
+    versionLines([{
+      id: "n1",
+      machineVersions: [{ running, oldest: 1, newest: running, needed: running, neededByKeys, waitsFor: [] }]
+    }]).join()
+  assert.match(lineWith(2, 1), /runs version 2; keep version 1 until the idempotency keys/)
+  assert.match(lineWith(3, 2), /version 1 can leave the program; keep version 2 until the idempotency keys/)
+})

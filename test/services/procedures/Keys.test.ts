@@ -1,7 +1,6 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import * as Logger from "effect/Logger"
 import * as Result from "effect/Result"
 import * as Rpc from "effect/rpc/Rpc"
 import * as RpcTest from "effect/rpc/RpcTest"
@@ -158,20 +157,6 @@ describe("an idempotency key", () => {
       })
       assert.match((yield* Effect.flip(browser.Pay({ ...a, cents: 1 }))).message, /another payload has run already/)
     }).pipe(served))
-
-  it.effect("makes servers warn of a client whose definition lacks it", () => {
-    const lines: Array<unknown> = []
-    const Pay = Rpc.make("Pay", { payload: payment, success: Schema.Int, error: Short })
-    return Effect.gen(function*() {
-      yield* (yield* Till.client).Pay(a)
-      assert.notInclude(lines.join(), "no idempotency key")
-      yield* (yield* clientOf(Machine.make("till", { commands: [Pay], queries: [Total] }))).Pay(a)
-      assert.include(lines.join(), "no idempotency key")
-    }).pipe(
-      served,
-      Effect.provideService(Logger.CurrentLoggers, new Set([Logger.make(({ message }) => lines.push(message))]))
-    )
-  })
 
   it.effect("must not be empty", () =>
     Effect.gen(function*() {

@@ -6,6 +6,7 @@ import * as Schema from "effect/Schema"
 import * as SchemaAST from "effect/SchemaAST"
 import { withoutOutcome } from "../../../services/errors/OutcomePrefix.ts"
 import * as LongNumbers from "../../../services/machine/encoding/LongNumbers.ts"
+import * as FilledFields from "../../../services/machine/keys/FilledFields.ts"
 import { constructorOf } from "../../../services/procedures/Payloads.ts"
 import {
   type AnyReply,
@@ -93,7 +94,7 @@ const decoderOf = (procedure: Procedure, payload: AnySchema | undefined): Proced
       construct(Object(decoded)),
       ({ message }) => new Errors.BadRequest({ message: withoutOutcome(message) })
     )
-    return { ...made, _tag }
+    return FilledFields.tagged(made, _tag)
   })
 }
 

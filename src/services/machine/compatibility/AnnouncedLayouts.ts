@@ -12,6 +12,7 @@ import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import * as Version from "effect/Version"
 import * as CheckPlaces from "../encoding/CheckPlaces.ts"
+import type { KeyRecord } from "../encoding/KeyEntries.ts"
 import { SchemaLayout } from "../encoding/SchemaLayout.ts"
 import { jsonBytes } from "../encoding/SchemaNotes.ts"
 import { hostedBy } from "../interface/HostedMachines.ts"
@@ -77,6 +78,12 @@ export const isWrapped = ({ machine }: Hosted): boolean => machine.format?.check
 /** A server announces this name if its program keeps the events of a version. */
 export const eventsName = (name: string, version: number): string => `titan/events/${name}/${version}`
 
+/** A server announces this name if its program computes idempotency keys as the record says. */
+export const keysName = (name: string, { marks, version }: KeyRecord): string => {
+  const hash = process.getBuiltinModule("node:crypto").hash("sha256", JSON.stringify(marks), "base64url")
+  return `titan/keys/${name}/${version}/${hash.slice(0, 16)}`
+}
+
 const namesOfChecks = (hosted: Hosted): ReadonlyArray<string> =>
   (hosted.machine.nodeHooks?.versionSchemas?.all ?? []).map(({ version }) => {
     const checks = { effect: Version.getCurrentVersion(), places: placesOf(hosted, version) ?? {} }
@@ -89,6 +96,8 @@ export const of = (machine: Service): Announcement => {
   for (const one of hostedBy(machine).all) {
     for (const { schemas, version } of one.machine.nodeHooks?.versionSchemas?.all ?? []) {
       if (schemas.event !== undefined) announcement[eventsName(one.name, version)] = 1
+      const record = one.machine.nodeHooks?.delivery?.keyRecordOf(version)
+      if (record !== undefined) announcement[keysName(one.name, record)] = 1
     }
     const { newest = 1, oldest = 1 } = one.machine.nodeHooks?.versions ?? {}
     for (let version = newest; version >= oldest; version--) {

@@ -24,6 +24,7 @@ import type { Format } from "../interface/Extensions.ts"
 import type { StateMachine } from "../interface/MachineService.ts"
 import * as CommandGuard from "./CommandGuard.ts"
 import * as CommandLevels from "./CommandLevels.ts"
+import * as NeededKeys from "./NeededKeys.ts"
 import * as NeededVersions from "./NeededVersions.ts"
 import { keepState, refused, type Restore, restoring } from "./StateRestoring.ts"
 
@@ -135,6 +136,7 @@ const openNamed = Effect.fnUntraced(function*<A>(
   const restored = yield* refusing(restore(machine))
   if (machines === undefined) return { recovered, restored }
   yield* NeededVersions.check(machine, recovered)
+  yield* NeededKeys.check(machine, recovered)
   const { entries, snapshot: { last } } = recovered
   const levels = levelsOf(recovered)
   const unapplied = entries.flatMap((entry) => {
@@ -284,6 +286,7 @@ export const open = Effect.fnUntraced(function*<A>(
   const restored = yield* refusing(restoring(machine, format, restore, lost))
   // The restored state tells the version of the first commands, and their check may need it.
   yield* NeededVersions.check(machine, recovered)
+  yield* NeededKeys.check(machine, recovered)
   const problem = yield* reader.checkStored(unappliedIn(recovered, known, machineNotes !== undefined, reader))
   if (problem !== undefined) {
     return yield* refused(`this program's schema of commands does not fit the log: ${problem}`, keepCommands)

@@ -6,6 +6,7 @@
  * reply = 0 · encoded value | 1 · optional reason (the request is unreadable) | 2 · message, UTF-8, padded with zeros   (the request failed)
  *       | "\u0003too new" · JSON of `TooNew`
  * keyed = reply | 7 · version u16 · the first reply to the key | 8 (the key had another payload)
+ *       | 8 · 1 (the leader can't compare the payloads; clients before 0.7.0 read it as 8)
  * ```
  *
  * Clients that don't know the last two forms of `reply` treat them as the second, which has the
@@ -124,6 +125,11 @@ export const repeatedIn = (bytes: Uint8Array): Repeated | undefined =>
 const keyReusedMark = 8
 
 export const keyReused: Uint8Array = Uint8Array.of(keyReusedMark)
+
+export const isKeyReused = (reply: Uint8Array): boolean => reply[0] === keyReusedMark
+
+/** Only a leader gives it, because it depends on the versions in its program. */
+export const keyKnown: Uint8Array = Uint8Array.of(keyReusedMark, 1)
 
 const keyReusedText = "a command with this key and another payload has run already; "
   + "repeat that payload to get its reply. With a new key, the command would run a second time"

@@ -31,8 +31,16 @@ export interface VersionSchemas {
   readonly convert: (command: Uint8Array, from: number, to: number) => Uint8Array
 }
 
+/** A command for the log, and a function that completes its reply. */
+export interface Matched {
+  readonly command: Uint8Array
+  readonly finish?: ((reply: Uint8Array) => Uint8Array) | undefined
+}
+
 export interface ServedSchemas extends VersionSchemas {
   readonly running: () => number
+  /** Returns a command of the running version with its stored key, unless it needs no change. */
+  readonly matchKey?: ((command: Uint8Array) => Matched | undefined) | undefined
 }
 
 /** The members of a machine that decide how its requests are checked. */

@@ -70,6 +70,12 @@ const resultUnreadable = (problem: string): OutcomeUnknown =>
     value: `unknown: the command has run, so don't send it again, but ${problem}`
   })
 
+const keyKnown = <A>(): Effect.Effect<A, OutcomeUnknown> =>
+  Effect.fail(resultUnreadable(
+    "its first call with this key had another procedure or an earlier version, so neither its payload nor its "
+      + "result fits this call. Read the outcome with a query"
+  ))
+
 /**
  * Says why a leader that has found the machine can't read a command. The client does that, because
  * a leader can't name a mark that its program doesn't know.
@@ -168,6 +174,7 @@ export class LayoutNegotiation {
         if (!Reply.isUnreadable(reply)) {
           const running = noticed ? this.#learn("command", noticed.layouts) : expected
           if (reply[0] === Reply.unreadable[0]) return onReply(explained(command, reply))
+          if (Reply.isKeyReused(reply) && reply.length > 1) return keyKnown<A>() as Effect.Effect<A, E>
           const repeated = Reply.repeatedIn(reply)
           // Every node and client has `OutcomeUnknown` among its errors.
           if (repeated !== undefined) return this.#repeated(running, repeated, onReply) as Effect.Effect<A, E>

@@ -72,6 +72,11 @@ const checkName = (
   if (offer.unknown.has(_tag)) throw new Error(`it has become ${_tag}, whose result the client cannot read`)
 }
 
+const joined = ({ command, finish }: Layouts.Matched, { finish: last }: Translated): Translated => ({
+  command,
+  finish: finish && last ? (reply) => last(finish(reply)) : finish ?? last
+})
+
 type Messages = Stream.Stream<Uint8Array, SubscriptionFailed>
 
 export class Translator {
@@ -122,7 +127,7 @@ export class Translator {
       namedRole(
         rules,
         kind,
-        kind === "command" ? this.command(bytes, bytes, versionSchema).command : Envelope.strip(bytes)
+        kind === "command" ? this.#converted(bytes, bytes, versionSchema).command : Envelope.strip(bytes)
       )
     )
   }
@@ -138,7 +143,16 @@ export class Translator {
     )
   }
 
-  command(bytes: Uint8Array, head: Uint8Array = bytes, running: Layouts.VersionSchema = this.#running): Translated {
+  command(bytes: Uint8Array, head: Uint8Array = bytes): Translated {
+    const translated = this.#converted(bytes, head, this.#running)
+    const { matchKey } = this.#versionSchemas
+    // Only a wrapper knows what a packed command contains.
+    if (matchKey === undefined || translated.refusal !== undefined || !this.#seesClientBytes.command) return translated
+    const matched = matchKey(translated.command)
+    return matched === undefined ? translated : joined(matched, translated)
+  }
+
+  #converted(bytes: Uint8Array, head: Uint8Array, running: Layouts.VersionSchema): Translated {
     const client = Envelope.versionOf(head)
     const sent = Envelope.strip(bytes)
     if (ConsumerEntries.isMarked(sent)) return { command: sent }

@@ -14,6 +14,7 @@ export interface Rules {
   readonly hasVersions: boolean
   readonly checksReplays: boolean
   readonly hasKeys: boolean
+  readonly hasKeyRecords: boolean
   readonly hasConsumers: boolean
   readonly hasEventPositions: boolean
   readonly encodings: Encodings
@@ -43,6 +44,7 @@ export const rulesAt = (level: number): Rules => ({
   hasVersions: level >= firstLevel.machineVersions,
   checksReplays: level >= firstLevel.checkedReplays,
   hasKeys: level >= firstLevel.idempotencyKeys,
+  hasKeyRecords: level >= firstLevel.keyRecords,
   hasConsumers: level >= firstLevel.consumers,
   hasEventPositions: level >= firstLevel.eventPositions,
   encodings: encodingsAt(level)

@@ -15,6 +15,7 @@ import type { Applied, Codecs, Reducer } from "../encoding/TypedForms.ts"
 import { isFramed } from "../encoding/ValueCodec.ts"
 import type { Change } from "../interface/Extensions.ts"
 import type { Committed } from "../interface/Requests.ts"
+import * as KeyedTimers from "../keys/KeyedTimers.ts"
 import type { KeyTable } from "../keys/KeyTable.ts"
 import { type Rules, rulesAt } from "../state/LevelRules.ts"
 import type { Observer } from "../state/StateContent.ts"
@@ -76,7 +77,7 @@ const warnings = {
   timers: "the state machine sets timers, which never fire: give it usesTime: true",
   events: "the state machine returns events, which reach no subscriber: give it the schema event",
   keys: "a command has no idempotency key, although its procedure has a primaryKey, so a repetition applies again: "
-    + "give every client this definition. Commands from before that release are harmless"
+    + "give every client and server this definition. Commands from before that release are harmless"
 }
 
 /** One run of a handler, for replays. */
@@ -196,6 +197,9 @@ export class CommandRunner<S, C, R> {
       if (next.timers !== undefined && !usesTime) this.#warnings.add(warnings.timers)
       // This is the last step that may throw, and it then changes nothing.
       if (next.timers !== undefined && usesTime) timers.change(next.timers)
+      if (next.timers !== undefined && usesTime && keyedTags?.size) {
+        for (const problem of KeyedTimers.problemsOf(next.timers, keyedTags)) this.#warnings.add(problem)
+      }
       if (events !== undefined) history.add(events, this.rules.hasEventPositions ? term : 0)
       this.state = next.state
       this.results?.add(index, reply)
@@ -231,13 +235,18 @@ export class CommandRunner<S, C, R> {
   #applyMarked(committed: Committed, failures: Array<Failure>): Uint8Array {
     const { command } = committed
     const { consumers, keys, version } = this.#parts
-    const { hasConsumers, hasKeys, hasTimersAndEvents } = this.rules
+    const { hasConsumers, hasKeyRecords, hasKeys, hasTimersAndEvents } = this.rules
     const execute = (): Uint8Array => this.#execute(command, committed, failures)
     if (KeyEntries.isKeyed(command)) return hasKeys ? keys.answer(command, version, execute) : Reply.unreadable
     const timeMs = hasTimersAndEvents ? TimeEntries.decode(command) : undefined
     if (timeMs !== undefined) return this.#applyTime(timeMs, committed, failures)
     const entry = hasConsumers ? ConsumerEntries.decode(command) : undefined
     if (entry !== undefined) return consumers.apply(entry, this.rules.hasEventPositions)
+    const record = hasKeyRecords ? KeyEntries.recordIn(command) : undefined
+    if (record !== undefined) {
+      keys.record = record
+      return done
+    }
     const elapsedMs = hasKeys ? KeyEntries.elapsedIn(command) : undefined
     if (elapsedMs === undefined) return execute()
     keys.age(elapsedMs)

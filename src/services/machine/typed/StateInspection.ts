@@ -17,6 +17,8 @@ export const make = ({ codecs, schemas }: Definition, held: { readonly state: un
   command: (bytes) => {
     const timeMs = TimeEntries.decode(bytes)
     if (timeMs !== undefined) return { timeMs }
+    const keyRecord = KeyEntries.recordIn(bytes)
+    if (keyRecord !== undefined) return { keyRecord }
     if (KeyEntries.isAging(bytes)) return { keysAgeByMs: KeyEntries.elapsedIn(bytes) }
     if (ConsumerEntries.isMarked(bytes)) return { consumer: ConsumerEntries.decode(bytes) }
     return encoderOf(schemas.command)(codecs.command.decode(bytes))

@@ -15,6 +15,8 @@ import type { Delivery, NodeHooks } from "../interface/NodeHooks.ts"
 import * as PromptQueries from "../interface/PromptQueries.ts"
 import type { StateHashing } from "../interface/StateHashing.ts"
 import type { UpgradeHooks } from "../interface/UpgradeHooks.ts"
+import type { ServedSchemas } from "../interface/VersionSchemas.ts"
+import * as KeyedCommands from "../keys/KeyedCommands.ts"
 import { initialBytesMax } from "../Limits.ts"
 import { acceptsAll } from "../requests/LayoutCheck.ts"
 import { rulesAt } from "../state/LevelRules.ts"
@@ -24,6 +26,8 @@ import * as ServedSubscriptions from "../subscriptions/ServedSubscriptions.ts"
 import { versionSchemasOf } from "../typed/Contract.ts"
 import type { Chain } from "../typed/Definition.ts"
 import { ResultSum } from "../typed/ResultSum.ts"
+import * as KeyChanges from "./KeyChanges.ts"
+import { KeyMatching } from "./KeyMatching.ts"
 import { RunningVersion } from "./RunningVersion.ts"
 
 /** Another leader would need the same time for a conversion. */
@@ -130,11 +134,30 @@ const memoryOf = (running: RunningVersion): NonNullable<NodeHooks["stateInHeap"]
   demandOf: (command) => needsNoRoom(running, command) ? "None" : "Growth"
 })
 
+const keyRecordsOf = (chain: Chain): Delivery["keyRecordOf"] => {
+  const records = new Map(chain.map((one) => [one.version, KeyChanges.recordOf(one)]))
+  return (version) => records.get(version)
+}
+
+const servedSchemasOf = (running: RunningVersion, chain: Chain): ServedSchemas => {
+  const schemas = versionSchemasOf(chain)
+  const matching = new KeyMatching(chain, schemas.convert, running.keys)
+  const matchKey: ServedSchemas["matchKey"] = (command) =>
+    running.current.held.rules.hasKeys ? matching.match(running.current.definition, command) : undefined
+  const hasKeys = chain.some((one) => one.schemas[KeyedCommands.rule]?.keyOf !== undefined)
+  return { ...schemas, running: () => running.number, ...(hasKeys && { matchKey }) }
+}
+
 const deliveryOf = (running: RunningVersion, chain: Chain): Delivery => {
   const convertsEvents = (): boolean =>
     chain.some(({ conversions, version }) => version > running.number && conversions?.event)
   return {
     keys: running.keys,
+    keyRecordOf: keyRecordsOf(chain),
+    lossOf: (record) => {
+      const own = running.find(record.version)?.definition
+      return own && KeyChanges.lossSince(record, own)
+    },
     consumers: running.consumers,
     convertsEvents,
     switchAwaitedBy: (version) =>
@@ -215,7 +238,7 @@ export const make = (chain: Chain, running: RunningVersion = new RunningVersion(
       delivery: deliveryOf(running, chain),
       purity: purityOf(running),
       versions: versionsOf(running),
-      versionSchemas: { ...versionSchemasOf(chain), running: () => running.number }
+      versionSchemas: servedSchemasOf(running, chain)
     },
     format: {
       ...all[0].format,

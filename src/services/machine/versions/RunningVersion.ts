@@ -19,6 +19,7 @@ import { EventHistory } from "../subscriptions/EventHistory.ts"
 import type { Chain } from "../typed/Definition.ts"
 import { LeaderTrust } from "../typed/LeaderTrust.ts"
 import * as ReducerMachine from "../typed/ReducerMachine.ts"
+import * as KeyChanges from "./KeyChanges.ts"
 import * as VersionConversion from "./VersionConversion.ts"
 
 type Version = ReducerMachine.Version
@@ -114,6 +115,9 @@ export class RunningVersion {
       return yield* Effect.fail(`this program has no upgrade from version ${this.number}`)
     }
     this.discard()
+    // Only the trial protects keys, so that a switch in the log always replays.
+    const lostKeys = this.keys.size === 0 ? undefined : KeyChanges.switchProblem(from.definition, next)
+    if (lostKeys !== undefined) return yield* Effect.fail(lostKeys)
     const timers = yield* VersionConversion.timers(from.definition, next, from.timers.all())
     yield* VersionConversion.tryEvents(next, this.history, this.find(next.version)?.lenient.event)
     const after = yield* VersionConversion.state(from.definition, next, before, encodings)
@@ -152,7 +156,7 @@ export class RunningVersion {
 
   *#restoring(next: Version, state: unknown, { parts, version }: ReducerContent.Head): SlicedWork.Steps<void> {
     yield* next.timers.restore(parts.get(next.timers.name) ?? [])
-    yield* this.keys.restore(parts.get(this.keys.name) ?? [])
+    yield* this.keys.restoreFrom(parts)
     this.consumers.restore(parts.get(this.consumers.name) ?? [])
     yield* this.history.restore(parts.get(this.history.name) ?? [], next.definition.schemas, next.lenient.event)
     this.#enter(next, state, Math.max(version, 1))
@@ -215,7 +219,11 @@ export class RunningVersion {
   readonly snapshot: Service["snapshot"] = Effect.sync(() => {
     const { definition: { content }, held, timers } = this.current
     // Without keys and consumers, the bytes are those of earlier levels.
-    const parts = [timers, this.history, ...[this.consumers, this.keys].filter(({ size }) => size > 0)]
+    const parts = [
+      timers,
+      this.history,
+      ...[this.consumers, this.keys, this.keys.recordPart].filter(({ size }) => size > 0)
+    ]
     if (this.#isMissing) return ReducerContent.write(parts, Stream.empty, notBegun)
     const state = content.write(held.state, held.rules.encodings.snapshot, held.onTree)
     return held.rules.hasTimersAndEvents || this.number > 1 ? ReducerContent.write(parts, state, this.number) : state

@@ -255,6 +255,7 @@ export class UpgradeCoordinator implements Source {
   status(state: NodeState): VersionStatus {
     const { name, versions: { newest, oldest, unnumbered } } = this.machine
     const { phase, version } = this.#round
+    const neededByKeys = this.machine.machine.nodeHooks?.delivery?.keys.oldestVersion ?? version
     return {
       ...(name !== "" && { machine: name }),
       running: version,
@@ -262,6 +263,7 @@ export class UpgradeCoordinator implements Source {
       newest,
       ...(unnumbered !== undefined && { unnumbered }),
       needed: this.#needed,
+      ...(neededByKeys < version && { neededByKeys }),
       waitsFor: this.#isCurrent ? [] : this.#lacking(state, version + 1),
       ...(phase._tag === "Failed" && { failure: phase.problem })
     }

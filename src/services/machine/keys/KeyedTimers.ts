@@ -1,0 +1,20 @@
+/** Finds timers that bypass a key. They can't use one, because `apply` must compute no key. */
+import * as Predicate from "effect/Predicate"
+import type { Applied } from "../encoding/TypedForms.ts"
+import { tagOf } from "./KeyedCommands.ts"
+
+type Changes<C> = NonNullable<Applied<unknown, C, unknown>["timers"]>
+
+const problemOf = (tag: string): string =>
+  `a handler sets a timer with the command ${tag}, but timers ignore its idempotency key. So the timer and a call `
+  + `with the same primaryKey both run. Give the timer a procedure without a primaryKey, and let both handlers `
+  + "check in the state whether the work is done"
+
+/** Never throws, so that it can follow the last step of a command that may fail. */
+export const problemsOf = <C>(changes: Changes<C>, keyedTags: ReadonlySet<string>): ReadonlyArray<string> => {
+  const timers: ReadonlyArray<unknown> = changes instanceof Map ? [...changes.values()] : Object.values(changes ?? {})
+  return timers.flatMap((timer) => {
+    const tag = Predicate.hasProperty(timer, "command") ? tagOf(timer.command) : ""
+    return keyedTags.has(tag) ? [problemOf(tag)] : []
+  })
+}

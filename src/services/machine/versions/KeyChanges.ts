@@ -1,0 +1,122 @@
+/**
+ * Finds the procedures whose stored keys a program would no longer match, because it has renamed
+ * one, or has removed or edited its `primaryKey`. The text of a function changes with its bundler,
+ * so this compares the keys of a sample command instead.
+ */
+import * as Result from "effect/Result"
+import type * as SchemaAST from "effect/SchemaAST"
+import type { KeyRecord } from "../encoding/KeyEntries.ts"
+import { resolved } from "../encoding/SchemaLayout.ts"
+import type { Delivery } from "../interface/NodeHooks.ts"
+import { hashOf } from "../keys/Fingerprints.ts"
+import { rule, tagOf } from "../keys/KeyedCommands.ts"
+import type { Contract } from "../typed/Contract.ts"
+
+const depthMax = 4
+
+const shortHashOf = (text: string): Buffer => Buffer.from(hashOf(text), "latin1").subarray(0, 8)
+
+const isEmpty = ({ _tag }: SchemaAST.AST): boolean => _tag === "Null" || _tag === "Undefined"
+
+/**
+ * Returns a value that depends only on the names and kinds of fields, so that a new check or
+ * literal leaves it alone. The log has hashes of the resulting keys, so it must never change.
+ */
+const sampleOf = (given: SchemaAST.AST, path: string, depth: number): unknown => {
+  const ast = resolved(given)
+  const inner = (part: SchemaAST.AST | undefined, step = ""): unknown =>
+    part === undefined || depth > depthMax ? undefined : sampleOf(part, path + step, step === "" ? depth : depth + 1)
+  switch (ast._tag) {
+    case "Number":
+      return shortHashOf(path).readUInt32BE()
+    case "BigInt":
+      return shortHashOf(path).readBigUInt64BE()
+    case "Boolean":
+      return true
+    case "Objects":
+      return Object.fromEntries(ast.propertySignatures.map(({ name, type }) => [name, inner(type, `.${String(name)}`)]))
+    case "Arrays":
+      return [...ast.elements, ...ast.rest].map((type, i) => inner(type, `.${i}`))
+    case "Union":
+      return inner(ast.types.find((type) => !isEmpty(type)))
+    default:
+      // The only parameter of a class has its fields. The text shows `trim` and a change of case.
+      return ast._tag === "Declaration" && ast.typeParameters[0]?._tag === "Objects"
+        ? inner(ast.typeParameters[0])
+        : ` Sample${path} `
+  }
+}
+
+const tagIn = (ast: SchemaAST.AST): unknown => {
+  const type = ast._tag === "Objects" ? ast.propertySignatures.find(({ name }) => name === "_tag")?.type : undefined
+  return type?._tag === "Literal" ? type.literal : undefined
+}
+
+/** Returns a command of each procedure with a key. */
+const samplesOf = ({ schemas: { command: { ast }, [rule]: keys } }: Contract): ReadonlyArray<object> =>
+  (ast._tag === "Union" ? ast.types : [ast]).flatMap((member) => {
+    const _tag = tagIn(member)
+    return typeof _tag === "string" && keys?.tags.has(_tag) ? [{ ...sampleOf(member, "", 0) as object, _tag }] : []
+  })
+
+/** Is the mark of a `primaryKey` that takes no sample, or gives it a new key each time. */
+const unknown = ""
+
+/** Returns `undefined` for a command without a key. */
+const markOf = ({ schemas }: Contract, command: unknown): string | undefined => {
+  const keyOf = (): string | undefined => schemas[rule]?.keyOf?.(command as never)
+  try {
+    const key = keyOf()
+    return key === keyOf() ? key && shortHashOf(key).toString("base64url") : unknown
+  } catch {
+    return unknown
+  }
+}
+
+/** Returns `undefined` unless the version is a `Machine`. */
+export const recordOf = (contract: Contract): KeyRecord | undefined =>
+  contract.schemas[rule] && {
+    version: contract.version,
+    marks: Object.fromEntries(
+      samplesOf(contract).map((one) => [tagOf(one), markOf(contract, one) ?? unknown] as const)
+        .toSorted(([a], [b]) => a < b ? -1 : 1)
+    )
+  }
+
+/** A procedure that shares the keys of another one has its mark. */
+const isKept = (tag: string, mark: string, next: Contract): boolean => {
+  const marks = recordOf(next)?.marks ?? {}
+  return mark === unknown ? Object.hasOwn(marks, tag) : Object.values(marks).includes(mark)
+}
+
+const notDropped = ({ schemas }: Contract, tags: ReadonlyArray<string>): ReadonlyArray<string> =>
+  tags.filter((tag) => schemas[rule]?.dropped?.includes(tag) !== true)
+
+const harmOf = (tags: ReadonlyArray<string>): string =>
+  `would not find the idempotency keys of ${tags.join(" and ")}, so a repeated call would run again`
+
+const cureFor = (tags: ReadonlyArray<string>): string =>
+  "Keep the procedure and its primaryKey, which setPayload removes. For a new name, give Machine.make "
+  + `sharedKeys: { NewName: "${tags[0]}" }. If no caller repeats an earlier call, give it `
+  + `dropKeys: ${JSON.stringify(tags)} (docs/change-machines.md#idempotency-keys)`
+
+/** Returns the reason why a machine with stored keys must not switch to `next`, if there is one. */
+export const switchProblem = (previous: Contract, next: Contract): string | undefined => {
+  const convert = next.conversions?.command ?? ((old: unknown): unknown => old)
+  const lost = samplesOf(previous).flatMap((sample) => {
+    const tag = tagOf(sample)
+    const before = markOf(previous, sample) ?? unknown
+    // A conversion may refuse a sample, or this procedure.
+    const after = Result.getOrElse(Result.try(() => markOf(next, convert(sample))), () => unknown)
+    const isCompared = before !== unknown && after !== unknown && after !== undefined
+    return (isCompared ? before === after : isKept(tag, before, next)) ? [] : [tag]
+  })
+  const tags = notDropped(next, lost)
+  return tags.length === 0 ? undefined : `version ${next.version} ${harmOf(tags)}. ${cureFor(tags)}`
+}
+
+/** Compares a program's own version with the record of the stored keys. */
+export const lossSince = ({ marks }: KeyRecord, own: Contract): ReturnType<Delivery["lossOf"]> => {
+  const tags = notDropped(own, Object.entries(marks).flatMap(([tag, mark]) => isKept(tag, mark, own) ? [] : [tag]))
+  return tags.length === 0 ? undefined : { harm: harmOf(tags), cure: cureFor(tags) }
+}

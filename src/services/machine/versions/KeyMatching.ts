@@ -1,0 +1,140 @@
+/**
+ * Lets the leader find the stored key of a repetition that comes from another program than the
+ * first call. It rewrites the command before the log, so `apply` computes no key.
+ */
+import * as Equal from "effect/Equal"
+import * as Result from "effect/Result"
+import * as KeyEntries from "../encoding/KeyEntries.ts"
+import { kinds } from "../encoding/plain/Parts.ts"
+import * as Reply from "../encoding/Reply.ts"
+import type { Matched, VersionSchemas } from "../interface/VersionSchemas.ts"
+import { Fingerprints, hashOf } from "../keys/Fingerprints.ts"
+import { rule, tagOf } from "../keys/KeyedCommands.ts"
+import type { Kept, KeyTable } from "../keys/KeyTable.ts"
+import type { Contract, Versions } from "../typed/Contract.ts"
+
+const attempt = <A>(work: () => A): A | undefined => Result.getOrUndefined(Result.try(work))
+
+/** A command as one version has it. */
+interface Form {
+  readonly contract: Contract
+  readonly value: unknown
+  readonly bytes: Uint8Array
+}
+
+/** A client without the key may be of 0.5.0, which knows no reply that is marked as repeated. */
+const unmarking = (version: number) => (reply: Uint8Array): Uint8Array => {
+  const repeated = Reply.repeatedIn(reply)
+  return repeated?.version === version ? repeated.reply : reply
+}
+
+const incomparable = (reply: Uint8Array): Uint8Array => Reply.isKeyReused(reply) ? Reply.keyKnown : reply
+
+/** Returns the hash of the tag of a command without marks (`plain/Parts.ts`). */
+const procedureIn = (command: Uint8Array): number | undefined => {
+  let at = 0
+  while ((command[at] ?? 0) >= 0x80) at++
+  if (command[0] === 0 || command[at + 2] !== kinds.tagged) return undefined
+  let hash = 0
+  for (let i = at + 3; i < at + 7; i++) hash = hash << 8 | (command[i] ?? 0)
+  return hash
+}
+
+export class KeyMatching {
+  readonly #chain: Versions
+  readonly #convert: VersionSchemas["convert"]
+  readonly #keys: KeyTable
+  readonly #fingerprints = new Map<Contract, Fingerprints<unknown>>()
+  /** The latest version in which each procedure has had no key. Its commands need no decoding. */
+  readonly #withoutKey = new Map<number | undefined, Contract>()
+
+  constructor(chain: Versions, convert: VersionSchemas["convert"], keys: KeyTable) {
+    this.#chain = chain
+    this.#convert = convert
+    this.#keys = keys
+  }
+
+  #fingerprintsOf(contract: Contract): Fingerprints<unknown> {
+    const found = this.#fingerprints.get(contract) ??
+      new Fingerprints(contract.schemas.command, contract.codecs.command)
+    this.#fingerprints.set(contract, found)
+    return found
+  }
+
+  /** Returns the command of an earlier version whose conversion gives this one, if it finds any. */
+  #earlier(contract: Contract, running: Form): Form | undefined {
+    const { decode, encode } = contract.codecs.command
+    const { codecs, version } = running.contract
+    return attempt(() => {
+      const value = decode(running.bytes)
+      const bytes = encode(value)
+      const converted = codecs.command.decode(this.#convert(bytes, contract.version, version))
+      return Equal.equals(converted, running.value) ? { contract, value, bytes } : undefined
+    })
+  }
+
+  /** False if the first call may have had a form of this payload that nothing leads back to. */
+  #isComparable({ reply, version }: Kept, forms: ReadonlyArray<Form>, running: Form): boolean {
+    const first = this.#chain.find((one) => one.version === version)
+    const tag = first && attempt(() => tagOf(first.codecs.result.decode(reply.subarray(1))))
+    // Two procedures may share their keys.
+    if (tag?.replace(/\.Failed$/, "") !== tagOf(running.value)) return false
+    return forms.some(({ contract }) => contract === first) ||
+      this.#chain.every((later) =>
+        later.version <= version || later.version > running.contract.version || later.conversions?.command === undefined
+      )
+  }
+
+  /** Gives a command the stored fingerprint, if the first call had the same payload. */
+  #compared(command: Uint8Array, kept: Kept, running: Form): Matched {
+    const earlier = this.#chain.filter(({ version }) => version < running.contract.version)
+    const forms = [running, ...earlier.flatMap((contract) => this.#earlier(contract, running) ?? [])]
+    for (const { bytes, contract, value } of forms) {
+      for (const hash of this.#fingerprintsOf(contract).possible(value, bytes)) {
+        if (hash.startsWith(kept.fingerprint)) return { command: KeyEntries.withHash(command, "fingerprint", hash) }
+      }
+    }
+    return { command, finish: this.#isComparable(kept, forms, running) ? undefined : incomparable }
+  }
+
+  #withFingerprint(command: Uint8Array, running: Form): Matched {
+    const kept = this.#keys.isReused(command) ? this.#keys.kept(command) : undefined
+    return kept === undefined ? { command } : this.#compared(command, kept, running)
+  }
+
+  /** Takes a command of the running version. Returns `undefined` if it needs no change. */
+  match(contract: Contract, command: Uint8Array): Matched | undefined {
+    const { keepSeconds = 0, keyOf } = contract.schemas[rule] ?? {}
+    const procedure = procedureIn(command)
+    if (keyOf === undefined || this.#withoutKey.get(procedure) === contract) return undefined
+    const isKeyed = KeyEntries.isKeyed(command)
+    const isKnown = isKeyed && this.#keys.has(command)
+    if (isKnown && !this.#keys.isReused(command)) return undefined
+    let value: unknown
+    let key: string | undefined
+    try {
+      value = contract.codecs.command.decode(command)
+      key = keyOf(value as never)
+    } catch {
+      // The admission refuses an invalid command. A client without the key may have an empty one.
+      return undefined
+    }
+    if (key === undefined) {
+      if (procedure !== undefined) this.#withoutKey.set(procedure, contract)
+      return undefined
+    }
+    const running: Form = { contract, value, bytes: command }
+    if (isKnown) return this.#withFingerprint(command, running)
+    const id = hashOf(key)
+    if (isKeyed) {
+      if (KeyEntries.hasId(command, id)) return undefined
+      // The client's `primaryKey` is another one. Its own id stays unless the leader's is stored,
+      // because it may rightly tell more calls apart.
+      const rekeyed = KeyEntries.withHash(command, "id", id)
+      return this.#keys.has(rekeyed) ? this.#withFingerprint(rekeyed, running) : undefined
+    }
+    const fingerprint = this.#fingerprintsOf(contract).supplied(value, command)
+    const matched = this.#withFingerprint(KeyEntries.keyed(keepSeconds, id, fingerprint, command), running)
+    return { command: matched.command, finish: matched.finish ?? unmarking(contract.version) }
+  }
+}

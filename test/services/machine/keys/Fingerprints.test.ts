@@ -1,0 +1,133 @@
+import { assert, describe, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as Rpc from "effect/rpc/Rpc"
+import * as RpcTest from "effect/rpc/RpcTest"
+import * as Schema from "effect/Schema"
+import * as ProcedureJson from "../../../../src/server/api/machines/ProcedureJson.ts"
+import * as KeyEntries from "../../../../src/services/machine/encoding/KeyEntries.ts"
+import * as Reply from "../../../../src/services/machine/encoding/Reply.ts"
+import * as KeyedCommands from "../../../../src/services/machine/keys/KeyedCommands.ts"
+import { chainOf } from "../../../../src/services/machine/typed/Definition.ts"
+import { RaftClient } from "../../../../src/services/RaftClient.ts"
+import * as StateMachine from "../../../../src/services/StateMachine.ts"
+import { a, call, deploy, fields, following, keyed, type Release, release, running } from "./releases.ts"
+
+let made = 0
+const generated = Schema.FiniteFromString.pipe(Schema.withConstructorDefault(Effect.sync(() => made++)))
+const fixed = (text: string) => Schema.String.pipe(Schema.withConstructorDefault(Effect.succeed(text)))
+
+const tillWith = (more: Schema.Struct.Fields) => release({ commands: [keyed("Pay", more)] })
+
+const outcomeOf = (paying: Effect.Effect<unknown, { readonly reason: string }, RaftClient>) =>
+  Effect.catch(paying, ({ reason }) => Effect.succeed(reason))
+
+const pay = (till: Release, more: object = {}) => outcomeOf(call(till, "Pay", { ...a, ...more }))
+
+/** Returns the command as a client of 0.6.0 sends it. */
+const wholeOf = (till: Release, payload: object): Uint8Array => {
+  const [{ codecs, schemas }] = chainOf(till)
+  const rule = schemas[KeyedCommands.rule] as KeyedCommands.KeyRule
+  return KeyedCommands.sending(codecs.command, schemas.command, rule, "whole").encode({ _tag: "Pay", ...payload })
+}
+
+const sendWhole = (till: Release, payload: object) =>
+  RaftClient.use(({ propose }) => propose(StateMachine.requestTo("till", wholeOf(till, payload))))
+
+describe("a repetition", () => {
+  const line = Schema.Struct({ kind: Schema.tag("line"), id: generated, name: Schema.String })
+  const withIds = tillWith({ id: generated, lines: Schema.optional(Schema.Array(line)) })
+
+  it.effect("may get other generated values, at any depth, but must supply the same", () =>
+    Effect.gen(function*() {
+      const lines = [{ name: "tea" }, { id: 7, name: "cake" }]
+      for (let i = 0; i < 2; i++) assert.strictEqual(yield* pay(withIds, { lines }), 100)
+      assert.strictEqual(yield* pay(withIds, { lines, id: -1 }), "KeyReused")
+      assert.strictEqual(yield* pay(withIds, { lines: lines.with(1, { id: 8, name: "cake" }) }), "KeyReused")
+    }).pipe(running(withIds, 1)))
+
+  const converted = following(withIds, { commands: [keyed("Pay", { id: generated })], convert: (old) => old as never })
+
+  it.effect.each([withIds, converted])("may do so in a browser (%#)", (till) =>
+    Effect.gen(function*() {
+      const { layerClient, layerRpc, protocol } = till.definition
+      const browser = yield* Effect.provide(RpcTest.makeClient(protocol), Layer.provide(layerRpc, layerClient()))
+      const click = (payload: object) => outcomeOf(Reflect.get(browser, "Pay")(payload))
+      for (let i = 0; i < 2; i++) assert.strictEqual(yield* click(a), 100)
+      assert.strictEqual(yield* click({ ...a, id: -1 }), "KeyReused")
+      assert.strictEqual(yield* pay(till), 100)
+    }).pipe(running(till, 1)) as Effect.Effect<void>)
+
+  it.effect("may do so as JSON", () =>
+    Effect.gen(function*() {
+      const { decode } = ProcedureJson.make(keyed("Pay", { id: generated }))
+      const access = withIds.on(yield* RaftClient, "till")
+      for (let i = 0; i < 2; i++) assert.include(yield* Effect.flatMap(decode(a), access.propose), { value: 100 })
+    }).pipe(running(withIds, 1)))
+
+  const counted = Schema.Struct({ ...fields, id: generated }).check(Schema.isMaxProperties(4))
+  const withCheck = release({ commands: [Rpc.make("Pay", { payload: counted, success: Schema.Int })] })
+
+  it.effect("shows a check of the whole payload no further field", () =>
+    Effect.map(pay(withCheck), (total) => assert.strictEqual(total, 100)).pipe(running(withCheck, 1)))
+
+  const euro = tillWith({ currency: fixed("EUR"), country: fixed("DE") })
+
+  it.effect("may state a default that its first call has left out, or the reverse", () =>
+    Effect.gen(function*() {
+      const forms = [{}, { currency: "EUR" }, { country: "DE" }, { currency: "EUR", country: "DE" }]
+      for (const [i, first] of forms.entries()) {
+        const order = `${i}`
+        const total = yield* pay(euro, { ...first, order })
+        for (const second of forms) assert.strictEqual(yield* pay(euro, { ...second, order }), total)
+        assert.strictEqual(yield* pay(euro, { order, currency: "USD" }), "KeyReused")
+      }
+      yield* pay(euro, { currency: "USD" })
+      assert.strictEqual(yield* pay(euro), "KeyReused")
+    }).pipe(running(euro, 1)))
+
+  it.effect("may follow a release that changes a default", () =>
+    Effect.gen(function*() {
+      const dollar = tillWith({ currency: fixed("USD"), country: fixed("DE") })
+      yield* pay(euro)
+      yield* deploy(dollar)
+      assert.strictEqual(yield* pay(dollar), 100)
+    }).pipe(running(euro, 1)))
+
+  const withMap = tillWith({
+    items: Schema.ReadonlyMap(Schema.String, Schema.ReadonlySet(Schema.Int)),
+    currency: fixed("EUR")
+  })
+  const items = new Map([["b", new Set([2, 1])], ["a", new Set<number>()]])
+
+  it.effect("may have a Map or a Set in another order", () =>
+    Effect.gen(function*() {
+      yield* pay(withMap, { items })
+      assert.strictEqual(yield* pay(withMap, { items: new Map([["a", new Set()], ["b", new Set([1, 2])]]) }), 100)
+      assert.strictEqual(
+        yield* pay(withMap, { items: new Map([["a", new Set([1, 2])], ["b", new Set()]]) }),
+        "KeyReused"
+      )
+    }).pipe(running(withMap, 1)))
+
+  it.effect("matches the fingerprint of a client of 0.6.0, before or after it", () =>
+    Effect.gen(function*() {
+      yield* sendWhole(withMap, { ...a, items, currency: "EUR" })
+      assert.strictEqual(yield* pay(withMap, { items }), 100)
+      yield* pay(withMap, { items, order: "b" })
+      assert.isDefined(Reply.repeatedIn(yield* sendWhole(withMap, { ...a, order: "b", items, currency: "EUR" })))
+    }).pipe(running(withMap, 1)))
+
+  it.effect("tries the fingerprint of 0.6.0 at a leader that compares only one", () =>
+    Effect.gen(function*() {
+      const command = { _tag: "Pay", ...a, items, currency: "EUR" }
+      const stored = wholeOf(withMap, command).subarray(0, KeyEntries.markBytes).join()
+      const first = Reply.of(chainOf(withMap)[0].codecs.result, { _tag: "Pay", value: 100 })
+      const propose = (bytes: Uint8Array) =>
+        Effect.succeed(bytes.subarray(0, KeyEntries.markBytes).join() === stored ? first : Reply.keyReused)
+      assert.deepStrictEqual(yield* withMap.on({ propose, read: propose }).propose(command), {
+        _tag: "Pay",
+        value: 100
+      })
+    }))
+})

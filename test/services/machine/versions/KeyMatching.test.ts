@@ -1,0 +1,60 @@
+import { assert, describe, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Rpc from "effect/rpc/Rpc"
+import * as Schema from "effect/Schema"
+import * as TestCluster from "../../../../src/testing/TestCluster.ts"
+import { a, call, deploy, following, keyed, release, running, unkeyed } from "../keys/releases.ts"
+
+const first = release({ commands: [keyed("Pay")] })
+const reasonOf = (...given: Parameters<typeof call>) => Effect.map(Effect.flip(call(...given)), ({ reason }) => reason)
+
+describe("the leader", () => {
+  it.effect("adds the key for a client whose definition lacks it", () =>
+    Effect.gen(function*() {
+      const older = release({ commands: [unkeyed("Pay"), unkeyed("Tip")] })
+      for (let i = 0; i < 2; i++) yield* call(older, "Tip", { ...a, cents: 0 })
+      for (const till of [older, older, first]) assert.strictEqual(yield* call(till, "Pay", a), 100)
+      assert.strictEqual(yield* reasonOf(older, "Pay", { ...a, cents: 1 }), "KeyReused")
+      // A function of the program gets no envelope.
+      const { client } = yield* TestCluster.TestCluster
+      const access = older.on({ propose: (bytes) => client.propose(bytes), read: client.read }, "till")
+      yield* access.propose({ _tag: "Pay", ...a })
+      assert.strictEqual(yield* call(first, "Total"), 100)
+    }).pipe(running(release({ commands: [keyed("Pay"), unkeyed("Tip")] }))))
+
+  it.effect("finds the stored key for a client with another primaryKey, and leaves it its new ones", () =>
+    Effect.gen(function*() {
+      const edited = release({ commands: [keyed("Pay", {}, ({ cents, order }) => `${order}/${cents}`)] })
+      yield* call(first, "Pay", a)
+      assert.strictEqual(yield* call(edited, "Pay", a), 100)
+      yield* call(edited, "Pay", { order: "b", cents: 1 })
+      assert.strictEqual(yield* call(edited, "Pay", { order: "b", cents: 2 }), 103)
+    }).pipe(running(first)))
+
+  it.effect("knows a repetition whose new field has the value that convert gives it", () =>
+    Effect.gen(function*() {
+      const commands = [keyed("Pay", { currency: Schema.String })]
+      const second = following(first, { commands, convert: (old) => ({ ...old, _tag: "Pay", currency: "EUR" }) })
+      yield* call(first, "Pay", a)
+      yield* deploy(second)
+      assert.strictEqual(yield* call(second, "Pay", { ...a, currency: "EUR" }), 100)
+      assert.strictEqual(yield* reasonOf(second, "Pay", { ...a, currency: "EUR", cents: 1 }), "KeyReused")
+      const b = { order: "b", cents: 1 }
+      yield* call(second, "Pay", { ...b, currency: "EUR" })
+      assert.strictEqual(yield* call(first, "Pay", b), 101)
+      assert.strictEqual(yield* reasonOf(second, "Pay", { ...b, currency: "USD" }), "KeyReused")
+    }).pipe(running(first, 1)))
+
+  it.effect("says that a command has run if a renamed field keeps it from comparing the payloads", () =>
+    Effect.gen(function*() {
+      const payload = { reference: Schema.String, cents: Schema.Int }
+      const Pay = Rpc.make("Pay", { payload, success: Schema.Int, primaryKey: ({ reference }) => reference })
+      const convert = ({ cents, order }: typeof a) => ({ _tag: "Pay", reference: order, cents })
+      const second = following(first, { commands: [Pay], convert })
+      yield* call(first, "Pay", a)
+      yield* deploy(second)
+      assert.match((yield* Effect.flip(call(second, "Pay", convert(a)))).message, /^unknown: the command has run/)
+      assert.strictEqual(yield* call(first, "Pay", a), 100)
+      assert.strictEqual(yield* call(second, "Total"), 100)
+    }).pipe(running(first, 1)))
+})
