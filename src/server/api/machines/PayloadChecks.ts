@@ -1,10 +1,11 @@
 /** Refuses payloads that a schema would take, but that would stall the server or be misread. */
 import * as HashSet from "effect/HashSet"
+import * as Option from "effect/Option"
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import * as SchemaAST from "effect/SchemaAST"
 import { problemOf } from "../../../services/machine/encoding/LongNumbers.ts"
-import { findRepresentation } from "../../../services/machine/encoding/SchemaLayout.ts"
+import { allParts, findRepresentation } from "../../../services/machine/encoding/SchemaLayout.ts"
 import { payloadDigitsMax } from "../../../services/machine/Limits.ts"
 import { changed } from "../../../services/machine/state/SchemaCompiler.ts"
 import * as JsonText from "../../../services/text/JsonText.ts"
@@ -43,17 +44,41 @@ const written = (pattern: string, example: string): SchemaAST.Check<string> =>
 
 const wholeText = written("\\s*(?:[+-]?\\d+|0[xX][\\da-fA-F]+)\\s*", "42")
 const decimalText = written(decimal, "19.99")
-const numberText = written(`\\s*(?:${decimal}|[+-]?Infinity|NaN)\\s*`, "19.99")
+const numberText = written(`\\s*(?:${decimal}|0[xX][\\da-fA-F]{1,13}|[+-]?Infinity|NaN)\\s*`, "19.99")
 
-const unrounded = Schema.makeFilter((text: string) => /\d/.test(text) ? JsonText.roundingOf(text.trim()) : undefined)
+/** Hexadecimal numbers are short enough, and `Infinity` and `NaN` have no digits. */
+const roundingOf = (text: string): string | undefined =>
+  /[xn]/i.test(text) ? undefined : JsonText.roundingOf(text.trim())
+
+const unrounded = Schema.makeFilter(roundingOf)
 
 const exactJson = Schema.makeFilter((text: string) =>
   Result.isSuccess(Result.try(() => JSON.parse(text))) ? JsonText.lossIn(text, { hasExactNumbers: true }) : undefined
 )
 
-const distinctKeys = Schema.makeFilter((entries: ReadonlyArray<readonly [unknown, unknown]>) =>
-  HashSet.size(HashSet.fromIterable(entries.map(([key]) => key))) === entries.length || "has a key twice"
-)
+const repetitionIn = (keys: ReadonlyArray<unknown>): string | undefined =>
+  HashSet.size(HashSet.fromIterable(keys)) === keys.length ? undefined : "has a key twice"
+
+/** Compares the decoded keys, because a schema may read `"a"` and `" a"` alike. */
+const mapCheck = (key: SchemaAST.AST): SchemaAST.Check<ReadonlyArray<readonly [unknown, unknown]>> => {
+  const decode = Schema.decodeUnknownOption(Schema.make<AnySchema>(key))
+  return Schema.makeFilter((entries) => repetitionIn(entries.flatMap(([one]) => Option.toArray(decode(one)))))
+}
+
+/** Does the same for a record, whose number keys `"1"` and `"01"` would merge too. */
+const recordCheck = (key: SchemaAST.AST): SchemaAST.Check<object> => {
+  const decode = Schema.decodeUnknownOption(Schema.Record(Schema.make<Schema.Codec<string>>(key), Schema.Null))
+  return Schema.makeFilter((record) => {
+    const names: Array<string> = []
+    for (const given of Object.keys(record)) {
+      const read = Object.keys(Option.getOrElse(decode({ [given]: null }), () => ({})))
+      const rounding = read[0] === String(Number(given)) ? roundingOf(given) : undefined
+      if (rounding !== undefined) return rounding
+      names.push(...read)
+    }
+    return repetitionIn(names)
+  })
+}
 
 interface Rule {
   readonly checks: Checks
@@ -67,8 +92,9 @@ interface Rule {
  */
 const ruleOf = (ast: SchemaAST.AST, { to, transformation }: SchemaAST.Link): Rule | undefined => {
   const type = findRepresentation(ast)?.id?.replace("effect/schema/", "") ?? ast._tag
-  if (to._tag === "Arrays" && (type === "HashMap" || type === "ReadonlyMap")) {
-    return to.rest[0]?._tag === "Arrays" ? { checks: [distinctKeys] } : undefined
+  const key = ast._tag === "Declaration" && /^(Hash|Readonly)Map$/.test(type) ? ast.typeParameters[0] : undefined
+  if (key !== undefined && to._tag === "Arrays" && to.rest[0]?._tag === "Arrays") {
+    return { checks: [mapCheck(key)] }
   }
   if (to._tag !== "String") return undefined
   if (to.annotations?.expected === Schema.toEncoded(Schema.fromJsonString(Schema.Unknown)).ast.annotations?.expected) {
@@ -112,7 +138,7 @@ const mappedParts = (ast: SchemaAST.AST, replace: (part: SchemaAST.AST) => Schem
           new SchemaAST.PropertySignature(name, replace(type))
         ),
         indexSignatures: ast.indexSignatures.map(({ parameter, type }) =>
-          new SchemaAST.IndexSignature(parameter, replace(type))
+          new SchemaAST.IndexSignature(replace(parameter), replace(type))
         )
       }
     case "Arrays":
@@ -128,6 +154,15 @@ const mappedParts = (ast: SchemaAST.AST, replace: (part: SchemaAST.AST) => Schem
   }
 }
 
+/** The ordinary checks of a record would see it only after its keys have merged. */
+const recordChecks = (ast: SchemaAST.AST): object => {
+  if (ast._tag !== "Objects") return {}
+  const checks = ast.indexSignatures.flatMap(({ parameter }) =>
+    allParts(parameter).some(({ _tag, encoding }) => _tag === "Number" || encoding) ? [recordCheck(parameter)] : []
+  )
+  return checks.length === 0 ? {} : { encodingChecks: [...ast.encodingChecks ?? [], ...checks] }
+}
+
 /**
  * Returns the JSON codec of a schema, with a check wherever a conversion would change a value in
  * silence. The log never sees these checks.
@@ -140,7 +175,7 @@ export const strictCodec = (schema: AnySchema): AnySchema => {
     const encoding = ast.encoding?.map((link, i) =>
       new SchemaAST.Link(withRule(strict(link.to), i === 0 ? ruleOf(ast, link) : undefined), link.transformation)
     )
-    const made = changed(ast, { ...mappedParts(ast, strict), encoding })
+    const made = changed(ast, { ...mappedParts(ast, strict), ...recordChecks(ast), encoding })
     known.set(ast, made)
     return made
   }

@@ -110,7 +110,9 @@ it.effect("a text that is no number does not count as 0 or NaN", () =>
       for (const text of ["", " ", "twelve"]) assert.notStrictEqual(yield* verdictOn(schema, text), "taken", text)
     }
     for (const text of ["+1.", ".5", "1.5E-3"]) assert.strictEqual(yield* verdictOn(BigDecimal, text), "taken")
-    for (const text of ["NaN", "-Infinity"]) assert.strictEqual(yield* verdictOn(NumberFromString, text), "taken")
+    for (const text of ["NaN", "-Infinity", "0x10"]) {
+      assert.strictEqual(yield* verdictOn(NumberFromString, text), "taken")
+    }
     assert.include(yield* verdictOn(NumberFromString, "9007199254740993"), "would become 9007199254740992")
   }))
 
@@ -133,6 +135,25 @@ it.effect("JSON within a text, and the entries of a map, lose nothing either", (
     for (const map of [Schema.HashMap(Schema.BigInt, Schema.Int), Schema.ReadonlyMap(Schema.BigInt, Schema.Int)]) {
       assert.strictEqual(yield* verdictOn(map, [["1", 1], ["2", 1]]), "taken")
       assert.strictEqual(yield* verdictOn(map, [["1", 1], ["01", 2]]), "value: has a key twice")
+    }
+  }))
+
+it.effect("keys that a schema reads as the same one don't merge", () =>
+  Effect.gen(function*() {
+    for (const key of [Schema.Number, Schema.Int, Schema.FiniteFromString]) {
+      const record = Schema.Record(key, Schema.Int)
+      assert.strictEqual(yield* verdictOn(record, { "01": 1, "2": 2, "-1.5e1": 3 }), "taken")
+      assert.strictEqual(yield* verdictOn(record, { "1": 1, "01": 2 }), "value: has a key twice")
+      for (const key of ["", "9007199254740993"]) assert.notStrictEqual(yield* verdictOn(record, { [key]: 1 }), "taken")
+    }
+    const cases: ReadonlyArray<readonly [Schema.Codec<unknown, unknown>, (second: string) => unknown]> = [
+      [Schema.Record(Schema.Trim, Schema.Int), (second) => ({ a: 1, [second]: 2 })],
+      [Schema.HashMap(Schema.Trim, Schema.Int), (second) => [["a", 1], [second, 2]]],
+      [Schema.ReadonlyMap(Schema.Trim, Schema.Int), (second) => [["a", 1], [second, 2]]]
+    ]
+    for (const [schema, jsonOf] of cases) {
+      assert.strictEqual(yield* verdictOn(schema, jsonOf(" b")), "taken")
+      assert.strictEqual(yield* verdictOn(schema, jsonOf(" a")), "value: has a key twice")
     }
   }))
 
