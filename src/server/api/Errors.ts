@@ -26,9 +26,11 @@ const refused = {
 const status = (tag: ErrorTable.Tag) => ({ httpApiStatus: ErrorTable.rows[tag].status })
 
 /** The request is invalid. `message` names the parameter. */
-export class BadRequest extends Schema.TaggedError<BadRequest>()("BadRequest", explained, status("BadRequest")) {}
+export class BadRequest
+  extends Schema.TaggedError<BadRequest>()("BadRequest", { message, ...refused }, status("BadRequest"))
+{}
 /** There is no such route. The status is 405 if the path accepts other methods. */
-export class NotFound extends Schema.TaggedError<NotFound>()("NotFound", explained, status("NotFound")) {}
+export class NotFound extends Schema.TaggedError<NotFound>()("NotFound", { message, ...refused }, status("NotFound")) {}
 /** The key does not exist. `revision` is the revision of the store's last mutation. */
 export class KeyNotFound
   extends Schema.TaggedError<KeyNotFound>()("KeyNotFound", { revision: Revision }, status("KeyNotFound"))

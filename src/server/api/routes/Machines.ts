@@ -1,6 +1,7 @@
 /** `/v1/machines`: describes and calls procedures. A server loads this module when it needs it. */
 import * as Effect from "effect/Effect"
 import * as HttpServerResponse from "effect/http/HttpServerResponse"
+import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import * as RequestBody from "../../../layers/http/RequestBody.ts"
 import { passingAll } from "../../../services/composition/Marks.ts"
@@ -115,6 +116,17 @@ const keyAdvice = ({ hasKey, kind, name }: Callable): string => {
     : `the key is the payload's primaryKey field, but ${name} has none; add one, or send titan-session and titan-sequence`
 }
 
+/**
+ * The running version refuses a request before it looks at the session. That may be the repetition
+ * of a command which an earlier version has applied.
+ */
+const refuse = (machine: Running, { request }: Asked, error: Errors.BadRequest | Errors.NotFound) => {
+  if (machine.version === 1 || ErrorResponse.refusedOutcome(request) === "not-applied") return Effect.fail(error)
+  const message = `${error.message}. If you have sent this request before version ${machine.version} of `
+    + `${machine.name} began, it may have been applied, so correct it and keep its titan-sequence`
+  return ErrorResponse.respond({ _tag: error._tag, message, outcome: "unknown" })
+}
+
 const run = Effect.fnUntraced(function*(caller: Caller, node: Node, asked: Asked) {
   const { params, request } = asked
   const json = yield* Effect.catchTag(
@@ -126,12 +138,15 @@ const run = Effect.fnUntraced(function*(caller: Caller, node: Node, asked: Asked
   const procedure = machine.procedures.find(({ name }) => name === params.procedure)
   if (procedure === undefined) {
     const names = machine.procedures.map(({ name }) => name)
-    return yield* new Errors.NotFound({ message: lacks(machine.name, "procedure", params.procedure, names) })
+    const message = lacks(machine.name, "procedure", params.procedure, names)
+    return yield* refuse(machine, asked, new Errors.NotFound({ message }))
   }
   if (request.headers["idempotency-key"] !== undefined) {
     return yield* bad(`idempotency-key: remove this header; ${keyAdvice(procedure)}`)
   }
-  const payload = yield* procedure.decode(json)
+  const decoded = yield* Effect.result(procedure.decode(json))
+  if (Result.isFailure(decoded)) return yield* refuse(machine, asked, decoded.failure)
+  const payload = decoded.success
   const [reply, staleness] = procedure.kind === "command"
     ? yield* propose(node, machine, payload, asked)
     : yield* ask(node, machine, payload, asked)

@@ -156,6 +156,37 @@ it.live("a deployment changes the procedures only when the cluster switches", ()
     assert.strictEqual(yield* stage({ machines: { counter } }, 2, { cents: 4 }), 304)
   }))
 
+it.live("a session's repetition with the payload of an earlier version is not reported as not applied", () =>
+  Effect.gen(function*() {
+    const server = yield* single
+    const url = `${server.peers.n1}/v1`
+    const first = First.implement({ state: Schema.Int, initial: 0 })(adding("euros"))
+    const second = Second.implement({ state: Schema.Int, initial: 0 })(adding("cents"))
+    const call = (name: string, payload: object, headers = {}) =>
+      request(`${url}/machines/counter/${name}`, payload, { ...headers, connection: "close" })
+    const numbered = yield* Effect.scoped(Effect.gen(function*() {
+      yield* serve({ ...server, machines: { counter: first } })
+      const { json } = yield* until(request(`${url}/sessions`, ""))
+      const numbered = { "titan-session": String(json.session), "titan-sequence": "1" }
+      assertRefused(yield* call("Add", { cents: 5 }, numbered), 400, "no field")
+      assert.strictEqual((yield* until(call("Add", { euros: 5 }, numbered))).json, 5)
+      return numbered
+    }))
+    yield* serve({
+      ...server,
+      machines: { counter: Machine.upgrade(first, second, { state: (euros) => 100 * euros }) }
+    })
+    yield* until(request(`${url}/machines/counter`), ({ json }) => json.version === 2)
+    for (const [name, expected] of [["Add", 400], ["Removed", 404]] as const) {
+      const { json, status } = yield* call(name, { euros: 5 }, numbered)
+      assert.deepStrictEqual([status, json.outcome], [expected, "unknown"])
+      assert.include(json.message, "keep its titan-sequence")
+    }
+    assertRefused(yield* call("Add", { euros: 5 }), 400, "no field")
+    assert.strictEqual((yield* until(call("Add", { cents: 500 }, numbered))).json, 5)
+    assert.strictEqual((yield* call("Total", {})).json, 500)
+  }))
+
 it.live("a session's reply of an earlier version is never reported as not applied", () =>
   Effect.gen(function*() {
     const server = yield* single
