@@ -2,6 +2,7 @@
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import type * as NodeState from "../../domain/NodeState.ts"
+import { versionedIn } from "../machine/interface/UpgradeTargets.ts"
 import type { StateMachine } from "../StateMachine.ts"
 import type { FeatureLevels } from "./cluster/FeatureLevels.ts"
 
@@ -14,6 +15,8 @@ export interface Watching {
   readonly hasTimelines: boolean
   /** True if a restart may change the rules of a machine, unlike those of Titan's machines. */
   readonly hasOwnMachines: boolean
+  /** Returns a number that rises whenever a machine switches to a later version. */
+  readonly versionSum: () => number
   /** Calls `watcher` after each turn until the scope closes. It must be quick, and never throw. */
   readonly watch: (watcher: Watcher) => Effect.Effect<void, never, Scope.Scope>
 }
@@ -29,6 +32,7 @@ export const make = (
   level: () => levels.titanLevel(state()),
   hasTimelines: machine.timelines !== undefined,
   hasOwnMachines: machine.nodeHooks?.hasFixedRules !== true,
+  versionSum: () => versionedIn(machine).reduce((sum, { versions }) => sum + versions.running(), 0),
   watch: (watcher) =>
     Effect.acquireRelease(
       Effect.sync(() => void watchers.add(watcher)),

@@ -77,8 +77,12 @@ class Archiver {
   #earlyLists = Limits.earlyLists
   /** True until the first list, if the log shows that this cluster has had an archive. */
   #expectsBase: boolean
-  /** The entries up to here precede this process. A server that joins learns that later. */
+  /**
+   * The entries up to here precede this process, or the latest switch of a machine's version. A
+   * server that joins learns that later.
+   */
   #startIndex: LogIndex | undefined
+  #versionSum: number
 
   constructor(parts: Parts) {
     const { clocks, watching } = parts
@@ -88,6 +92,7 @@ class Archiver {
     this.#committed = new CommittedLog(state, clocks, Math.min(Limits.keptBytesMax, state.settings.logBytesMax / 2))
     this.#expectsBase = !mustMove(state) && this.#committed.endsWithTime
     this.#startIndex = isUnknown(state.configuration.latest) ? undefined : this.#committed.recovered
+    this.#versionSum = watching.versionSum()
     this.#folder = new OwnFolder({ ...parts, leads, committed: this.#committed })
     this.#jobs = {
       logs: new Job("upload the log to the archive", clocks.now, Limits.retryMsMax),
@@ -192,6 +197,10 @@ class Archiver {
   #present(): Holdings.Present {
     const { clocks, keepMs, watching } = this.#parts
     const state = watching.state()
+    // A restore would otherwise run the conversion again, which may have been edited or removed.
+    const versionSum = watching.versionSum()
+    if (versionSum !== this.#versionSum) this.#startIndex = undefined
+    this.#versionSum = versionSum
     this.#startIndex ??= state.commitIndex
     return {
       available: this.#committed.ranges,

@@ -17,7 +17,8 @@ const { whileTimePasses } = TestCluster
 
 const silently = Effect.provideService(References.MinimumLogLevel, "None")
 
-const counter = StateMachine.reducer({ command: Schema.Int, state: Schema.Int, initial: 0, apply: (a, b) => a + b })
+const counting = { command: Schema.Int, state: Schema.Int, initial: 0, apply: (a: number, b: number) => a + b }
+const counter = StateMachine.reducer(counting)
 
 const hourMs = 3_600_000
 
@@ -45,6 +46,29 @@ const start = Effect.fnUntraced(function*(options: Partial<Archived.Options> = {
 })
 
 describe("the archive", { tags: "slow", timeout: 120_000 }, () => {
+  it.effect("gets a base after a switch of versions, so that a restore runs no conversion again", () =>
+    Effect.gen(function*() {
+      const next = StateMachine.reducer({ ...counting, version: 2 })
+      const times = (factor: number) => ({
+        machines: { counter: StateMachine.upgrade(counter, next, { state: (total) => factor * total }) }
+      })
+      const { archive, cluster, ends, restartWith, stop } = yield* start({ machines: { counter } })
+      const deploy = (id: string) => Effect.all([stop(id), restartWith(id, times(100)), TestClock.adjust("5 seconds")])
+      yield* whileTimePasses(counter.on(cluster.client, "counter").propose(5))
+      // The last server is a follower, so no leader starts after the switch.
+      const waiting = new Set(cluster.ids)
+      while (waiting.size > 0) {
+        const leader = yield* whileTimePasses(cluster.awaitLeader)
+        const [id = ""] = waiting.has(leader) ? [leader] : waiting
+        waiting.delete(id)
+        yield* deploy(id)
+      }
+      yield* whileTimePasses(next.on(cluster.client, "counter").propose(1))
+      yield* TestClock.adjust("5 seconds")
+      const client = yield* Archived.restore(archive, Math.max(...yield* ends), { size: 1, seed: 2, ...times(1000) })
+      assert.strictEqual(yield* whileTimePasses(next.on(client, "counter").read()), 501)
+    }).pipe(silently))
+
   it.effect("has a write within a second, and gets no upload from an idle cluster", () =>
     Effect.gen(function*() {
       const { ends, leader, put, requests, status } = yield* start()
