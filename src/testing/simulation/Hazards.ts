@@ -4,6 +4,7 @@
  */
 import * as Arr from "effect/Array"
 import { describe } from "../../services/machine/encoding/Reply.ts"
+import { allParts, findRepresentation } from "../../services/machine/encoding/SchemaLayout.ts"
 import * as KeyedCommands from "../../services/machine/keys/KeyedCommands.ts"
 import * as KeyedTimers from "../../services/machine/keys/KeyedTimers.ts"
 import { latestEncodings } from "../../services/machine/state/LevelRules.ts"
@@ -42,9 +43,17 @@ const problems = {
   timers: "sets timers, which never fire. Give the machine usesTime: true",
   math: "whose last digit differs between versions of Node, so an updated server may compute another state. "
     + "Let the client put the value into the command, or compute it in a query",
+  nodeType: "which versions of Node decode differently, so an updated server may compute another state. "
+    + "Send it as a Schema.String, and convert it in a query or in the client",
   shrinks: "adds to the state, but shrinks marks it. The leader accepts it even when memory is full, "
     + "so the servers can run out of memory. Remove it from shrinks"
 }
+
+/** Node decodes these by its own parser of URLs, and its own table of time zones. */
+const nodeTypeIn = ({ schemas }: Definition): string | undefined =>
+  allParts(schemas.command.ast)
+    .map((part) => findRepresentation(part)?.id?.replace("effect/schema/", ""))
+    .find((name) => /^(URL|TimeZone|TimeZoneNamed|DateTimeZoned)$/.test(name ?? ""))
 
 /** Each command adds this much to the budget for surveys, so a large state gets fewer of them. */
 const surveyBytesPerCommand = 2000
@@ -116,6 +125,8 @@ export class Hazards<S, C, R, Q, A> {
     const newest = newestOf(machine)
     const chain = definitionsOf(machine)
     this.watched = chain ? { ...newest, reducer: watching(newest.reducer, Arr.lastNonEmpty(chain), note) } : newest
+    const type = chain && nodeTypeIn(Arr.lastNonEmpty(chain))
+    if (type !== undefined) note("nodeType", () => `a command has a ${type}, ${problems.nodeType}`)
     const version = chain?.find(({ isUnnumbered }) => isUnnumbered)?.version
     if (version === undefined) return
     note(

@@ -8,7 +8,7 @@ import * as StateMachine from "../../../src/services/StateMachine.ts"
 import type { TestedMachine } from "../../../src/testing/rules/TestedMachine.ts"
 import * as Simulation from "../../../src/testing/Simulation.ts"
 
-const warningsOf = Effect.fn(function*<S>(machine: TestedMachine<S, number, void, void, void>) {
+const warningsOf = Effect.fn(function*<S, C>(machine: TestedMachine<S, C | number, void, void, void>) {
   const warn = vi.spyOn(process, "emitWarning").mockImplementation(() => {})
   yield* Effect.addFinalizer(() => Effect.sync(() => warn.mockRestore()))
   const requests = { command: () => 3, query: () => undefined }
@@ -60,6 +60,16 @@ it.effect.each(Object.entries(mistakes))("warns once: %s", ([text, warnings]) =>
   Effect.map(warnings, (found) => {
     assert.lengthOf(found, 1)
     assert.include(found[0], text)
+  }))
+
+it.effect("warns of a command with a URL or a time zone, but not of an offset", () =>
+  Effect.gen(function*() {
+    const having = (part: Schema.Codec<unknown, unknown>) =>
+      warningsOf(StateMachine.make({ ...sum, command: Schema.Union([Schema.Int, Schema.Struct({ part })]) }))
+    for (const part of [Schema.URL, Schema.URLFromString, Schema.TimeZone, Schema.DateTimeZoned]) {
+      assert.match((yield* having(part)).join(), /a command has a (URL|TimeZone|DateTimeZoned), which/)
+    }
+    assert.deepStrictEqual(yield* having(Schema.TimeZoneOffset), [])
   }))
 
 it.effect("warns of nothing in a healthy machine or plain object, and restores Math", () =>
