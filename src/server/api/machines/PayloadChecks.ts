@@ -67,10 +67,13 @@ const mapCheck = (key: SchemaAST.AST): SchemaAST.Check<ReadonlyArray<readonly [u
 
 /** Does the same for a record, whose number keys `"1"` and `"01"` would merge too. */
 const recordCheck = (key: SchemaAST.AST): SchemaAST.Check<object> => {
-  const decode = Schema.decodeUnknownOption(Schema.Record(Schema.make<Schema.Codec<string>>(key), Schema.Null))
-  return Schema.makeFilter((record) => {
+  const record = Schema.make<Schema.Codec<object>>(
+    new SchemaAST.Objects([], [new SchemaAST.IndexSignature(key, Schema.Null.ast)])
+  )
+  const decode = Schema.decodeUnknownOption(record)
+  return Schema.makeFilter((all) => {
     const names: Array<string> = []
-    for (const given of Object.keys(record)) {
+    for (const given of Object.keys(all)) {
       const read = Object.keys(Option.getOrElse(decode({ [given]: null }), () => ({})))
       const rounding = read[0] === String(Number(given)) ? roundingOf(given) : undefined
       if (rounding !== undefined) return rounding
