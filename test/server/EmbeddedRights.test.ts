@@ -2,6 +2,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import * as Result from "effect/Result"
 import * as Rpc from "effect/rpc/Rpc"
@@ -65,10 +66,13 @@ const start = Effect.fnUntraced(function*(scheme: "http" | "https") {
         client: { deadlineMs }
       }))
       const raft = Context.get(services, RaftClient)
-      return { id, raft, node: Context.get(services, RaftNode), counter: yield* clientOf(Counter, raft) }
+      const counter = yield* clientOf(Counter, raft)
+      // This command connects to the other servers before there is a leader.
+      const first = yield* Effect.forkScoped(counter.Reset())
+      return { id, raft, node: Context.get(services, RaftNode), counter, first }
     })
   )
-  for (const { counter } of all) yield* counter.Add()
+  for (const { first } of all) yield* Fiber.join(first)
   const { leaderId } = yield* (all[0] ?? assert.fail()).node.status
   const leader = all.find(({ id }) => id === leaderId) ?? assert.fail("no leader")
   const [follower = assert.fail(), other = assert.fail()] = all.filter((one) => one !== leader)
@@ -126,7 +130,7 @@ describe("a server's program", { tags: "slow" }, () => {
     Effect.gen(function*() {
       const { follower, leader, other, peers, token } = yield* start("http")
       const urlOf = (id: string): string => peers[id] ?? assert.fail(id)
-      const check = ProgramPasses.makeCheck(leader.node, urlOf, yield* MemberRequests.make(undefined))
+      const check = ProgramPasses.makeCheck(leader.node.status, urlOf, yield* MemberRequests.make(undefined))
       const roleFor = (header = "") => Effect.map(check(header, undefined), ({ holder }) => holder()?.role)
       const issue = (to: string) => Effect.map(ProgramPasses.issue(follower.node, urlOf(to)), (one) => one[passHeader])
       const pass = yield* issue(leader.id)

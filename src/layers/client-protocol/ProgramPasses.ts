@@ -11,9 +11,11 @@ import * as HttpRouter from "effect/http/HttpRouter"
 import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import * as Predicate from "effect/Predicate"
 import type * as Scope from "effect/Scope"
+import * as Semaphore from "effect/Semaphore"
 import { randomUUID } from "node:crypto"
 import { isVoter, members } from "../../domain/Configuration.ts"
 import type { Service } from "../../services/node/NodeService.ts"
+import { type Outline, outlineOf } from "../../services/status/Outline.ts"
 import type { UrlOf } from "../../services/status/ServerStatus.ts"
 import type { MemberRequests } from "../http/MemberRequests.ts"
 import { passHeader, passPath } from "../http/RpcPaths.ts"
@@ -34,6 +36,12 @@ const issued = new Map<string, Issued>()
 /** A connection waits this long for the confirmation, and then begins with its token's rights. */
 const confirmMs = 1000
 
+/** Later questions delay no connection, so they allow for a slow link. */
+const confirmAgainMs = 10_000
+
+/** The most questions in flight to one voter. Each needs a connection. */
+const questionsMax = 4
+
 const watchMs = 1000
 
 const headerOf = (...words: ReadonlyArray<string>): Record<string, string> => ({
@@ -42,10 +50,13 @@ const headerOf = (...words: ReadonlyArray<string>): Record<string, string> => ({
 
 const wordsOf = (header = ""): ReadonlyArray<string> => header.split(" ")
 
+const named = (word: string | undefined, ids: ReadonlyArray<string>): string | undefined =>
+  ids.find((one) => encodeURIComponent(one) === word)
+
 /** Returns the header for one attempt to connect to `to`. */
 export const issue = (node: Service, to: string): Effect.Effect<Record<string, string>, never, Scope.Scope> =>
   Effect.gen(function*() {
-    const { id } = yield* node.status
+    const { id } = yield* outlineOf(node)
     const pass = randomUUID()
     issued.set(pass, { from: id, to })
     yield* Effect.addFinalizer(() => Effect.sync(() => issued.delete(pass)))
@@ -54,49 +65,86 @@ export const issue = (node: Service, to: string): Effect.Effect<Record<string, s
 
 /** Tells another server whether a pass is from this one. The route needs no token. */
 export const route = (node: Service, urlOf: UrlOf) =>
-  HttpRouter.add("GET", passPath, ({ headers }) =>
-    Effect.map(node.status, ({ configuration, id }) => {
-      const [asker, pass = "", connection = ""] = wordsOf(headers[passHeader])
-      const found = issued.get(pass)
-      const receiver = members(configuration).find((one) => encodeURIComponent(one) === asker)
-      const isValid = found?.from === id && receiver !== undefined &&
-        URL.parse(urlOf(receiver) ?? "")?.origin === new URL(found.to).origin &&
-        (found.connection ??= connection) === connection
-      return HttpServerResponse.jsonUnsafe({ isOwnPass: isValid })
-    }))
+  HttpRouter.add(
+    "GET",
+    passPath,
+    ({ headers }) =>
+      Effect.map(outlineOf(node), ({ configuration, id, leaderId = id }) => {
+        const [asker, pass = "", connection = ""] = wordsOf(headers[passHeader])
+        const found = issued.get(pass)
+        if (found?.from !== id) return HttpServerResponse.jsonUnsafe({ isOwnPass: false })
+        const receiver = named(asker, [...members(configuration), leaderId])
+        const url = receiver === undefined ? undefined : urlOf(receiver)
+        // A denial is final, and this server may soon learn of a new member.
+        if (url === undefined) return HttpServerResponse.empty({ status: 503 })
+        const isOwnPass = URL.parse(url)?.origin === new URL(found.to).origin &&
+          (found.connection ??= connection) === connection
+        return HttpServerResponse.jsonUnsafe({ isOwnPass })
+      })
+  )
 
 /** The caller on a connection with a pass. */
 export interface Program {
   /** Returns the present rights. */
   readonly holder: () => Holder | undefined
-  /** Follows the membership, and ends when the caller has no rights left. */
+  /** Follows the membership, and ends when the caller loses rights. */
   readonly revoked: Effect.Effect<void>
 }
 
 /**
- * Returns a function that checks the header of a connection. While the pass is not confirmed, or
- * its server is no voter, the caller has the rights of its token, `grant`.
+ * Returns a function that checks the header of a connection. Until a voter has confirmed the pass,
+ * the caller has the rights of its token, `grant`.
  */
-export const makeCheck = (node: Service, urlOf: UrlOf, requests: MemberRequests) =>
-  Effect.fnUntraced(function*(header: string, grant: Grant | undefined): Effect.fn.Return<Program> {
+export const makeCheck = (
+  outline: Effect.Effect<Pick<Outline, "configuration" | "id">>,
+  urlOf: UrlOf,
+  requests: Pick<MemberRequests, "getJson">
+) => {
+  // Anybody can send a pass, so callers without a token have turns of their own.
+  const turns = new Map<string, Semaphore.Semaphore>()
+  const turnsFor = (key: string): Semaphore.Semaphore => {
+    if (!turns.has(key)) turns.set(key, Semaphore.makeUnsafe(questionsMax))
+    return turns.get(key) as Semaphore.Semaphore
+  }
+  return Effect.fnUntraced(function*(header: string, grant: Grant | undefined): Effect.fn.Return<Program> {
     const [sender, pass = ""] = wordsOf(header)
     const connection = randomUUID()
-    let isConfirmed = false
+    const voter = Effect.map(
+      outline,
+      ({ configuration }) => named(sender, members(configuration).filter((one) => isVoter(configuration, one)))
+    )
+    let isAnswered = !/^[\da-f-]{36}$/.test(pass)
     let ofVoter: Holder | undefined
-    const update = Effect.gen(function*() {
-      const { configuration, id: ownId } = yield* node.status
-      const id = members(configuration).find((one) => encodeURIComponent(one) === sender && isVoter(configuration, one))
+    const ask = Effect.fnUntraced(function*(waitMs: number) {
+      const id = isAnswered ? undefined : yield* voter
       const url = id === undefined ? undefined : urlOf(id)
-      if (id !== undefined && url !== undefined && !isConfirmed) {
-        const question = { id, url, path: passPath, headers: headerOf(ownId, pass, connection) }
-        const answer = yield* Effect.orElseSucceed(Effect.timeout(requests.getJson(question), confirmMs), () => false)
-        isConfirmed = Predicate.hasProperty(answer, "isOwnPass") && answer.isOwnPass === true
-      }
-      ofVoter = id !== undefined && isConfirmed ? { name: id, role: "admin" } : undefined
+      if (id === undefined || url === undefined) return
+      const headers = headerOf((yield* outline).id, pass, connection)
+      const answer = yield* requests.getJson({ id, url, path: passPath, headers }).pipe(
+        turnsFor(`${grant === undefined} ${id}`).withPermit,
+        Effect.timeout(waitMs),
+        Effect.orElseSucceed(() => undefined)
+      )
+      if (!Predicate.hasProperty(answer, "isOwnPass")) return
+      isAnswered = true
+      if (answer.isOwnPass === true) ofVoter = { name: id, role: "admin" }
     })
-    const holder = (): Holder | undefined => ofVoter ?? (grant?.isRevoked() === false ? grant : undefined)
-    yield* update
-    const watch = Effect.repeat(Effect.delay(update, watchMs), { while: () => holder() !== undefined })
-    const tokenEnded = Effect.flatMap(grant?.revoked ?? Effect.never, () => ofVoter ? Effect.never : Effect.void)
-    return { holder, revoked: Effect.raceFirst(watch, tokenEnded) }
+    yield* ask(confirmMs)
+    const asking = Effect.repeat(Effect.delay(ask(confirmAgainMs), watchMs), { until: () => isAnswered })
+    const asToken = Effect.raceFirst(
+      grant?.revoked ?? Effect.void,
+      Effect.suspend(() =>
+        isAnswered ? Effect.never : Effect.flatMap(asking, () => ofVoter ? Effect.void : Effect.never)
+      )
+    )
+    // The connection must end with these rights, because a subscription is checked only once.
+    const asVoter = Effect.map(
+      Effect.repeat(Effect.delay(voter, watchMs), { until: (id): boolean => id === undefined }),
+      () => void (ofVoter = undefined)
+    )
+    return {
+      holder: () => ofVoter ?? (grant?.isRevoked() === false ? grant : undefined),
+      revoked: Effect.flatMap(ofVoter ? Effect.void : asToken, () => ofVoter ? asVoter : Effect.void)
+    }
   })
+}
