@@ -98,6 +98,14 @@ const clusters: Readonly<Record<Name, ClusterView>> = {
   consumerFails: consuming(1, 5),
   consumerHangs: consuming(1, 0),
   consumerWaits: withLeader({
+    ownMachines: [{
+      machine: "shop",
+      entries: 9,
+      consumers: [{ name: "mail", position: 7, backlog: 2, backlogBytes: 1, backlogBytesMax: 100 }],
+      waitingConsumers: [{ name: "mail", reason: "it needs a switch" }]
+    }]
+  }),
+  consumerNotBegun: withLeader({
     ownMachines: [{ machine: "shop", entries: 9, waitingConsumers: [{ name: "mail", reason: "it needs a level" }] }]
   }),
   consumerMissing: consuming(1, 1, true),

@@ -52,13 +52,16 @@ const waits = (answers: ClusterAnswers, { id, ownMachines = [] }: ServerStatus):
       status.ownMachines?.find((one) => one.machine === machine)?.waitingConsumers?.map(({ name }) => name) ?? []
     )
     const lacked = [...new Set(elsewhere)].filter((name) => !isKnown(name))
-      .map((name) => ({ name, reason: `the program of the leader ${id} doesn't have it yet` }))
+      .map((name) => ({ name, reason: `the program of the leader ${id} doesn't have it yet: finish the deployment` }))
     const missing = consumers.filter(({ backlog, isMissing }) => isMissing === true && backlog > 0)
     return [
       ...[...waitingConsumers, ...lacked].flatMap(({ name, reason }) =>
         reason === undefined
           ? []
-          : finding("consumerWaits", [id], { ...wordsFor(machine, name), detail: ` (${visible(reason)})` })
+          : finding(consumers.some((one) => one.name === name) ? "consumerWaits" : "consumerNotBegun", [id], {
+            ...wordsFor(machine, name),
+            reason: visible(reason)
+          })
       ),
       ...missing.map(({ backlog, name }) =>
         finding("consumerMissing", [id], { ...wordsFor(machine, name), value: counted(backlog, "event") })

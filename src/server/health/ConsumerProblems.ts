@@ -20,13 +20,17 @@ export const problems = {
   },
   consumerWaits: {
     ...ofConsumers,
-    text: "the consumer {consumer} waits{detail}",
-    advice: "it goes on by itself once the cause is gone. Until a new consumer has begun, the machine keeps only its "
-      + "latest events, and a consumer that starts \"now\" gets none of them"
+    text: "the consumer {consumer} waits",
+    advice: "{reason}. The machine keeps its events meanwhile"
+  },
+  consumerNotBegun: {
+    ...ofConsumers,
+    text: "the consumer {consumer} waits for its start",
+    advice: "{reason}. A consumer that starts \"now\" gets no events from before its start"
   },
   consumerMissing: {
     ...ofConsumers,
-    text: "the program of the leader {servers} has no consumer {consumer}, so nothing handles its {value}",
+    text: "the consumer {consumer} has a backlog of {value}, but the program of the leader {servers} lacks it",
     advice: "deploy a program that has it. If you have removed or renamed it, run titan machine drop-consumer {names}"
   },
   consumerBehind: {

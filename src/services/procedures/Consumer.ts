@@ -94,7 +94,7 @@ const serve = Effect.fnUntraced(function*<R>(
   }
   return yield* node.whileLeading(() =>
     Effect.forever(Effect.suspend(() => new Delivery<R>(parts).run)).pipe(
-      Effect.ensuring(Effect.sync(() => void (consumer.waitsBecause = undefined)))
+      Effect.ensuring(Effect.sync(() => Object.assign(consumer, { isRunning: false, waitsBecause: undefined })))
     )
   )
 }, Effect.scoped)

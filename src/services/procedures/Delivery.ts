@@ -82,7 +82,11 @@ export class Delivery<R> {
   readonly #warn: ReturnType<typeof waitWarning>
   #attempts = 0
   #sliceEndMs = 0
-  /** Each server has its own oldest event, and may lack those up to this index. */
+  #hasWaited = true
+  /**
+   * Servers keep different events from before the consumer's registration. If this leader lacks
+   * events up to this index, the consumer skips them. If it lacks later ones, the consumer waits.
+   */
   #optionalUpTo = 0
   #progress: Progress = { position: 0, hasBegun: false, failures: 0, error: "" }
 
@@ -130,18 +134,23 @@ export class Delivery<R> {
     )
   }
 
-  /** Lets the event loop run if the present slice is over. */
-  #pace(): Effect.Effect<void> {
+  /** Ends a slice that is over. If no handler has waited during it, the event loop gets a turn. */
+  #pace(): Effect.Effect<unknown> {
     const { clock } = this.#parts
     if (monotonicMs(clock) < this.#sliceEndMs) return Effect.void
-    return Effect.map(Effect.yieldNow, () => void (this.#sliceEndMs = monotonicMs(clock) + sliceMs))
+    return Effect.flatMap(this.#hasWaited ? Effect.void : Effect.yieldNow, () => {
+      this.#sliceEndMs = monotonicMs(clock) + sliceMs
+      this.#hasWaited = false
+      // A forked fiber begins in the next turn of the event loop.
+      return Effect.forkChild(Effect.sync(() => void (this.#hasWaited = true)))
+    })
   }
 
-  readonly #handle = ({ events, index }: Emitted<unknown>): Effect.Effect<void, never, R> => {
+  readonly #handle = ({ events, index }: Emitted<unknown>): Effect.Effect<unknown, never, R> => {
     const { within } = this.#progress
     // During a deployment, the former leader may have had more events for this entry.
     const first = within?.index === index ? Math.min(within.count, events.length - 1) : 0
-    const from = (place: number): Effect.Effect<void, never, R> => {
+    const from = (place: number): Effect.Effect<unknown, never, R> => {
       const id = this.#parts.hooks.consumers.idOf(index, place)
       return Effect.flatMap(this.#untilDone(() => this.#attempt(events[place], index, id)), () => {
         const isLast = place + 1 >= events.length
@@ -152,17 +161,31 @@ export class Delivery<R> {
     return from(first)
   }
 
-  /** Shows the reason in the status, and logs it from time to time. */
-  #waitWhile(findReason: () => string | undefined, pause: Effect.Effect<unknown>): Effect.Effect<void> {
+  /** Logs from time to time why the consumer waits. */
+  #waitWhile(mustWait: () => boolean, pause: Effect.Effect<unknown>): Effect.Effect<void> {
     const { consumer } = this.#parts
     return Effect.gen(function*() {
-      for (let looks = 0, reason = findReason(); reason !== undefined; reason = findReason()) {
-        consumer.waitsBecause = reason || undefined
-        if (looks++ % 60 === quietLooks && reason !== "") yield* Effect.logWarning(`a consumer waits: ${reason}`)
+      for (let looks = 0; mustWait(); looks++) {
+        const reason = looks % 60 === quietLooks ? consumer.waitsBecause : undefined
+        if (reason !== undefined) yield* Effect.logWarning(`a consumer waits: ${reason}`)
         yield* pause
       }
       consumer.waitsBecause = undefined
     })
+  }
+
+  /** Waits for as long as there is a reason, and shows it in the status. */
+  #waitBecause(findReason: () => string | undefined): Effect.Effect<void> {
+    const { consumer } = this.#parts
+    return this.#waitWhile(() => (consumer.waitsBecause = findReason()) !== undefined, Effect.sleep(lookEveryMs))
+  }
+
+  #findAwaitedSwitch(): string | undefined {
+    const { consumer: { version }, hooks } = this.#parts
+    if (!hooks.awaitsSwitch(version)) return undefined
+    return hooks.consumers.haveBlockedSwitch
+      ? `the switch to version ${version} would drop its backlog: convert the events, or drop the consumer`
+      : `its events need the switch to version ${version}, which converts them: finish the deployment`
   }
 
   #deliverAfter(position: LogIndex): Effect.Effect<void, unknown, R> {
@@ -171,15 +194,15 @@ export class Delivery<R> {
       const { revision } = error
       return revision <= this.#optionalUpTo
         ? this.#deliverAfter(revision)
-        : this.#waitWhile(() => lackOfEvents(revision), Effect.sleep(lookEveryMs))
+        : this.#waitBecause(() => lackOfEvents(revision))
     })
   }
 
-  readonly #deliver = (): Effect.Effect<void, unknown, R> => {
-    const { consumer, hooks } = this.#parts
-    const switched = this.#waitWhile(() => hooks.switchAwaitedBy(consumer.version), Effect.sleep(lookEveryMs))
-    return Effect.flatMap(switched, () => this.#deliverAfter(this.#progress.position))
-  }
+  readonly #deliver = (): Effect.Effect<void, unknown, R> =>
+    Effect.flatMap(
+      this.#waitBecause(() => this.#findAwaitedSwitch()),
+      () => this.#deliverAfter(this.#progress.position)
+    )
 
   /** Reports a handler that hangs. An interruption could repeat work that is only slow. */
   readonly #watch: Effect.Effect<never> = Effect.forever(Effect.gen({ self: this }, function*() {
@@ -209,7 +232,7 @@ export class Delivery<R> {
     yield* Effect.sleep(storeEveryMs)
   }))
 
-  /** Waits for an entry that registers or drops the consumer, and then leaves its `apply`. */
+  /** Waits for an entry that registers or drops the consumer, and then until `apply` has ended. */
   readonly #nextChange: Effect.Effect<void> = Effect.gen({ self: this }, function*() {
     const { changed } = this.#parts.consumer
     yield* changed.await
@@ -222,16 +245,18 @@ export class Delivery<R> {
     const { consumer, hooks: { consumers } } = this.#parts
     // `ConsumerOpenings.ts` registers the consumer, or notes why it can't.
     yield* this.#waitWhile(
-      () => consumers.progressOf(consumer.name) === undefined ? consumer.waitsBecause ?? "" : undefined,
+      () => consumers.progressOf(consumer.name) === undefined,
       Effect.timeoutOption(this.#nextChange, lookEveryMs)
     )
-    const { drops } = consumer
     const progress = consumers.progressOf(consumer.name)
     if (progress === undefined) return
+    consumer.isRunning = true
     const { since, ...stored } = progress
     this.#progress = { ...stored, failures: 0, error: "" }
+    // The status would otherwise show the former leader's failures while the consumer waits.
+    if (stored.error !== "") this.#changed.openUnsafe()
     this.#optionalUpTo = since ?? (stored.hasBegun ? 0 : consumers.index)
-    const dropped = Effect.repeat(this.#nextChange, { until: () => consumer.drops > drops })
+    const dropped = Effect.repeat(this.#nextChange, { until: () => !consumer.isRunning })
     yield* Effect.raceAllFirst([dropped, this.#store, this.#watch, this.#untilDone(this.#deliver)])
     yield* Effect.logWarning(
       "an operator has dropped this consumer, but the program has it, so it goes on with new events"

@@ -32,7 +32,7 @@ export const OwnMachine = Schema.Struct({
   consumers: Schema.optionalKey(Schema.Array(ConsumerStatus)),
   /**
    * The consumers of this server's program that the machine doesn't know yet, or that the leader
-   * can't run. Only the leader has a `reason`, unless it is about to begin.
+   * can't run. Only a leader knows the `reason`, and gives none while it registers the consumer.
    */
   waitingConsumers: Schema.optionalKey(Schema.Array(Schema.Struct({
     name: Schema.String,

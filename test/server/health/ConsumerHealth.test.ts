@@ -36,21 +36,22 @@ it("a consumer that waits, or that the leader's program lacks, is a problem", ()
   const texts = (leader: object, follower: object = {}) => {
     const having = (fields: object) => ({ ownMachines: [{ machine: "shop", entries: 9, ...fields }] })
     return troubledConsumers(surveyOf(view([up("n1", having(leader)), up("n2", having(follower))]))).map((one) =>
-      one.text
+      `${one.text}; ${one.advice.split(". ")[0]}`
     )
   }
   const starting = { waitingConsumers: [{ name: "mail" }] }
   assert.deepStrictEqual(texts(starting, starting), [])
   assert.deepStrictEqual(texts(shop({}), starting), [])
   assert.deepStrictEqual(texts({ waitingConsumers: [{ name: "mail", reason: "upgrade n3" }] }, starting), [
-    "the consumer mail of shop waits (upgrade n3)"
+    "the consumer mail of shop waits for its start; upgrade n3"
   ])
   assert.deepStrictEqual(texts({}, starting), [
-    "the consumer mail of shop waits (the program of the leader n1 doesn't have it yet)"
+    "the consumer mail of shop waits for its start; the program of the leader n1 doesn't have it yet: finish the deployment"
   ])
   assert.deepStrictEqual(texts(shop({ isMissing: true, backlog: 0 })), [])
   assert.deepStrictEqual(texts(shop({ isMissing: true })), [
-    "the program of the leader n1 has no consumer mail of shop, so nothing handles its 2 events"
+    "the consumer mail of shop has a backlog of 2 events, but the program of the leader n1 lacks it; "
+    + "deploy a program that has it"
   ])
 })
 

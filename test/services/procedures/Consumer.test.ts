@@ -179,7 +179,7 @@ describe.each([true, false])("a consumer of a machine that runs alone: %s", (alo
       yield* deploy(Machine.dropEvents)
       const { machineVersions, ownMachines } = yield* cluster.node(yield* cluster.awaitLeader).status
       assert.match(machineVersions?.[0]?.failure ?? "", /a consumer has not handled/)
-      assert.match(ownMachines?.[0]?.waitingConsumers?.[0]?.reason ?? "", /need the switch to version 2/)
+      assert.match(ownMachines?.[0]?.waitingConsumers?.[0]?.reason ?? "", /version 2 would drop its backlog/)
       yield* deploy((text) => ({ text }))
       yield* till.Emit({ events: ["b"] })
       yield* TestClock.adjust("1 second")

@@ -89,6 +89,42 @@ describe.each([true, false])("a consumer of a machine that runs alone: %s", (alo
       assert.deepStrictEqual(got, ["a"])
     }).pipe(inCluster()))
 
+  it.effect("begins now if it returns to the program, although its server replays the drop", () =>
+    Effect.gen(function*() {
+      const cluster = yield* TestCluster.TestCluster
+      yield* Effect.scoped(Effect.andThen(consume("now"), emit()))
+      yield* drop
+      yield* emit("old")
+      for (const id of cluster.ids) yield* cluster.crash(id)
+      const got = yield* consume("now")
+      for (const id of cluster.ids) yield* cluster.restart(id)
+      yield* emit("new")
+      yield* TestClock.adjust("1 second")
+      assert.deepStrictEqual(got, ["new"])
+    }).pipe(inCluster()))
+
+  it.effect("keeps the events after a drop while it waits for their conversion", () =>
+    Effect.gen(function*() {
+      const cluster = yield* TestCluster.TestCluster
+      const Second = Machine.make("till", { ...procedures, version: 2, previous: Till })
+      const next = Machine.upgrade(TillLive, Second.implement(counting)(handlers), { event: (old) => `new ${old}` })
+      yield* emit()
+      for (const id of ["n1", "n2"]) yield* cluster.restartWith(id, programOf(next))
+      yield* TestClock.adjust("1 second")
+      yield* cluster.client.transferLeadership("n1")
+      const got: Array<string> = []
+      yield* Layer.build(Layer.provide(
+        Second.layerConsumer("mail", { start: "now" }, (event) => Effect.sync(() => got.push(event))),
+        Second.layerClient({ alone })
+      ))
+      yield* emit("given up")
+      yield* drop
+      yield* emit("a")
+      for (const id of cluster.ids) yield* cluster.restartWith(id, programOf(next))
+      yield* TestClock.adjust("5 seconds")
+      assert.deepStrictEqual(got, ["new a"])
+    }).pipe(inCluster()))
+
   it.effect("begins while a member is down, under a leader that has never met it", () =>
     Effect.gen(function*() {
       const cluster = yield* TestCluster.TestCluster
@@ -260,6 +296,18 @@ describe("a consumer", () => {
       const stored = yield* Effect.flatMap(cluster.client.propose(open), ConsumerEntries.progressIn)
       assert.hasAllKeys(stored, ["position", "hasBegun", "failures", "error"])
       assert.match(ids.join(), /^0-\d+-0$/)
+    }).pipe(
+      Effect.scoped,
+      Effect.provide([Layer.provideMerge(Till.layerClient(), TestCluster.layer({ stateMachine: upTo(8) })), quiet])
+    ))
+
+  it.effect("waits for a member that is down at the level of 0.6.0, which can't tell lost events", () =>
+    Effect.gen(function*() {
+      yield* emit()
+      yield* (yield* TestCluster.TestCluster).crash("n3")
+      yield* consume("now")
+      yield* emit("a")
+      assert.match((yield* onLeader)?.waitingConsumers?.[0]?.reason ?? "", /connect n3/)
     }).pipe(
       Effect.scoped,
       Effect.provide([Layer.provideMerge(Till.layerClient(), TestCluster.layer({ stateMachine: upTo(8) })), quiet])

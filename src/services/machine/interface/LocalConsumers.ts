@@ -13,8 +13,10 @@ export interface LocalConsumer {
   readonly version: number
   /** Opens when the machine applies an entry that registers or drops the consumer. */
   readonly changed: Latch.Latch
-  /** The number of times that an operator has dropped it while this program had it. */
-  drops: number
+  /** True from the start of its deliveries on this leader until their end, or a drop. */
+  isRunning: boolean
+  /** True once it was dropped while it ran here. A drop that a server only replays may be old. */
+  wasDropped: boolean
   /** The reason why the leader doesn't run it, for the status. */
   waitsBecause: string | undefined
 }
@@ -28,7 +30,8 @@ export class LocalConsumers {
   add(given: Pick<LocalConsumer, "name" | "start" | "version">): Effect.Effect<LocalConsumer, never, Scope.Scope> {
     const add = Effect.sync(() => {
       const { name, start, version } = given
-      const consumer = { name, start, version, changed: Latch.makeUnsafe(), drops: 0, waitsBecause: undefined }
+      const changed = Latch.makeUnsafe()
+      const consumer = { name, start, version, changed, isRunning: false, wasDropped: false, waitsBecause: undefined }
       this.all.add(consumer)
       this.onAdded?.()
       return consumer
@@ -43,7 +46,10 @@ export class LocalConsumers {
   notify(name: string, change: "Open" | "Drop"): void {
     for (const consumer of this.all) {
       if (consumer.name !== name) continue
-      if (change === "Drop") consumer.drops++
+      if (change === "Drop") {
+        consumer.wasDropped ||= consumer.isRunning
+        consumer.isRunning = false
+      }
       consumer.changed.openUnsafe()
     }
   }

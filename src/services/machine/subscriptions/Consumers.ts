@@ -26,6 +26,7 @@ export class Consumers {
   #all = new Map<string, Progress>()
   /** A program may still have a dropped consumer, which must not begin with the oldest event. */
   #dropped = new Map<string, LogIndex>()
+  /** The number of drops that this process has applied. */
   drops = 0
 
   constructor(history: EventHistory) {
@@ -38,6 +39,10 @@ export class Consumers {
 
   get index(): LogIndex {
     return this.#history.index
+  }
+
+  get haveBlockedSwitch(): boolean {
+    return this.#history.hasRefusedConversion
   }
 
   progressOf(name: string): Progress | undefined {

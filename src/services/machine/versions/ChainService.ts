@@ -160,10 +160,7 @@ const deliveryOf = (running: RunningVersion, chain: Chain): Delivery => {
     },
     consumers: running.consumers,
     convertsEvents,
-    switchAwaitedBy: (version) =>
-      running.number < version && convertsEvents()
-        ? `its events need the switch to version ${version}, which converts them`
-        : undefined,
+    awaitsSwitch: (version) => running.number < version && convertsEvents(),
     needsNoRoom: (command) => needsNoRoom(running, command)
   }
 }

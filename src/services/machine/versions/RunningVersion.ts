@@ -29,7 +29,7 @@ const notBegun = 0
 
 const isSwitch = ({ command }: Committed): boolean => VersionEntries.isMarked(command)
 
-/** A version entry gets here only below its level, where it is an ordinary command. */
+/** Below its feature level, a version entry is an ordinary command. */
 const isOfClient = ({ command }: Committed): boolean =>
   kindOf(command) === undefined || VersionEntries.isMarked(command)
 

@@ -2,7 +2,7 @@
  * Registers the consumers of the leader's program that the machine doesn't know. Their entries
  * precede the commands of the next batch, so a new consumer misses no event of this leader.
  */
-import type { LeaderState, NodeState } from "../../../domain/NodeState.ts"
+import type { LeaderState } from "../../../domain/NodeState.ts"
 import { firstLevel } from "../../../support/Features.ts"
 import { eventsName } from "../../machine/compatibility/AnnouncedLayouts.ts"
 import * as ConsumerEntries from "../../machine/encoding/ConsumerEntries.ts"
@@ -25,8 +25,6 @@ const none: ReadonlyArray<OwnEntry> = []
 
 export class ConsumerOpenings implements Source {
   readonly #parts: Parts
-  /** The end of the batch with the latest entries. Until it is applied, they aren't repeated. */
-  #appended = { term: 0, index: 0 }
 
   constructor(parts: Parts) {
     this.#parts = parts
@@ -34,46 +32,47 @@ export class ConsumerOpenings implements Source {
 
   /**
    * A member without the schema of events keeps none, and would lack them as the next leader. But
-   * every delay loses the events of a consumer that starts "now". So the leader doesn't wait for a
-   * member that is down, nor for one that holds upgrades.
+   * every delay loses the events of a consumer that starts "now". So the leader ignores held
+   * upgrades. It also ignores a member that is down, if the level lets that member find out later
+   * that it lacks events (`Progress.since`).
    */
-  #lacksEvents(state: LeaderState): string | undefined {
-    const { hosted: { machine: { nodeHooks }, name }, transport } = this.#parts
+  #findLackOfEvents(state: LeaderState): string | undefined {
+    const { hosted: { machine: { nodeHooks }, name }, levels, transport } = this.#parts
     const running = nodeHooks?.versions?.running() ?? 1
     const own = nodeHooks?.versionSchemas?.all.find(({ version }) => version === running)
-    if (own?.schemas.event === undefined) return `the running version ${running} of its machine has no events`
+    if (own?.schemas.event === undefined) return `version ${running} of its machine has no events: finish the switch`
+    const mayBeDown = levels.titanLevel(state) >= firstLevel.eventPositions
     const obstacle = findObstacle(transport, {
       members: state.role.progress.keys(),
       announced: transport.supportedMachines(),
-      supports: (machines) => machines === undefined || eventsName(name, running) in machines,
+      supports: (machines, id) => id === state.id || (machines ? eventsName(name, running) in machines : mayBeDown),
       holders: []
     })
     return obstacle && `not every member has the machine's events: ${obstacle.advice}`
   }
 
-  /** Returns the reason why no consumer can begin yet. It is empty if that is about to change. */
-  #findWait(state: LeaderState): string | undefined {
+  /** Returns the reason why no consumer can begin. A level that is about to rise is none. */
+  #findReason(state: LeaderState, hasLevel: boolean): string | undefined {
     const { hosted, levels } = this.#parts
-    if (levels.titanLevel(state) < firstLevel.consumers) {
-      const obstacle = levels.obstacleToTitanLevel(state, firstLevel.consumers)
-      return obstacle === undefined ? "" : `it needs feature level ${firstLevel.consumers}: ${obstacle.advice}`
-    }
-    return hosted.isOpen() ? this.#lacksEvents(state) : "its machine takes no commands until every member has it"
+    if (hasLevel) return hosted.isOpen() ? this.#findLackOfEvents(state) : "not every member has its machine yet"
+    const obstacle = levels.obstacleToTitanLevel(state, firstLevel.consumers)
+    return obstacle && `it needs feature level ${firstLevel.consumers}: ${obstacle.advice}`
   }
 
   #entriesOf(state: LeaderState, unknown: ReadonlyArray<LocalConsumer>): ReadonlyArray<OwnEntry> {
-    const { delivery, hosted, isFrozen } = this.#parts
-    const wait = this.#findWait(state)
+    const { delivery, hosted, isFrozen, levels } = this.#parts
+    const hasLevel = levels.titanLevel(state) >= firstLevel.consumers
+    const reason = this.#findReason(state, hasLevel)
     return unknown.flatMap((consumer) => {
-      const { drops, name, start, version } = consumer
-      // The operator may have dropped it to let the switch happen. New events would block it again.
-      const reason = wait ?? (drops > 0 ? delivery.switchAwaitedBy(version) : undefined)
-      consumer.waitsBecause = reason || undefined
-      // After a drop, "oldest" means the first event after the drop.
-      const bytes = hosted.addressed(
-        ConsumerEntries.encode({ _tag: "Open", name, start: drops > 0 ? "oldest" : start })
-      )
-      return reason !== undefined || isFrozen(bytes) || hosted.isUndeclared() ? [] : [{ bytes }]
+      const { name, version, wasDropped } = consumer
+      // The operator has dropped it to let a switch drop its events. New ones would block it again.
+      const awaitsSwitch = wasDropped && delivery.awaitsSwitch(version) && delivery.consumers.haveBlockedSwitch
+      consumer.waitsBecause = reason ?? (awaitsSwitch ? `it begins again with version ${version}` : undefined)
+      // With "oldest", the machine begins a dropped consumer at the position of its drop.
+      const start = wasDropped ? "oldest" : consumer.start
+      const bytes = hosted.addressed(ConsumerEntries.encode({ _tag: "Open", name, start }))
+      const isDue = hasLevel && consumer.waitsBecause === undefined && !isFrozen(bytes) && !hosted.isUndeclared()
+      return isDue ? [{ bytes }] : []
     })
   }
 
@@ -81,14 +80,9 @@ export class ConsumerOpenings implements Source {
     return this.entriesDue(state).length > 0
   }
 
+  /** Each batch repeats an entry until it is applied, which changes nothing. */
   entriesDue(state: LeaderState): ReadonlyArray<OwnEntry> {
     const unknown = this.#parts.delivery.consumers.listUnknown()
-    if (unknown.length === 0) return none
-    const isUnapplied = this.#appended.term === state.term && this.#appended.index > state.lastApplied
-    return isUnapplied ? none : this.#entriesOf(state, unknown)
-  }
-
-  onAppended({ log, term }: NodeState): void {
-    this.#appended = { term, index: log.lastIndex }
+    return unknown.length === 0 ? none : this.#entriesOf(state, unknown)
   }
 }
