@@ -87,7 +87,7 @@ const methods = <A>(
     if (construct === undefined) return [_tag, call]
     const constructing = (payload?: object, options?: ReadOptions, origin?: symbol): A =>
       origin === received
-        ? send(FilledFields.tagged(FilledFields.received(payload), _tag), outcomes)
+        ? send(FilledFields.tagged(FilledFields.received(procedure.payloadSchema.ast, payload), _tag), outcomes)
         : unwrap(Effect.map(construct(payload), (made) => send(FilledFields.tagged(made, _tag), outcomes, options)))
     return [_tag, constructing]
   }))

@@ -62,6 +62,7 @@ export const ruleOf = ({ commands, dropKeys = [], keepKeys: keep, sharedKeys = {
   return {
     keepSeconds: Math.ceil(secondsOf(keep)),
     dropped: dropKeys,
+    shared: [...firstNames.values()],
     tags: new Set(methods.keys()),
     keyOf: methods.size === 0 ? undefined : keyOf
   }

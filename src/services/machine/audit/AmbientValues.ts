@@ -1,7 +1,7 @@
 /**
  * Notices a function that reads a clock or random numbers, and can give it those of another server.
- * The globals are replaced for the time of one synchronous call. So only tests use it, and a start
- * that has met an unreadable command.
+ * The globals are replaced for the time of one synchronous call. So only tests use it, a start
+ * that has met an unreadable command, and the sample of a `primaryKey`.
  */
 
 /** The clocks and the luck of another server. */

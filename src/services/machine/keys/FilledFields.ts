@@ -1,5 +1,7 @@
 /** Notes the fields of a payload that defaults have filled, which its fingerprint leaves out. */
 import type * as Effect from "effect/Effect"
+import * as Equal from "effect/Equal"
+import * as Exit from "effect/Exit"
 import * as Predicate from "effect/Predicate"
 import type * as SchemaAST from "effect/SchemaAST"
 
@@ -16,8 +18,13 @@ export const defaultOf = (ast: SchemaAST.AST): Effect.Effect<unknown, unknown> |
 const partOf = (value: unknown, name: PropertyKey): unknown =>
   Predicate.hasProperty(value, name) ? value[name] : undefined
 
+const contradicts = ({ name, type }: SchemaAST.PropertySignature, made: object): boolean =>
+  type._tag === "Literal" && (partOf(made, name) ?? type.literal) !== type.literal
+
 const partsOf = (ast: SchemaAST.AST, made: object): ReadonlyArray<readonly [PropertyKey, SchemaAST.AST]> => {
   if (ast._tag === "Objects") {
+    // Another member of a union may give the same field another default.
+    if (ast.propertySignatures.some((field) => contradicts(field, made))) return []
     return [
       ...ast.propertySignatures.map(({ name, type }) => [name, type] as const),
       ...ast.indexSignatures.flatMap(({ type }) => Object.keys(made).map((name) => [name, type] as const))
@@ -30,18 +37,39 @@ const partsOf = (ast: SchemaAST.AST, made: object): ReadonlyArray<readonly [Prop
   })
 }
 
-/** Compares a payload with the result of its constructor. It ends at a transformation. */
-export const find = (ast: SchemaAST.AST, given: unknown, made: unknown, path = ""): Filled => {
+/** A field that has a default. */
+export interface Field {
+  readonly name: string
+  readonly path: string
+  readonly value: unknown
+  readonly byDefault: Effect.Effect<unknown, unknown>
+}
+
+/**
+ * Returns the fields with a default that `made` has, but not `given`, from which it was
+ * constructed. Without `given`, it returns all of them. It ends at a transformation.
+ */
+export const fieldsOf = (ast: SchemaAST.AST, made: unknown, given?: unknown, at = ""): ReadonlyArray<Field> => {
   if (given === made || typeof made !== "object" || made === null || ast.encoding !== undefined) return []
-  if (ast._tag === "Union") return ast.types.flatMap((type) => find(type, given, made, path))
-  return partsOf(ast, made).flatMap(([name, type]) => {
-    const supplied = partOf(given, name)
-    const value = partOf(made, name)
-    const inner = `${path}/${String(name)}`
-    if (supplied !== undefined) return find(type, supplied, value, inner)
-    return value !== undefined && defaultOf(type) !== undefined ? [inner] : []
+  if (ast._tag === "Union") return ast.types.flatMap((type) => fieldsOf(type, made, given, at))
+  return partsOf(ast, made).flatMap(([key, type]) => {
+    const supplied = partOf(given, key)
+    const value = partOf(made, key)
+    const name = String(key)
+    const path = `${at}/${name}`
+    const byDefault = supplied === undefined && value !== undefined ? defaultOf(type) : undefined
+    const inner = fieldsOf(type, value, supplied, path)
+    return byDefault === undefined ? inner : inner.concat({ name, path, value, byDefault })
   })
 }
+
+/** Compares a payload with the result of its constructor. */
+export const find = (ast: SchemaAST.AST, given: unknown, made: unknown): Filled =>
+  fieldsOf(ast, made, given).map(({ path }) => path)
+
+/** True if the default is a constant, such as `Effect.succeed("EUR")`, and the value is another. */
+export const departs = ({ byDefault, value }: Field): boolean =>
+  Exit.isExit(byDefault) && Exit.isSuccess(byDefault) && !Equal.equals(byDefault.value, value)
 
 /** Returns the same payload. */
 export const noted = <A extends object | void>(payload: A, filled: Filled | undefined): A => {
@@ -58,8 +86,14 @@ export const tagged = (payload: object | void, _tag: string): { readonly _tag: s
 /** The field in which a payload has the paths on its way from a browser. */
 export const listName = "~filled"
 
-/** Turns that field into a note. */
-export const received = (payload: { readonly [listName]?: Filled } | undefined): object => {
-  const { [listName]: filled, ...fields } = payload ?? {}
-  return noted(fields, filled)
+/**
+ * Turns that field into a note. Anybody can write the list, so it counts only for values that a
+ * default can have given. Otherwise a payment of another amount would pass as a repetition.
+ */
+export const received = (ast: SchemaAST.AST, payload: { readonly [listName]?: Filled } | undefined): object => {
+  const { [listName]: list, ...fields } = payload ?? {}
+  if (list === undefined) return fields
+  const claimed = new Set(list)
+  const filled = fieldsOf(ast, fields).filter((field) => claimed.has(field.path) && !departs(field))
+  return noted(fields, filled.map(({ path }) => path))
 }

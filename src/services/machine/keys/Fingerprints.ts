@@ -16,7 +16,7 @@ import type * as Crypto from "node:crypto"
 import * as CommandLevels from "../compatibility/CommandLevels.ts"
 import { allParts } from "../encoding/SchemaLayout.ts"
 import { type Codec, replyCodec } from "../encoding/ValueCodec.ts"
-import { defaultOf, filledIn } from "./FilledFields.ts"
+import { defaultOf, departs, type Field, fieldsOf, filledIn } from "./FilledFields.ts"
 
 let hashing: Pick<typeof Crypto, "hash"> | undefined
 
@@ -35,6 +35,10 @@ const isPlain = (value: unknown): value is Fields =>
 /** The schema orders the fields of a command itself, so one with only such values is normalized. */
 const isScalar = (value: unknown): boolean => value !== undefined && typeof value !== "object"
 
+/** True if a command may have a default to leave out, or a `Map` or `Set` to sort. */
+export const canReduce = ({ ast }: Schema.Top): boolean =>
+  allParts(ast).some((part) => part._tag === "Declaration" || defaultOf(part) !== undefined)
+
 /** True for a command with only one fingerprint, because it has nothing to leave out or sort. */
 export const isFlat = (command: unknown): boolean =>
   filledIn(command) === undefined && Object.values(command as object).every(isScalar)
@@ -50,23 +54,22 @@ const normalized = (value: unknown): unknown => {
 const sortedBy = <A>(items: Iterable<A>, keyOf: (item: A) => unknown): ReadonlyArray<A> =>
   Arr.sortWith(items, (item) => Formatter.format(keyOf(item)), Order.String)
 
-type Omits = (name: string, value: unknown, path: string) => boolean
-
 /** Also sorts each `Map` and `Set`, and leaves out fields. The result may lack required ones. */
-const reduced = (value: unknown, omits: Omits, path = ""): unknown => {
-  if (Array.isArray(value)) return value.map((item, i) => reduced(item, omits, `${path}/${i}`))
+const reduced = (value: unknown, omitted: ReadonlySet<string>, path = ""): unknown => {
+  if (Array.isArray(value)) return value.map((item, i) => reduced(item, omitted, `${path}/${i}`))
   if (value instanceof Set) return new Set(sortedBy(Array.from(value, sorted), (item) => item))
   if (value instanceof Map) return new Map(sortedBy(value, ([key]) => key).map(([key, item]) => [key, sorted(item)]))
   if (!isPlain(value)) return value
-  const kept = Object.keys(value).filter((name) =>
-    value[name] !== undefined && !omits(name, value[name], `${path}/${name}`)
-  )
-  return Object.fromEntries(kept.toSorted().map((name) => [name, reduced(value[name], omits, `${path}/${name}`)]))
+  const kept = Object.keys(value).filter((name) => value[name] !== undefined && !omitted.has(`${path}/${name}`))
+  return Object.fromEntries(kept.toSorted().map((name) => [name, reduced(value[name], omitted, `${path}/${name}`)]))
 }
 
-const isAmong = (paths: ReadonlySet<string>): Omits => (_name, _value, path) => paths.has(path)
+const sorted = (value: unknown): unknown => reduced(value, new Set())
 
-const sorted = (value: unknown): unknown => reduced(value, () => false)
+const hasItsDefault = ({ byDefault, value }: Field): boolean => {
+  const exit = Effect.runSyncExit(byDefault)
+  return Exit.isSuccess(exit) && Equal.equals(exit.value, value)
+}
 
 /**
  * Makes the fields with a default optional, which changes no bytes of the others. It ends at a
@@ -122,10 +125,10 @@ export class Fingerprints<C> {
     }
   }
 
-  #without(command: C, bytes: Uint8Array, omits: Omits): string {
+  #without(command: C, bytes: Uint8Array, paths: Iterable<string> | undefined): string {
     try {
       this.#loose ??= replyCodec(Schema.make<Schema.Codec<unknown, unknown>>(loosened(this.#schema.ast)))
-      return hashOf(this.#loose.encode(reduced(command, omits)))
+      return hashOf(this.#loose.encode(reduced(command, new Set(paths))))
     } catch {
       return this.whole(command, bytes)
     }
@@ -135,17 +138,12 @@ export class Fingerprints<C> {
   supplied(command: C, bytes: Uint8Array): string {
     return isFlat(command)
       ? hashOf(CommandLevels.read(bytes).content)
-      : this.#without(command, bytes, isAmong(new Set(filledIn(command))))
+      : this.#without(command, bytes, filledIn(command))
   }
 
-  /** Returns the present value of each default, with the name of its field. */
-  #defaults(): ReadonlyArray<readonly [string, unknown]> {
-    const fields = allParts(this.#schema.ast).flatMap((ast) => ast._tag === "Objects" ? ast.propertySignatures : [])
-    return fields.flatMap(({ name, type }) => {
-      const effect = defaultOf(type)
-      const exit = effect && Effect.runSyncExit(effect)
-      return exit !== undefined && Exit.isSuccess(exit) ? [[String(name), exit.value] as const] : []
-    })
+  /** True if a caller who left out a field of this command would have sent another value. */
+  departsFromDefault(command: C): boolean {
+    return fieldsOf(this.#schema.ast, command).some(departs)
   }
 
   /**
@@ -154,14 +152,12 @@ export class Fingerprints<C> {
    */
   *possible(command: C, bytes: Uint8Array): Generator<string> {
     yield this.whole(command, bytes)
-    const defaults = this.#defaults()
-    const found = new Set<string>()
-    const isDefault = (name: string, value: unknown): boolean =>
-      defaults.some(([field, usual]) => field === name && Equal.equals(usual, value))
-    yield this.#without(command, bytes, (name, value) => isDefault(name, value) && found.add(name).size > 0)
-    if (found.size === 0) return
-    for (const names of subsetsOf([...found].slice(0, namesMax))) {
-      yield this.#without(command, bytes, (name, value) => names.includes(name) && isDefault(name, value))
+    const usual = fieldsOf(this.#schema.ast, command).filter(hasItsDefault)
+    const without = (fields: ReadonlyArray<Field>): string =>
+      this.#without(command, bytes, fields.map(({ path }) => path))
+    yield without(usual)
+    for (const names of subsetsOf([...new Set(usual.map(({ name }) => name))].slice(0, namesMax))) {
+      yield without(usual.filter(({ name }) => names.includes(name)))
     }
   }
 }

@@ -139,21 +139,20 @@ const keyRecordsOf = (chain: Chain): Delivery["keyRecordOf"] => {
   return (version) => records.get(version)
 }
 
-const servedSchemasOf = (running: RunningVersion, chain: Chain): ServedSchemas => {
-  const schemas = versionSchemasOf(chain)
-  const matching = new KeyMatching(chain, schemas.convert, running.keys)
+const servedSchemasOf = (running: RunningVersion, chain: Chain, matching: KeyMatching): ServedSchemas => {
   const matchKey: ServedSchemas["matchKey"] = (command) =>
     running.current.held.rules.hasKeys ? matching.match(running.current.definition, command) : undefined
   const hasKeys = chain.some((one) => one.schemas[KeyedCommands.rule]?.keyOf !== undefined)
-  return { ...schemas, running: () => running.number, ...(hasKeys && { matchKey }) }
+  return { ...versionSchemasOf(chain), running: () => running.number, ...(hasKeys && { matchKey }) }
 }
 
-const deliveryOf = (running: RunningVersion, chain: Chain): Delivery => {
+const deliveryOf = (running: RunningVersion, chain: Chain, { used }: KeyMatching): Delivery => {
   const convertsEvents = (): boolean =>
     chain.some(({ conversions, version }) => version > running.number && conversions?.event)
   return {
     keys: running.keys,
     keyRecordOf: keyRecordsOf(chain),
+    usedKeys: used,
     lossOf: (record) => {
       const own = running.find(record.version)?.definition
       return own && KeyChanges.lossSince(record, own)
@@ -186,6 +185,7 @@ const inspectionOf = (running: RunningVersion): Inspection => ({
 })
 
 export const make = (chain: Chain, running: RunningVersion = new RunningVersion(chain)): Service => {
+  const matching = new KeyMatching(chain, versionSchemasOf(chain).convert, running.keys)
   const { all, apply, consumers, history } = running
   const { levels } = Arr.lastNonEmpty(chain).declared()
   const usesTime = chain.some((definition) => definition.usesTime)
@@ -232,10 +232,10 @@ export const make = (chain: Chain, running: RunningVersion = new RunningVersion(
       },
       clocks: usesTime || hasEvents ? [clockOf(running, usesTime)] : [],
       stateInHeap: memoryOf(running),
-      delivery: deliveryOf(running, chain),
+      delivery: deliveryOf(running, chain, matching),
       purity: purityOf(running),
       versions: versionsOf(running),
-      versionSchemas: servedSchemasOf(running, chain)
+      versionSchemas: servedSchemasOf(running, chain, matching)
     },
     format: {
       ...all[0].format,

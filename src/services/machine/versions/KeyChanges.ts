@@ -5,6 +5,7 @@
  */
 import * as Result from "effect/Result"
 import type * as SchemaAST from "effect/SchemaAST"
+import { AmbientValues } from "../audit/AmbientValues.ts"
 import type { KeyRecord } from "../encoding/KeyEntries.ts"
 import { resolved } from "../encoding/SchemaLayout.ts"
 import type { Delivery } from "../interface/NodeHooks.ts"
@@ -59,15 +60,16 @@ const samplesOf = ({ schemas: { command: { ast }, [rule]: keys } }: Contract): R
     return typeof _tag === "string" && keys?.tags.has(_tag) ? [{ ...sampleOf(member, "", 0) as object, _tag }] : []
   })
 
-/** Is the mark of a `primaryKey` that takes no sample, or gives it a new key each time. */
+/** Is the mark of a `primaryKey` that takes no sample, or may give it another key tomorrow. */
 const unknown = ""
 
 /** Returns `undefined` for a command without a key. */
 const markOf = ({ schemas }: Contract, command: unknown): string | undefined => {
   const keyOf = (): string | undefined => schemas[rule]?.keyOf?.(command as never)
   try {
-    const key = keyOf()
-    return key === keyOf() ? key && shortHashOf(key).toString("base64url") : unknown
+    const ambient = new AmbientValues()
+    const key = ambient.during(keyOf)
+    return ambient.readings.size === 0 && key === keyOf() ? key && shortHashOf(key).toString("base64url") : unknown
   } catch {
     return unknown
   }
@@ -86,7 +88,8 @@ export const recordOf = (contract: Contract): KeyRecord | undefined =>
 /** A procedure that shares the keys of another one has its mark. */
 const isKept = (tag: string, mark: string, next: Contract): boolean => {
   const marks = recordOf(next)?.marks ?? {}
-  return mark === unknown ? Object.hasOwn(marks, tag) : Object.values(marks).includes(mark)
+  if (mark !== unknown) return Object.values(marks).includes(mark)
+  return Object.hasOwn(marks, tag) || next.schemas[rule]?.shared?.includes(tag) === true
 }
 
 const notDropped = ({ schemas }: Contract, tags: ReadonlyArray<string>): ReadonlyArray<string> =>

@@ -41,6 +41,8 @@ const procedureIn = (command: Uint8Array): number | undefined => {
 }
 
 export class KeyMatching {
+  /** The procedures that have had a new key while this server led. */
+  readonly used: Set<string> = new Set()
   readonly #chain: Versions
   readonly #convert: VersionSchemas["convert"]
   readonly #keys: KeyTable
@@ -87,7 +89,9 @@ export class KeyMatching {
 
   /** Gives a command the stored fingerprint, if the first call had the same payload. */
   #compared(command: Uint8Array, kept: Kept, running: Form): Matched {
-    const earlier = this.#chain.filter(({ version }) => version < running.contract.version)
+    // An earlier form may lack a field. A first call that left it out has got its default instead.
+    const oldest = this.#fingerprintsOf(running.contract).departsFromDefault(running.value) ? kept.version : 0
+    const earlier = this.#chain.filter(({ version }) => version >= oldest && version < running.contract.version)
     const forms = [running, ...earlier.flatMap((contract) => this.#earlier(contract, running) ?? [])]
     for (const { bytes, contract, value } of forms) {
       for (const hash of this.#fingerprintsOf(contract).possible(value, bytes)) {
@@ -125,6 +129,7 @@ export class KeyMatching {
     }
     const running: Form = { contract, value, bytes: command }
     if (isKnown) return this.#withFingerprint(command, running)
+    this.used.add(tagOf(value))
     const id = hashOf(key)
     if (isKeyed) {
       if (KeyEntries.hasId(command, id)) return undefined

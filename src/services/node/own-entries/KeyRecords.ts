@@ -1,7 +1,7 @@
 /**
  * Records how a machine computes its idempotency keys, so that an edited program refuses to start
  * (`KeyChanges.ts`). It waits until all members compute them alike, because until then a release
- * that adds a key can be rolled back.
+ * that adds a key can be rolled back. For the same reason it leaves out a key that is still unused.
  */
 import type { Proposal } from "../../../domain/Event.ts"
 import type { LeaderState } from "../../../domain/NodeState.ts"
@@ -22,43 +22,59 @@ interface Parts extends Pick<NodeBase, "transport"> {
   readonly isFrozen: (entry: Uint8Array) => boolean
 }
 
-/** The record of this program's running version. */
+/** A record for the log, with the name that members announce if they compute all keys alike. */
 interface Own {
-  readonly record: KeyEntries.KeyRecord
   readonly announced: string
   readonly bytes: Uint8Array
-  /** The latest stored record that equals it. */
-  equal?: KeyEntries.KeyRecord
+}
+
+/** The result of a comparison, and what it depends on. */
+interface Compared {
+  readonly record: KeyEntries.KeyRecord
+  readonly stored: KeyEntries.KeyRecord | undefined
+  readonly used: number
+  readonly hasKeys: boolean
+  readonly own: Own | undefined
 }
 
 export class KeyRecords implements Source {
   readonly #parts: Parts
-  #own: Own | undefined
+  #compared: Compared | undefined
   #appended = { term: 0, index: 0 }
 
   constructor(parts: Parts) {
     this.#parts = parts
   }
 
-  /** Runs for every batch, so it compares each stored record only once. */
+  #compare(record: KeyEntries.KeyRecord): Own | undefined {
+    const { delivery: { keys: { record: stored, size }, usedKeys }, hosted } = this.#parts
+    // Keys from before the first record of a version may belong to any procedure.
+    const known = (stored?.version === record.version ? stored : size > 0 ? record : undefined)?.marks ?? {}
+    const marks = Object.entries(record.marks).filter(([tag, mark]) =>
+      usedKeys.has(tag) || Object.hasOwn(known, tag) || (mark !== "" && Object.values(known).includes(mark))
+    )
+    const next = { version: record.version, marks: Object.fromEntries(marks) }
+    const isStored = stored === undefined
+      ? marks.length === 0
+      : keysName(hosted.name, stored) === keysName(hosted.name, next)
+    if (isStored) return undefined
+    return { announced: keysName(hosted.name, record), bytes: hosted.addressed(KeyEntries.recording(next)) }
+  }
+
+  /** Runs for every batch, so it compares only after a change. */
   #unrecorded(state: LeaderState): Own | undefined {
-    const { delivery, hosted } = this.#parts
-    const record = delivery.keyRecordOf(hosted.machine.nodeHooks?.versions?.running() ?? 1)
-    const stored = delivery.keys.record
-    if (record === undefined || (stored === undefined && Object.keys(record.marks).length === 0)) return undefined
-    if (this.#own?.record !== record) {
-      this.#own = {
-        record,
-        announced: keysName(hosted.name, record),
-        bytes: hosted.addressed(KeyEntries.recording(record))
-      }
-    }
-    const own = this.#own
-    if (stored !== undefined && stored !== own.equal && keysName(hosted.name, stored) === own.announced) {
-      own.equal = stored
-    }
+    const { delivery: { keyRecordOf, keys, usedKeys: { size: used } }, hosted } = this.#parts
+    const record = keyRecordOf(hosted.machine.nodeHooks?.versions?.running() ?? 1)
     const isOnItsWay = this.#appended.term === state.term && this.#appended.index > state.lastApplied
-    return isOnItsWay || (stored !== undefined && stored === own.equal) ? undefined : own
+    if (record === undefined || isOnItsWay) return undefined
+    const stored = keys.record
+    const hasKeys = keys.size > 0
+    const last = this.#compared
+    if (last?.record === record && last.stored === stored && last.used === used && last.hasKeys === hasKeys) {
+      return last.own
+    }
+    this.#compared = { record, stored, used, hasKeys, own: this.#compare(record) }
+    return this.#compared.own
   }
 
   #isPossible(state: LeaderState, { announced, bytes }: Own): boolean {

@@ -58,6 +58,15 @@ describe("a repetition", () => {
       assert.strictEqual(yield* pay(till), 100)
     }).pipe(running(till, 1)) as Effect.Effect<void>)
 
+  it.effect("passes through a program's own handler of RPC", () =>
+    Effect.gen(function*() {
+      const { protocol } = withIds.definition
+      const context = yield* Effect.context<RaftClient>()
+      const handlers = { Pay: (payload: object) => Effect.provide(call(withIds, "Pay", payload), context) }
+      const browser = yield* Effect.provide(RpcTest.makeClient(protocol), protocol.toLayer(handlers as never))
+      assert.strictEqual(yield* outcomeOf(Reflect.get(browser, "Pay")(a)), 100)
+    }).pipe(running(withIds, 1)) as Effect.Effect<void>)
+
   it.effect("may do so as JSON", () =>
     Effect.gen(function*() {
       const { decode } = ProcedureJson.make(keyed("Pay", { id: generated }))
@@ -85,6 +94,48 @@ describe("a repetition", () => {
       yield* pay(euro, { currency: "USD" })
       assert.strictEqual(yield* pay(euro), "KeyReused")
     }).pipe(running(euro, 1)))
+
+  const cents = (usual: number) => ({ cents: Schema.Int.pipe(Schema.withConstructorDefault(Effect.succeed(usual))) })
+  const withTips = release({ commands: [keyed("Pay", cents(100)), keyed("Tip", cents(5))] })
+
+  it.effect("may not state the default of another procedure", () =>
+    Effect.gen(function*() {
+      yield* call(withTips, "Pay", { order: a.order })
+      assert.strictEqual(yield* pay(withTips, { cents: 5 }), "KeyReused")
+    }).pipe(running(withTips, 1)))
+
+  const withExtras = tillWith({
+    ...cents(100),
+    discount: Schema.optionalKey(Schema.Int),
+    gifts: Schema.Array(Schema.String).pipe(Schema.withConstructorDefault(Effect.succeed([])))
+  })
+
+  it.effect("may not claim over RPC that a default has given another value", () =>
+    Effect.gen(function*() {
+      const { layerClient, layerRpc, protocol } = withExtras.definition
+      const filled = ["/cents", "/discount", "/gifts"]
+      const claiming = (payload: object) =>
+        Effect.flatMap(protocol.accessHandler("Pay" as "Total"), (handler) =>
+          outcomeOf(handler({ ...a, gifts: [], ...payload, "~filled": filled } as never, {} as never) as never))
+          .pipe(Effect.provide(Layer.provide(layerRpc, layerClient())))
+      assert.strictEqual(yield* claiming({}), 100)
+      for (const other of [{ cents: 999 }, { discount: 50 }, { gifts: ["tea"] }]) {
+        assert.strictEqual(yield* claiming(other), "KeyReused")
+      }
+    }).pipe(running(withExtras, 1)) as Effect.Effect<void>)
+
+  it.effect("may not state the value that only an earlier version implies", () => {
+    const commands = [keyed("Pay", { currency: fixed("USD") })]
+    const first = tillWith({})
+    const second = following(first, { commands, convert: (old) => ({ ...old, _tag: "Pay", currency: "EUR" }) })
+    return Effect.gen(function*() {
+      yield* pay(first)
+      yield* deploy(second)
+      assert.strictEqual(yield* pay(second, { currency: "EUR" }), 100)
+      yield* pay(second, { order: "b" })
+      assert.strictEqual(yield* pay(second, { order: "b", currency: "EUR" }), "KeyReused")
+    }).pipe(running(first, 1))
+  })
 
   it.effect("may follow a release that changes a default", () =>
     Effect.gen(function*() {

@@ -1,4 +1,4 @@
-import { assert, describe, it } from "@effect/vitest"
+import { assert, describe, it, vi } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Rpc from "effect/rpc/Rpc"
 import * as Schema from "effect/Schema"
@@ -116,6 +116,34 @@ describe("a release that loses no key", () => {
     }).pipe(running(before))
   })
 
+  it.effect("can roll a new procedure with a key back until its first call", () =>
+    Effect.gen(function*() {
+      const cluster = yield* TestCluster.TestCluster
+      const withRefunds = release({ commands: [keyed("Pay"), keyed("Refund")] })
+      yield* call(first, "Pay", a)
+      yield* deploy(withRefunds)
+      yield* call(withRefunds, "Pay", { ...a, order: "b" })
+      yield* deploy(first)
+      yield* deploy(withRefunds)
+      yield* call(withRefunds, "Refund", a)
+      const refused = yield* Effect.flip(cluster.restartWith("n1", { machines: { till: first } }))
+      assert.include(refused.message, "idempotency keys of Refund")
+    }).pipe(running(first, 1)))
+
+  it.effect("starts on another day with a key that has the date", () => {
+    const daily = () =>
+      release({ commands: [keyed("Pay", {}, ({ order }) => `${order}/${new Date().toDateString()}`)] })
+    return Effect.gen(function*() {
+      yield* call(daily(), "Pay", a)
+      yield* Effect.acquireRelease(
+        Effect.sync(() => vi.setSystemTime(Date.now() + 86_400_000)),
+        () => Effect.sync(() => vi.useRealTimers())
+      )
+      yield* deploy(daily())
+      assert.strictEqual(yield* call(daily(), "Total"), 100)
+    }).pipe(Effect.scoped, running(daily(), 1))
+  })
+
   it("has the marks that the log depends on, whatever fields and checks it adds", () => {
     const more = { note: Schema.optional(Schema.String), order: Schema.NonEmptyString }
     for (const till of [first, release({ commands: [unkeyed("Tip"), keyed("Pay", more)] })]) {
@@ -145,6 +173,14 @@ describe("sharedKeys", () => {
       assert.strictEqual((yield* Effect.flip(call(first, "Pay", a))).outcome, "unknown")
       assert.strictEqual(yield* call(both, "Total"), 100)
     }).pipe(running(both))
+  })
+
+  it("also counts for a primaryKey that throws on the sample", () => {
+    const keyOf = ({ order }: typeof a) => new URL(order).host
+    const [before] = chainOf(release({ commands: [keyed("Pay", {}, keyOf)] }))
+    const commands = [keyed("Charge", {}, keyOf)]
+    assert.isDefined(KeyChanges.switchProblem(before, chainOf(release({ commands }))[0]))
+    assert.isUndefined(KeyChanges.switchProblem(before, chainOf(release({ commands, sharedKeys }))[0]))
   })
 
   it("must name a procedure with a key, and its first name", () => {
