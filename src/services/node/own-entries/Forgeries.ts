@@ -9,8 +9,10 @@ export const refusingForgeries = ({ find, requestIn }: HostedMachines): Source =
   entriesDue: () => [],
   refusalOf: (bytes) => {
     const hooks = find(bytes)?.machine.nodeHooks
-    const has = { clocks: hooks?.clocks?.[0] !== undefined, versions: hooks?.versions !== undefined }
-    const kind = has.clocks || has.versions ? kindOf(requestIn(bytes)) : undefined
-    return kind?.writer === "leader" && has[kind.hook] ? Reply.unreadable : undefined
+    const hasClock = hooks?.clocks?.[0] !== undefined
+    const hasVersions = hooks?.versions !== undefined
+    const kind = hasClock || hasVersions ? kindOf(requestIn(bytes)) : undefined
+    const isForged = kind?.writer === "leader" && (kind.hook === "clocks" ? hasClock : hasVersions)
+    return isForged ? Reply.unreadable : undefined
   }
 })
