@@ -154,7 +154,8 @@ interface Restored {
 const fromFile = Effect.fnUntraced(function*({ directory, file }: Flags, target: Target) {
   const { backup, summary } = yield* BackupSource.examine(file, DisposableFolders.existingPart(resolve(directory)))
   const hasStore = summary.keys !== null
-  const what = hasStore ? `${summary.keys} keys` : "state"
+  const hasOwnMachines = summary.machines?.some((machine) => databaseOf(machine) === undefined) === true
+  const what = hasStore && !hasOwnMachines ? `${summary.keys} keys` : "state"
   return {
     ...yield* create(backup, target, hasStore),
     hasStore,

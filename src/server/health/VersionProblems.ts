@@ -28,6 +28,6 @@ export const problems = {
     check: "versions",
     topic: "versions",
     text: "{machine} cannot switch to version {value}{detail}",
-    advice: "the old version goes on, and the leader tries again: deploy a corrected conversion, or roll back"
+    advice: "the old version goes on, and the leader tries again: correct the cause, or roll back"
   }
 } as const

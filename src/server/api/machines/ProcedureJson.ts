@@ -44,7 +44,8 @@ export const lacks = (owner: string, kind: string, given: string, names: Readonl
   const shown = given.slice(0, shownMax)
   const meant = nearest(shown, names)
   const advice = meant === undefined
-    ? `it has ${listed(names) || "none"}. A new ${kind} works once every server runs the new program`
+    ? `it has ${listed(names) || "none"}. A new ${kind} works once every server runs the new program. `
+      + "If a release has renamed or removed it, a call from before that may have been applied"
     : `did you mean ${meant}?`
   return `${owner} has no ${kind} ${JSON.stringify(shown)}; ${advice}`
 }

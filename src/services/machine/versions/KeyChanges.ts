@@ -99,8 +99,9 @@ const harmOf = (tags: ReadonlyArray<string>): string =>
   `would not find the idempotency keys of ${tags.join(" and ")}, so a repeated call would run again`
 
 const cureFor = (tags: ReadonlyArray<string>): string =>
-  "Keep the procedure and its primaryKey, which setPayload removes. For a new name, give Machine.make "
-  + `sharedKeys: { NewName: "${tags[0]}" }. If no caller repeats an earlier call, give it `
+  "Keep the procedure, its primaryKey, and the option sharedKeys if an earlier release had it. If you call "
+  + "setPayload, which removes the key, use Rpc.make instead. A new name needs the next version, with convert and "
+  + `sharedKeys: { NewName: "${tags[0]}" }. If no caller repeats an earlier call, give Machine.make `
   + `dropKeys: ${JSON.stringify(tags)} (docs/change-machines.md#idempotency-keys)`
 
 /** Returns the reason why a machine with stored keys must not switch to `next`, if there is one. */
