@@ -16,7 +16,7 @@ import type * as Crypto from "node:crypto"
 import * as CommandLevels from "../compatibility/CommandLevels.ts"
 import { allParts } from "../encoding/SchemaLayout.ts"
 import { type Codec, replyCodec } from "../encoding/ValueCodec.ts"
-import { defaultOf, departs, type Field, fieldsOf, filledIn } from "./FilledFields.ts"
+import { defaultOf, type Field, fieldsOf, filledIn } from "./FilledFields.ts"
 
 let hashing: Pick<typeof Crypto, "hash"> | undefined
 
@@ -139,11 +139,6 @@ export class Fingerprints<C> {
     return isFlat(command)
       ? hashOf(CommandLevels.read(bytes).content)
       : this.#without(command, bytes, filledIn(command))
-  }
-
-  /** True if a caller who left out a field of this command would have sent another value. */
-  departsFromDefault(command: C): boolean {
-    return fieldsOf(this.#schema.ast, command).some(departs)
   }
 
   /**

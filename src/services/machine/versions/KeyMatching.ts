@@ -8,6 +8,7 @@ import * as KeyEntries from "../encoding/KeyEntries.ts"
 import { kinds } from "../encoding/plain/Parts.ts"
 import * as Reply from "../encoding/Reply.ts"
 import type { Matched, VersionSchemas } from "../interface/VersionSchemas.ts"
+import { departs, fieldsOf } from "../keys/FilledFields.ts"
 import { Fingerprints, hashOf } from "../keys/Fingerprints.ts"
 import { rule, tagOf } from "../keys/KeyedCommands.ts"
 import type { Kept, KeyTable } from "../keys/KeyTable.ts"
@@ -90,9 +91,11 @@ export class KeyMatching {
   /** Gives a command the stored fingerprint, if the first call had the same payload. */
   #compared(command: Uint8Array, kept: Kept, running: Form): Matched {
     // An earlier form may lack a field. A first call that left it out has got its default instead.
-    const oldest = this.#fingerprintsOf(running.contract).departsFromDefault(running.value) ? kept.version : 0
-    const earlier = this.#chain.filter(({ version }) => version >= oldest && version < running.contract.version)
-    const forms = [running, ...earlier.flatMap((contract) => this.#earlier(contract, running) ?? [])]
+    const fits = ({ contract, value }: Form): boolean =>
+      contract.version >= kept.version ||
+      !fieldsOf(running.contract.schemas.command.ast, running.value, value).some(departs)
+    const earlier = this.#chain.filter(({ version }) => version < running.contract.version)
+    const forms = [running, ...earlier.flatMap((contract) => this.#earlier(contract, running) ?? []).filter(fits)]
     for (const { bytes, contract, value } of forms) {
       for (const hash of this.#fingerprintsOf(contract).possible(value, bytes)) {
         if (hash.startsWith(kept.fingerprint)) return { command: KeyEntries.withHash(command, "fingerprint", hash) }

@@ -137,6 +137,19 @@ describe("a repetition", () => {
     }).pipe(running(first, 1))
   })
 
+  it.effect("may come from a newer client, with a stated value for a default that both versions have", () => {
+    const country = fixed("DE")
+    const first = tillWith({ country })
+    const commands = [keyed("Pay", { country, currency: Schema.String })]
+    const second = following(first, { commands, convert: (old) => ({ ...old, _tag: "Pay", currency: "EUR" }) })
+    return Effect.gen(function*() {
+      yield* deploy(second)
+      yield* pay(first, { country: "FR" })
+      assert.strictEqual(yield* pay(second, { country: "FR", currency: "EUR" }), 100)
+      assert.strictEqual(yield* pay(second, { country: "FR", currency: "USD" }), "KeyReused")
+    }).pipe(running(first, 1))
+  })
+
   it.effect("may follow a release that changes a default", () =>
     Effect.gen(function*() {
       const dollar = tillWith({ currency: fixed("USD"), country: fixed("DE") })
