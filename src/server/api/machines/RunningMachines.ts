@@ -25,6 +25,8 @@ export interface Running {
   /** The name in requests. A machine that runs alone has none there. */
   readonly address: string | undefined
   readonly version: number
+  /** True if there is an earlier version, or the program has a later one. */
+  readonly hasVersions: boolean
   readonly procedures: ReadonlyArray<Callable>
   readonly on: LiveProtocol<AnyRequest, AnyReply, AnyRequest, AnyReply>["on"]
 }
@@ -47,6 +49,7 @@ const make = (hosted: Hosted, { all }: ServedSchemas, running: VersionSchema): R
     name: hosted.name || catalog.name,
     address: hosted.name || undefined,
     version: running.version,
+    hasVersions: running.version > 1 || all.length > 1,
     procedures: [
       ...catalog.commands.map(callable("command", "write")),
       ...catalog.queries.map(callable("query", "read"))

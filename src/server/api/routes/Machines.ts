@@ -118,12 +118,12 @@ const keyAdvice = ({ hasKey, kind, name }: Callable): string => {
 
 /**
  * The running version refuses a request before it looks at the session. That may be the repetition
- * of a command which an earlier version has applied.
+ * of a command which an earlier version has applied, or a later one if this server is behind.
  */
 const refuse = (machine: Running, { request }: Asked, error: Errors.BadRequest | Errors.NotFound) => {
-  if (machine.version === 1 || ErrorResponse.refusedOutcome(request) === "not-applied") return Effect.fail(error)
-  const message = `${error.message}. If you have sent this request before version ${machine.version} of `
-    + `${machine.name} began, it may have been applied, so correct it and keep its titan-sequence`
+  if (!machine.hasVersions || ErrorResponse.refusedOutcome(request) === "not-applied") return Effect.fail(error)
+  const message = `${error.message}. If you have sent this request before, another version of ${machine.name} `
+    + "may have applied it, so keep its titan-sequence when you correct or repeat it"
   return ErrorResponse.respond({ _tag: error._tag, message, outcome: "unknown" })
 }
 

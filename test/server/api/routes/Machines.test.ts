@@ -187,6 +187,22 @@ it.live("a session's repetition with the payload of an earlier version is not re
     assert.strictEqual((yield* call("Total", {})).json, 500)
   }))
 
+it.live("a server before its switch allows that a later version has applied a session's command", () =>
+  Effect.gen(function*() {
+    const server = yield* single
+    const url = `${server.peers.n1}/v1/machines/counter`
+    const first = First.implement({ state: Schema.Int, initial: 0 })(adding("euros"))
+    const second = Second.implement({ state: Schema.Int, initial: 0 })(adding("cents"))
+    const counter = Machine.upgrade(first, second, { state: (euros) => 100 * euros })
+    const added = until(request(`${url}/Add`, { euros: 1 }, { connection: "close" }))
+    yield* Effect.scoped(Effect.andThen(serve({ ...server, machines: { counter: first } }), added))
+    // To this route, a held switch looks like one that a follower has not applied yet.
+    yield* serve({ ...server, machines: { counter }, holdUpgrades: true })
+    yield* added
+    const { json, status } = yield* request(`${url}/Add`, { cents: 5 }, { "titan-session": "1", "titan-sequence": "1" })
+    assert.deepStrictEqual([status, json.outcome], [400, "unknown"])
+  }))
+
 it.live("a session's reply of an earlier version is never reported as not applied", () =>
   Effect.gen(function*() {
     const server = yield* single
