@@ -1,9 +1,9 @@
 import { assert, it } from "@effect/vitest"
-import { join } from "node:path"
-import { rolldown } from "rolldown"
+import { join, relative } from "node:path"
+import { type OutputChunk, rolldown } from "rolldown"
 
-/** Returns the size of a program's minified bundle, which must import nothing. */
-const bundledBytes = async (program: string): Promise<number> => {
+/** Returns a program's minified bundle, which must import nothing. */
+const bundled = async (program: string): Promise<OutputChunk> => {
   const input = join(import.meta.dirname, "page.js")
   const build = await rolldown({
     input,
@@ -17,8 +17,10 @@ const bundledBytes = async (program: string): Promise<number> => {
   })
   const { output: [chunk] } = await build.generate({ minify: true }).finally(() => build.close())
   assert.deepStrictEqual([...chunk.imports, ...chunk.dynamicImports], [])
-  return Buffer.byteLength(chunk.code)
+  return chunk
 }
+
+const bundledBytes = async (program: string): Promise<number> => Buffer.byteLength((await bundled(program)).code)
 
 it("the wallet's contract is at most twice as large in a browser as a plain RpcGroup", async () => {
   const plain = await bundledBytes(`
@@ -27,4 +29,10 @@ it("the wallet's contract is at most twice as large in a browser as a plain RpcG
     export const group = RpcGroup.make(Rpc.make("Deposit", { payload: { cents: Schema.Int }, success: Schema.Int }))
   `)
   assert.isAtMost(await bundledBytes(`export * from "../examples/wallet/wallet.ts"`), 2 * plain)
+})
+
+it("a page that follows a live query gets no code of servers", async () => {
+  const { moduleIds } = await bundled(`export { follow } from "titan-raft/LiveQuery"`)
+  const own = moduleIds.map((id) => relative(join(import.meta.dirname, ".."), id)).filter((id) => id.startsWith("src"))
+  assert.sameMembers(own, [join("src/services/LiveQuery.ts"), join("src/services/time/Backoff.ts")])
 })

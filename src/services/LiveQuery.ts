@@ -1,0 +1,78 @@
+/**
+ * Follows a query from a browser, through a streaming procedure of your own API. This module loads
+ * no code of servers.
+ *
+ * @since 0.7.0
+ */
+import * as Cause from "effect/Cause"
+import * as Effect from "effect/Effect"
+import * as Predicate from "effect/Predicate"
+import type { RpcClientError } from "effect/rpc/RpcClientError"
+import * as Schedule from "effect/Schedule"
+import * as Stream from "effect/Stream"
+import type { MachineError } from "./procedures/MachineError.ts"
+import * as Backoff from "./time/Backoff.ts"
+
+/** `SubscriptionFailed` arrives without its own reason, which may be a server with too many watches. */
+const passingReasons: ReadonlySet<unknown> = new Set<MachineError["reason"]>([
+  "DeadlineExceeded",
+  "NoLeader",
+  "Overloaded",
+  "SubscriptionFailed"
+])
+
+const isPassing = (error: unknown): boolean =>
+  Predicate.isTagged(error, "RpcClientError") ||
+  (Predicate.isTagged(error, "MachineError") && Predicate.hasProperty(error, "reason") &&
+    passingReasons.has(error.reason))
+
+/** A server that stops interrupts its streams, which `Stream.retry` takes for the caller's wish. */
+const canResume = (cause: Cause.Cause<unknown>): boolean =>
+  cause.reasons.every((reason) =>
+    Cause.isInterruptReason(reason) || (Cause.isFailReason(reason) && isPassing(reason.error))
+  )
+
+const pauses = Schedule.jittered(Backoff.growing({ firstMs: 250, longestMs: 2000 }))
+
+/**
+ * Calls a streaming procedure again whenever its connection is lost, its server interrupts it, or
+ * it fails with a passing `MachineError`. It never gives up, and pauses for up to about two seconds.
+ *
+ * **Details**
+ *
+ * Use it for a procedure whose handler returns a machine's `watch`. Each call begins with the
+ * present answer, so the page may get an answer twice, but never an older one.
+ *
+ * The passing reasons are `DeadlineExceeded`, `NoLeader`, `Overloaded` and `SubscriptionFailed`.
+ * Any other error or a defect fails the stream. If the handler's stream ends, so does this one.
+ *
+ * **Example**
+ *
+ * ```ts
+ * import { Console, Effect, Schema, Stream } from "effect"
+ * import { Rpc, RpcClient, RpcGroup } from "effect/rpc"
+ * import * as LiveQuery from "titan-raft/LiveQuery"
+ *
+ * const Api = RpcGroup.make(Rpc.make("WatchPrice", { payload: { lot: Schema.Int }, success: Schema.Int, stream: true }))
+ *
+ * export const page = Effect.gen(function*() {
+ *   const client = yield* RpcClient.make(Api)
+ *   yield* Stream.runForEach(LiveQuery.follow(client.WatchPrice({ lot: 1 })), Console.log)
+ * })
+ * ```
+ *
+ * @category combinators
+ * @since 0.7.0
+ */
+export const follow = <A, E, R>(stream: Stream.Stream<A, E, R>): Stream.Stream<A, Exclude<E, RpcClientError>, R> =>
+  stream.pipe(
+    Stream.catchCause((cause) => Stream.fail(cause)),
+    Stream.retry(($) =>
+      $(pauses).pipe(
+        Schedule.while(({ input }) => canResume(input)),
+        Schedule.tap(({ input }) => Effect.logDebug("a live query begins again", input))
+      )
+    ),
+    // A cause that gets here has ended for another reason than its connection.
+    Stream.catch((cause) => Stream.failCause(cause as Cause.Cause<Exclude<E, RpcClientError>>))
+  )
