@@ -31,6 +31,7 @@ export * as Server from "./server/Server.ts"
 export * as LiveQuery from "./services/LiveQuery.ts"
 export * as Machine from "./services/Machine.ts"
 export * as RaftClient from "./services/RaftClient.ts"
+export * as SortedMap from "./services/SortedMap.ts"
 export * as StateMachine from "./services/StateMachine.ts"
 
 // ---- For servers that you assemble from Layers

@@ -14,6 +14,7 @@ import * as Schema from "effect/Schema"
 import * as SchemaAST from "effect/SchemaAST"
 import { findRepresentation } from "../encoding/SchemaLayout.ts"
 import { codec } from "../encoding/ValueCodec.ts"
+import * as SortedTree from "../sorted/SortedTree.ts"
 import {
   absent,
   atOnce,
@@ -36,6 +37,7 @@ import * as UnstableKeys from "./UnstableKeys.ts"
 
 /** Builds a collection. Adding the items of another one must repeat their order. */
 interface Builder {
+  /** Returns a `Refusal` for an item that the collection can't hold. */
   add(item: unknown): unknown
   end(): unknown
 }
@@ -78,6 +80,17 @@ const collections: Readonly<Record<string, Collection>> = {
     begin: () => {
       const map = HashMap.beginMutation(HashMap.empty<unknown, unknown>())
       return { add: ([key, value]: Pair) => HashMap.set(map, key, value), end: () => HashMap.endMutation(map) }
+    }
+  },
+  [SortedTree.schemaId]: {
+    is: SortedTree.isSorted,
+    begin: () => {
+      const { addNew, end } = SortedTree.builder()
+      const add = ([key, value]: Pair): Refusal | undefined => {
+        const problem = addNew(key, value)
+        return problem === undefined ? undefined : new Refusal(() => problem)
+      }
+      return { add, end }
     }
   },
   HashSet: {
@@ -166,7 +179,8 @@ const collection = (compiler: Compiler, ast: SchemaAST.Declaration, type: string
       result ??= convert(item, run)
       if (result instanceof Task) result = yield result
       if (result instanceof Refusal) return result.at(i)
-      builder.add(result)
+      const added = builder.add(result)
+      if (added instanceof Refusal) return added.at(i)
       if (keyOf !== undefined) order?.add(hashOf(keyOf(item)) | 0, i, run)
       i++
       if (run.pace.isDue()) yield

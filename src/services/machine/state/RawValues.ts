@@ -5,6 +5,7 @@
 import * as Redacted from "effect/Redacted"
 import * as Schema from "effect/Schema"
 import * as SchemaAST from "effect/SchemaAST"
+import * as SortedMap from "../../SortedMap.ts"
 import { allParts } from "../encoding/SchemaLayout.ts"
 import { isPlain } from "../json/JsonDraft.ts"
 import { absent, atOnce, chain, type Compiler, type Convert, expected, inSlices, Refusal, Task } from "./Conversion.ts"
@@ -33,7 +34,8 @@ const standardKinds = (): Readonly<Record<string, Schema.Constraint>> => ({
   BigDecimal: Schema.BigDecimal,
   DateTimeUtc: Schema.DateTimeUtc,
   DateTimeZoned: Schema.DateTimeZoned,
-  URL: Schema.URL
+  URL: Schema.URL,
+  SortedMap: SortedMap.schema(Schema.Any, Unknown)
 })
 
 /** True for `Schema.Class` and its relatives, whose only parameter is also their encoded side. */

@@ -1,0 +1,284 @@
+/**
+ * An immutable map that keeps its keys in order, for the state of a machine. Use it for paging, for
+ * secondary indexes, and for questions such as "which lots end soonest?".
+ *
+ * The order is the same in every process and release, so no program can replace it. Numbers and
+ * times are ordered by size, text by UTF-16 code units, and tuples part by part.
+ *
+ * @since 0.7.0
+ */
+import type * as DateTime from "effect/DateTime"
+import * as Effect from "effect/Effect"
+import type * as Equal from "effect/Equal"
+import { dual } from "effect/Function"
+import type * as Inspectable from "effect/Inspectable"
+import * as Option from "effect/Option"
+import type * as Pipeable from "effect/Pipeable"
+import * as Schema from "effect/Schema"
+import * as SchemaGetter from "effect/SchemaGetter"
+import * as SchemaIssue from "effect/SchemaIssue"
+import * as SchemaParser from "effect/SchemaParser"
+import { hasTransformation } from "./machine/encoding/SchemaLayout.ts"
+import { checked, compare, endOfText, endOfTuple } from "./machine/sorted/KeyOrder.ts"
+import * as SortedTree from "./machine/sorted/SortedTree.ts"
+
+/**
+ * The types of keys. `NaN` and invalid dates have no place in the order, so every function of this
+ * module throws a `TypeError` for them.
+ *
+ * @since 0.7.0
+ */
+export type Key = boolean | number | bigint | Date | DateTime.Utc | string | ReadonlyArray<Key>
+
+/**
+ * A map from `K` to `V`. Iterating over it yields its entries in ascending order of their keys.
+ *
+ * @since 0.7.0
+ */
+export interface SortedMap<out K, out V>
+  extends Iterable<readonly [K, V]>, Equal.Equal, Pipeable.Pipeable, Inspectable.Inspectable
+{
+  readonly "~titan/SortedMap": "~titan/SortedMap"
+}
+
+const treeOf = <K, V>(self: SortedMap<K, V>): SortedTree.Tree<K, V> => SortedTree.Sorted.treeOf(self)
+
+/**
+ * Returns true if a value is a `SortedMap`.
+ *
+ * @since 0.7.0
+ */
+export const isSortedMap = (value: unknown): value is SortedMap<unknown, unknown> => SortedTree.isSorted(value)
+
+/**
+ * Returns a map without entries.
+ *
+ * @since 0.7.0
+ */
+export const empty = <K extends Key = never, V = never>(): SortedMap<K, V> => SortedTree.builder<K, V>().end()
+
+/**
+ * Makes a map from entries in any order. If a key occurs twice, its last value counts.
+ *
+ * @since 0.7.0
+ */
+export const fromIterable = <K extends Key, V>(entries: Iterable<readonly [K, V]>): SortedMap<K, V> => {
+  const { add, end } = SortedTree.builder<K, V>()
+  for (const [key, value] of entries) add(checked(key), value)
+  return end()
+}
+
+/**
+ * Returns the number of entries, without counting them.
+ *
+ * @since 0.7.0
+ */
+export const size = <K, V>(self: SortedMap<K, V>): number => treeOf(self).size
+
+/**
+ * Returns true if the map has the key.
+ *
+ * @since 0.7.0
+ */
+export const has: {
+  <K>(key: K): <V>(self: SortedMap<K, V>) => boolean
+  <K, V>(self: SortedMap<K, V>, key: NoInfer<K>): boolean
+} = dual(2, <K, V>(self: SortedMap<K, V>, key: K) => treeOf(self).has(checked(key)))
+
+/**
+ * Returns the value of a key.
+ *
+ * @since 0.7.0
+ */
+export const get: {
+  <K>(key: K): <V>(self: SortedMap<K, V>) => Option.Option<V>
+  <K, V>(self: SortedMap<K, V>, key: NoInfer<K>): Option.Option<V>
+} = dual(2, <K>(self: SortedMap<K, unknown>, key: K) => {
+  // A default value can't mark a missing key, because the tree ignores it above its highest key.
+  const value = treeOf(self).get(checked(key))
+  return value !== undefined || treeOf(self).has(key) ? Option.some(value) : Option.none()
+})
+
+/**
+ * Returns a map in which the key has the value. It shares most of its memory with the old map.
+ *
+ * @since 0.7.0
+ */
+export const set: {
+  <K, V>(key: K, value: V): (self: SortedMap<K, V>) => SortedMap<K, V>
+  <K, V>(self: SortedMap<K, V>, key: NoInfer<K>, value: NoInfer<V>): SortedMap<K, V>
+} = dual(3, <K, V>(self: SortedMap<K, V>, key: K, value: V) => {
+  const tree = treeOf(self).clone()
+  tree.set(checked(key), value)
+  return new SortedTree.Sorted(tree)
+})
+
+/**
+ * Returns a map without the key, or the same map if it lacks the key.
+ *
+ * @since 0.7.0
+ */
+export const remove: {
+  <K>(key: K): <V>(self: SortedMap<K, V>) => SortedMap<K, V>
+  <K, V>(self: SortedMap<K, V>, key: NoInfer<K>): SortedMap<K, V>
+} = dual(2, <K, V>(self: SortedMap<K, V>, key: K) => {
+  const tree = treeOf(self).clone()
+  return tree.delete(checked(key)) ? new SortedTree.Sorted(tree) : self
+})
+
+/**
+ * Returns a map with the same keys and other values, for example in the conversion of an upgrade.
+ *
+ * @since 0.7.0
+ */
+export const map: {
+  <K, V, W>(change: (value: V, key: K) => W): (self: SortedMap<K, V>) => SortedMap<K, W>
+  <K, V, W>(self: SortedMap<K, V>, change: (value: V, key: K) => W): SortedMap<K, W>
+} = dual(2, <K, V, W>(self: SortedMap<K, V>, change: (value: V, key: K) => W) => {
+  const { add, end } = SortedTree.builder<K, W>()
+  for (const [key, value] of self) add(key, change(value, key))
+  return end()
+})
+
+/**
+ * The first parts of a key that is a tuple.
+ *
+ * @since 0.7.0
+ */
+export type FirstParts<K> = K extends readonly [...infer Head, unknown] ? Readonly<Head> | FirstParts<Head> : never
+
+/**
+ * Options for `range`. All bounds apply together, so a cursor from a client can't leave its prefix.
+ *
+ * @since 0.7.0
+ */
+export interface Range<K> {
+  /** The beginning of a text, or the first parts of a tuple. Each of those parts must match in full. */
+  readonly prefix?:
+    | (K extends string ? string : K extends ReadonlyArray<unknown> ? K | FirstParts<K> : never)
+    | undefined
+  /** The lowest key, inclusive. */
+  readonly min?: K | FirstParts<K> | undefined
+  /** The highest key, inclusive. The first parts of a tuple include all keys that begin with them. */
+  readonly max?: K | FirstParts<K> | undefined
+  /** The last key of the previous page, in either direction. The map needn't have it any more. */
+  readonly after?: K | undefined
+  /** Starts at the highest key. Default: false. */
+  readonly reverse?: boolean | undefined
+  /** The most entries to return. Default: all. */
+  readonly limit?: number | undefined
+}
+
+/** One end of a range. An open end excludes its key. */
+interface End {
+  readonly key: unknown
+  readonly isOpen: boolean
+}
+
+const endsOf = (
+  { after, max, min, prefix, reverse }: Range<unknown> | { readonly [P in keyof Range<unknown>]?: unknown }
+) => {
+  const lows: Array<End> = []
+  const highs: Array<End> = []
+  if (min !== undefined) lows.push({ key: checked(min), isOpen: false })
+  if (max !== undefined) highs.push({ key: Array.isArray(checked(max)) ? endOfTuple(max) : max, isOpen: false })
+  if (prefix !== undefined) {
+    lows.push({ key: checked(prefix), isOpen: false })
+    highs.push({ key: typeof prefix === "string" ? endOfText(prefix) : endOfTuple(prefix), isOpen: true })
+  }
+  const [starts, stops] = reverse ? [highs, lows] : [lows, highs]
+  if (after !== undefined) starts.push({ key: checked(after), isOpen: true })
+  return { starts, stops }
+}
+
+/**
+ * Returns the entries within the bounds, in order. Its time depends on the number of entries that
+ * it returns, and hardly on the size of the map.
+ *
+ * @example
+ * ```ts
+ * import { SortedMap } from "titan-raft"
+ *
+ * const prices = SortedMap.fromIterable([["fig", 3], ["apple", 1], ["apricot", 2]])
+ * const page = SortedMap.range(prices, { prefix: "ap", limit: 1 }) // [["apple", 1]]
+ * SortedMap.range(prices, { prefix: "ap", limit: 1, after: page.at(-1)?.[0] }) // [["apricot", 2]]
+ * ```
+ *
+ * @since 0.7.0
+ */
+export const range: {
+  <K>(bounds?: Range<NoInfer<K>>): <V>(self: SortedMap<K, V>) => Array<readonly [K, V]>
+  <K, V>(self: SortedMap<K, V>, bounds?: Range<NoInfer<K>>): Array<readonly [K, V]>
+} = dual((args) => isSortedMap(args[0]), <V>(self: SortedMap<unknown, V>, bounds: Range<unknown> = {}) => {
+  const { limit = Infinity, reverse = false } = bounds
+  const { starts, stops } = endsOf(bounds)
+  const inOrder = (a: unknown, b: unknown): number => reverse ? compare(b, a) : compare(a, b)
+  const start = starts.toSorted((a, b) => inOrder(a.key, b.key) || Number(a.isOpen) - Number(b.isOpen)).at(-1)
+  const stop = stops.toSorted((a, b) => inOrder(a.key, b.key) || Number(b.isOpen) - Number(a.isOpen)).at(0)
+  const found: Array<readonly [unknown, V]> = []
+  for (const entry of reverse ? treeOf(self).entriesReversed(start?.key) : treeOf(self).entries(start?.key)) {
+    const beyond = stop === undefined ? -1 : inOrder(entry[0], stop.key)
+    if (!(found.length + 1 <= limit) || beyond > 0 || (beyond === 0 && stop?.isOpen)) break
+    if (found.length > 0 || !start?.isOpen || compare(entry[0], start.key) !== 0) found.push(entry)
+  }
+  return found
+})
+
+const fromPairs = <K, V>(pairs: ReadonlyArray<readonly [K, V]>): Effect.Effect<SortedMap<K, V>, SchemaIssue.Issue> => {
+  const { addNew, end } = SortedTree.builder<K, V>()
+  for (const [key, value] of pairs) {
+    const message = addNew(key, value)
+    if (message !== undefined) return Effect.fail(new SchemaIssue.InvalidValue({ message }))
+  }
+  return Effect.succeed(end())
+}
+
+/**
+ * The type of the result of `schema`.
+ *
+ * @since 0.7.0
+ */
+export interface SortedMapSchema<K extends Schema.Constraint, V extends Schema.Constraint>
+  extends
+    Schema.declareConstructor<SortedMap<K["Type"], V["Type"]>, SortedMap<K["Encoded"], V["Encoded"]>, readonly [K, V]>
+{}
+
+/**
+ * Returns the schema of a map. In snapshots and in JSON, the map is a list of `[key, value]` pairs.
+ *
+ * Throws a `TypeError` if the schema of the key has a transformation, because another release of
+ * the program could then decode other keys from the same bytes.
+ *
+ * @since 0.7.0
+ */
+export const schema = <
+  K extends Schema.Constraint & { readonly Type: Key; readonly Encoded: Key },
+  V extends Schema.Constraint
+>(key: K, value: V): SortedMapSchema<K, V> => {
+  if (hasTransformation(key.ast)) {
+    throw new TypeError(
+      "The schema of a SortedMap's key has a transformation, which could change the order. "
+        + "Use a schema without one, such as Schema.Date instead of Schema.DateFromMillis"
+    )
+  }
+  type Encoded = SortedMap<K["Encoded"], V["Encoded"]>
+  return Schema.declareConstructor<SortedMap<K["Type"], V["Type"]>, Encoded>()(
+    [key, value],
+    ([key, value]) => {
+      const decode = SchemaParser.decodeUnknownEffect(Schema.Array(Schema.Tuple([key, value])))
+      return (input, ast, options) =>
+        isSortedMap(input)
+          ? Effect.flatMapEager(decode([...input], options), fromPairs<K["Type"], V["Type"]>)
+          : Effect.fail(new SchemaIssue.InvalidType(ast, input, options))
+    },
+    {
+      representation: { id: SortedTree.schemaId, payload: null },
+      expected: "SortedMap",
+      toCodec: ([key, value]) =>
+        Schema.link<Encoded>()(Schema.Array(Schema.Tuple([key, value])), {
+          decode: SchemaGetter.transformEffect(fromPairs<K["Encoded"], V["Encoded"]>),
+          encode: SchemaGetter.transform((map) => [...map])
+        })
+    }
+  )
+}

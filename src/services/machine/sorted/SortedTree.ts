@@ -1,0 +1,103 @@
+/**
+ * The values behind `SortedMap`. A snapshot has only the entries, and reading it sorts them again.
+ * So neither the shape of a tree nor the version of the library reaches a handler or a hash.
+ */
+import * as Equal from "effect/Equal"
+import * as Hash from "effect/Hash"
+import * as Inspectable from "effect/Inspectable"
+import * as Pipeable from "effect/Pipeable"
+import * as Predicate from "effect/Predicate"
+import sortedBTree from "sorted-btree"
+import { compare, isKey, noKey } from "./KeyOrder.ts"
+
+// Node gives the exports of this CommonJS module, and bundlers its default export.
+const BTree = "default" in sortedBTree ? sortedBTree.default : sortedBTree
+
+export type Tree<K, V> = InstanceType<typeof BTree<K, V>>
+
+const TypeId = "~titan/SortedMap"
+
+/** Identifies the schema. Data directories and peers record it. */
+export const schemaId = "titan/SortedMap"
+
+const treeKey = Symbol.for("titan/SortedMap/tree")
+
+/**
+ * Deep comparisons, such as `assert.deepStrictEqual`, look at own properties. They must see the
+ * entries and not the tree, whose shape depends on the order of the updates.
+ */
+const shownEntries: PropertyDescriptor = {
+  enumerable: true,
+  get(this: Iterable<unknown>) {
+    return [...this]
+  }
+}
+
+export class Sorted<K, V> extends Inspectable.Class {
+  readonly #tree: Tree<K, V>
+
+  constructor(tree: Tree<K, V>) {
+    super()
+    this.#tree = tree
+    Object.defineProperty(this, "entries", shownEntries)
+  }
+
+  /** Also works for a map from another copy of this module, such as the bundle of the promise form. */
+  static treeOf<K, V>(map: Iterable<readonly [K, V]>): Tree<K, V> {
+    return (map as Sorted<K, V>)[treeKey]
+  }
+
+  get [treeKey](): Tree<K, V> {
+    return this.#tree
+  }
+
+  get [TypeId](): typeof TypeId {
+    return TypeId
+  }
+
+  [Symbol.iterator](): Iterator<readonly [K, V]> {
+    return this.#tree.entries()
+  }
+
+  [Equal.symbol](that: unknown): boolean {
+    if (!isSorted(that) || that[treeKey].size !== this.#tree.size) return false
+    const others = that[treeKey].entries()
+    for (const [key, value] of this) {
+      const other = others.next()
+      if (other.done || compare(key, other.value[0]) !== 0 || !Equal.equals(value, other.value[1])) return false
+    }
+    return true
+  }
+
+  /** The hash of a value may differ between processes, so it is left out. */
+  [Hash.symbol](): number {
+    return Hash.number(this.#tree.size)
+  }
+
+  toJSON(): unknown {
+    return { _id: "SortedMap", values: Array.from(this, (entry) => entry.map(Inspectable.toJson)) }
+  }
+
+  pipe() {
+    return Pipeable.pipeArguments(this, arguments)
+  }
+}
+
+export const isSorted = (value: unknown): value is Sorted<unknown, unknown> => Predicate.hasProperty(value, TypeId)
+
+export interface Builder<K, V> {
+  /** Takes only a checked key. */
+  readonly add: (key: K, value: V) => void
+  /** For decoding, which must not drop an entry. Returns the problem with an invalid or repeated key. */
+  readonly addNew: (key: K, value: V) => string | undefined
+  readonly end: () => Sorted<K, V>
+}
+
+export const builder = <K, V>(): Builder<K, V> => {
+  const tree = new BTree<K, V>(undefined, compare)
+  return {
+    add: (key, value) => void tree.set(key, value),
+    addNew: (key, value) => !isKey(key) ? noKey : tree.set(key, value) ? undefined : "a SortedMap has a key twice",
+    end: () => new Sorted(tree)
+  }
+}
