@@ -1,4 +1,5 @@
 /** `titan dev`: runs a whole cluster on this machine, with one process per server. */
+import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
 import * as Clock from "effect/Clock"
@@ -19,12 +20,16 @@ import type { Values } from "../../server/settings/ServerSettings.ts"
 import * as Startup from "../../server/start/Startup.ts"
 import { RaftClient } from "../../services/RaftClient.ts"
 import { shellWord } from "../../services/text/Wording.ts"
+import { executableProblem } from "../Executable.ts"
 import { CommandFailed, failed, invalidSettings, usageError } from "../ExitCodes.ts"
 import * as Sources from "../settings/Sources.ts"
 import { stopGracefully, stopOnHangUps } from "../Signals.ts"
 import { SectionOf } from "../text/FlagSections.ts"
+import * as PlainFlag from "../text/PlainFlag.ts"
 import * as WholeNumber from "../text/WholeNumber.ts"
+import * as DevData from "./DevData.ts"
 import * as DevProcesses from "./DevProcesses.ts"
+import * as DevProgram from "./DevProgram.ts"
 import * as ServerFlags from "./SettingFlags.ts"
 
 interface Member {
@@ -33,15 +38,35 @@ interface Member {
   readonly url: string
   /** The port for clients of etcd. */
   readonly etcdPort: number | undefined
+  /** The port for the user's program, if there is one. */
+  readonly appPort: number | undefined
 }
 
 const host = "127.0.0.1"
-const nodesMax = 9
+const { nodesMax } = DevData
 
 const checkPort = (flag: string, port: number, nodes: number): Effect.Effect<void, CommandFailed> =>
   port < 1 || port + nodes - 1 > 65_535
     ? usageError(`${flag} ${port}: expected 1 to ${65_536 - nodes}`)
     : Effect.void
+
+/** A flag, and the first of the ports that it gives to the servers. */
+type Range = readonly [flag: string, first: number | undefined]
+
+/** Fails if a range has invalid ports, or overlaps with an earlier one. */
+const checkRanges = Effect.fnUntraced(function*(ranges: ReadonlyArray<Range>, nodes: number) {
+  for (const [i, [flag, first]] of ranges.entries()) {
+    if (first === undefined) continue
+    yield* checkPort(flag, first, nodes)
+    for (const [other, port] of ranges.slice(0, i)) {
+      if (port === undefined || Math.abs(first - port) >= nodes) continue
+      return yield* usageError(
+        `${flag} ${first}: the servers need ${port} to ${port + nodes - 1} for ${other}; choose a port ` +
+          `that is at least ${nodes} away from ${port}`
+      )
+    }
+  }
+})
 
 const portProblem = (flag: string, port: number): Effect.Effect<void, CommandFailed> =>
   Effect.callback((resume) => {
@@ -66,7 +91,9 @@ const checkPorts = Effect.fnUntraced(function*(directory: string, members: Reado
     concurrency: "unbounded",
     discard: true
   }).pipe(Effect.mapError(({ message }) => new CommandFailed({ exitCode: failed, message })))
-  const ports = members.flatMap((member) => [["--port", member.port], ["--etcd-port", member.etcdPort]] as const)
+  const ports = members.flatMap((
+    { appPort, etcdPort, port }
+  ): ReadonlyArray<Range> => [["--port", port], ["--etcd-port", etcdPort], ["--app-port", appPort]])
   for (const [flag, port] of ports) {
     if (port === undefined) continue
     yield* Effect.retry(portProblem(flag, port), { schedule: Schedule.spaced("50 millis"), times: 10 })
@@ -121,6 +148,25 @@ const serveCommand = (member: Member, { directory, members, semiSpace, values }:
   }),
   stopWithParent
 ]
+
+/** Returns the copy of the user's program that is this member. */
+const copyOf = (
+  { appPort = 0, etcdPort, id, port, url }: Member,
+  { directory, members, values }: Shared
+): DevProgram.Copy => ({
+  id,
+  url,
+  appPort,
+  values: {
+    ...values,
+    id,
+    listen: `${host}:${port}`,
+    etcdListen: etcdPort === undefined ? undefined : `${host}:${etcdPort}`,
+    peers: members.map((member) => `${member.id}=${member.url}`),
+    directory: resolve(directory, id),
+    cluster: "dev"
+  }
+})
 
 /** The time to wait for the remaining servers once one leader is known. */
 const stragglerWaitMs = 10_000
@@ -227,6 +273,22 @@ const watch = (children: ReadonlyArray<DevProcesses.Child>) =>
     )
   )
 
+/** Fails if the words are no program that can run. Without words, `titan serve` runs. */
+const checkProgram = Effect.fnUntraced(function*(words: ReadonlyArray<string>, appPort: Option.Option<number>) {
+  const { command = [] } = yield* Sources.Sources
+  const [executable] = words
+  if (words.length > command.length) {
+    return yield* usageError(
+      `unexpected argument ${JSON.stringify(executable)}; to run your own program, write titan dev -- COMMAND`
+    )
+  }
+  if (executable === undefined && Option.isSome(appPort)) {
+    return yield* usageError("--app-port needs your own program, as in titan dev -- node main.ts")
+  }
+  const problem = executable === undefined ? undefined : executableProblem(executable)
+  if (problem !== undefined) return yield* problem
+})
+
 export const command = Command.make("dev", {
   nodes: WholeNumber.flag("nodes").pipe(
     Flag.withDefault(3),
@@ -242,6 +304,13 @@ export const command = Command.make("dev", {
       "Port of the first server for clients of etcd, such as 2379; the others use the next ports; default none"
     )
   ),
+  appPort: WholeNumber.flag("app-port").pipe(
+    Flag.optional,
+    Flag.withDescription(
+      "With a COMMAND: PORT of the first copy; the others get the next ports; default the port after the servers' own, 7104"
+    )
+  ),
+  fresh: PlainFlag.boolean("fresh", "Delete the servers' data first, and start from scratch"),
   directory: Flag.String("data-dir").pipe(
     Flag.withDefault(".titan"),
     Flag.withDescription("Directory for the servers' data, with a subdirectory for each; default .titan")
@@ -252,21 +321,20 @@ export const command = Command.make("dev", {
       "Run servers with --max-semi-space-size=16 for shorter pauses under load; --no-semi-space keeps Node's default"
     )
   ),
-  values: ServerFlags.shared
-}, ({ directory, etcdPort, nodes, port, semiSpace, values }) =>
+  values: ServerFlags.shared,
+  program: Argument.String("COMMAND").pipe(
+    Argument.variadic(),
+    Argument.withDescription(
+      "Your own program and its arguments, after --. Each copy gets the variables of Server.layerConfig, and a PORT"
+    )
+  )
+}, ({ appPort, directory, etcdPort, fresh, nodes, port, program, semiSpace, values }) =>
   Effect.gen(function*() {
     if (nodes < 1 || nodes > nodesMax) return yield* usageError(`--nodes ${nodes}: expected 1 to ${nodesMax}`)
-    yield* checkPort("--port", port, nodes)
+    yield* checkProgram(program, appPort)
     const firstEtcdPort = Option.getOrUndefined(etcdPort)
-    if (firstEtcdPort !== undefined) {
-      yield* checkPort("--etcd-port", firstEtcdPort, nodes)
-      if (Math.abs(firstEtcdPort - port) < nodes) {
-        return yield* usageError(
-          `--etcd-port ${firstEtcdPort}: the servers need ${port} to ${port + nodes - 1} for --port; choose a port ` +
-            `that is at least ${nodes} away from ${port}`
-        )
-      }
-    }
+    const firstAppPort = program.length === 0 ? undefined : Option.getOrElse(appPort, () => port + nodes)
+    yield* checkRanges([["--port", port], ["--etcd-port", firstEtcdPort], ["--app-port", firstAppPort]], nodes)
     yield* Effect.mapError(Startup.checkNumbers({ values }), invalidSettings)
     const [database] = yield* Effect.mapError(DatabaseSettings.check(values), invalidSettings)
     const problem = permissionProblem() ?? DisposableFolders.problem(directory, "--data-dir", join(directory, "n1"))
@@ -280,25 +348,43 @@ export const command = Command.make("dev", {
       id: `n${i + 1}`,
       port: port + i,
       url: `http://${host}:${port + i}`,
-      etcdPort: firstEtcdPort === undefined ? undefined : firstEtcdPort + i
+      etcdPort: firstEtcdPort === undefined ? undefined : firstEtcdPort + i,
+      appPort: firstAppPort === undefined ? undefined : firstAppPort + i
     }))
     yield* lockDirectory(resolve(directory))
     yield* checkPorts(directory, members)
+    if (fresh) yield* DevData.clear(resolve(directory))
+    const isOwnData = yield* DevData.claim(resolve(directory))
+    const shared = { directory, members, semiSpace, values }
+    const client = Layer.orDie(RaftClientHttp.layer({ endpoints: members.map(({ url }) => url) }))
+    const led = Effect.provide(awaitLeader(members), client)
+    if (program.length > 0) {
+      return yield* DevProgram.run({
+        command: program,
+        copies: members.map((member) => copyOf(member, shared)),
+        directory: resolve(directory),
+        isOwnData,
+        leader: Effect.map(led, ({ leaderId }) => leaderId)
+      })
+    }
     yield* Console.error(`Starting ${nodes === 1 ? "a server" : `${nodes} servers`}…`)
     const servers = members.map((member) => ({
       id: member.id,
       pidFile: resolve(directory, `${member.id}.pid`),
-      args: serveCommand(member, { directory, members, semiSpace, values })
+      args: serveCommand(member, shared)
     }))
     const children = yield* DevProcesses.start(servers)
     const running = members.map((member, i) => ({ ...member, pid: children[i]?.pid }))
-    const client = Layer.orDie(RaftClientHttp.layer({ endpoints: members.map(({ url }) => url) }))
-    const announce = awaitLeader(members).pipe(
-      Effect.provide(client),
-      Effect.flatMap((found) => Console.log(welcome(running, found, directory, database?.name)))
-    )
+    const announce = Effect.flatMap(led, (found) => Console.log(welcome(running, found, directory, database?.name)))
     return yield* Effect.raceFirst(watch(children), Effect.andThen(announce, Effect.never))
   }).pipe(Effect.scoped)).pipe(
     Command.annotate(SectionOf, ServerFlags.sectionOf),
-    Command.withDescription("Run a whole cluster on this machine, with one process per server, until Ctrl-C")
+    Command.withDescription("Run a whole cluster on this machine, with one process per server, until Ctrl-C"),
+    Command.withExamples([
+      {
+        command: "titan dev -- node --watch main.ts",
+        description: "Run three copies of your own program, and restart them after each edit"
+      },
+      { command: "titan dev --fresh -- node main.ts", description: "Delete their data first" }
+    ])
   )

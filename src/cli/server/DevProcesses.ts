@@ -1,14 +1,20 @@
 /**
  * Child processes of `titan dev`: one server each, with its id in front of every line of output.
  * `titan dev` stops them when it ends. If it is killed, their IPC channels close and they stop by
- * themselves (`--stop-with-parent`).
+ * themselves (`--stop-with-parent`). A watchdog does that for copies of the user's program.
  */
 import * as Effect from "effect/Effect"
-import type * as Scope from "effect/Scope"
+import * as Exit from "effect/Exit"
+import * as Schedule from "effect/Schedule"
+import * as Scope from "effect/Scope"
 import { type ChildProcess, spawn } from "node:child_process"
+import { randomUUID } from "node:crypto"
 import { rmSync, writeFileSync } from "node:fs"
 import { createInterface } from "node:readline"
 import type { Readable } from "node:stream"
+import * as ProcessTree from "../coordination/child/ProcessTree.ts"
+import type * as Watchdog from "../coordination/child/Watchdog.ts"
+import * as WatchdogStarter from "../coordination/child/WatchdogStarter.ts"
 
 /** A server to start and its command line. */
 export interface Server {
@@ -16,6 +22,11 @@ export interface Server {
   readonly args: ReadonlyArray<string>
   /** Holds the process id while the server runs. */
   readonly pidFile: string
+}
+
+/** A copy of the user's program. Its `args` begin with the executable. */
+export interface Program extends Server {
+  readonly variables: Readonly<Record<string, string>>
 }
 
 export interface Child extends Server {
@@ -31,9 +42,12 @@ const colours = [36, 33, 35, 32, 34]
 const outputPrefix = (id: string, position: number): string =>
   process.stdout.isTTY ? `\u001B[${colours[position % colours.length]}m${id}\u001B[0m | ` : `${id} | `
 
+/** `node --watch` writes this at each restart, which would erase the lines of the other copies. */
+const clearScreen = "\u001Bc"
+
 const forward = (from: Readable | null, to: NodeJS.WritableStream, prefix: string): void => {
   if (from === null) return
-  createInterface({ input: from }).on("line", (line) => to.write(`${prefix}${line}\n`))
+  createInterface({ input: from }).on("line", (line) => to.write(`${prefix}${line.replaceAll(clearScreen, "")}\n`))
 }
 
 const awaitExit = (child: ChildProcess): Effect.Effect<string> =>
@@ -79,18 +93,14 @@ const keepPidFile = (child: ChildProcess, path: string, report: (error: unknown)
   child.once("exit", () => attempt(() => rmSync(path, { force: true })))
 }
 
-const spawnServer = ({ args, id, pidFile }: Server, position: number): ChildProcess => {
-  const child = spawn(process.execPath, args, {
-    detached: true,
-    env: {
-      // The lines of a normal start would bury the banner.
-      TITAN_LOG_LEVEL: "warn",
-      // The child writes to a pipe, but its output ends up on this terminal, so it may use colors.
-      ...(process.stderr.isTTY ? { FORCE_COLOR: "1" } : {}),
-      ...process.env
-    },
-    stdio: ["ignore", "pipe", "pipe", "ipc"]
-  })
+/** A child writes to a pipe, but its output ends up on this terminal, so it may use colors. */
+const inherited = (): NodeJS.ProcessEnv => ({
+  ...(process.stderr.isTTY && process.env["NO_COLOR"] === undefined ? { FORCE_COLOR: "1" } : {}),
+  ...process.env
+})
+
+/** Shows the output of a child, and keeps its pid file. */
+const attach = (child: ChildProcess, { id, pidFile }: Server, position: number): ChildProcess => {
   const prefix = outputPrefix(id, position)
   forward(child.stdout, process.stdout, prefix)
   forward(child.stderr, process.stderr, prefix)
@@ -98,6 +108,16 @@ const spawnServer = ({ args, id, pidFile }: Server, position: number): ChildProc
   child.on("error", report)
   keepPidFile(child, pidFile, report)
   return child
+}
+
+const spawnServer = (server: Server, position: number): ChildProcess => {
+  const child = spawn(process.execPath, server.args, {
+    detached: true,
+    // The lines of a normal start would bury the banner.
+    env: { TITAN_LOG_LEVEL: "warn", ...inherited() },
+    stdio: ["ignore", "pipe", "pipe", "ipc"]
+  })
+  return attach(child, server, position)
 }
 
 /**
@@ -113,3 +133,55 @@ export const start = (servers: ReadonlyArray<Server>): Effect.Effect<ReadonlyArr
       children.map(({ process: child, server }) => ({ ...server, pid: child.pid, gone: awaitExit(child) }))
     )
   )
+
+/** Ends the processes of a target: with SIGTERM, and with SIGKILL after the time of grace. */
+const terminate = Effect.fnUntraced(function*({ graceMs, target }: Watchdog.Order) {
+  const ended = Effect.repeat(Effect.sync(() => ProcessTree.running(target)), {
+    until: (pids) => pids.length === 0,
+    schedule: Schedule.spaced("50 millis")
+  })
+  for (const signal of ["SIGTERM", "SIGKILL"] as const) {
+    ProcessTree.signal(target, signal)
+    if ((yield* Effect.timeoutOption(ended, graceMs))._tag === "Some") return
+  }
+})
+
+/** Ends the processes of a target when the scope closes, or when this process is killed. */
+const guard = (target: ProcessTree.Target, graceMs: number): Effect.Effect<unknown, never, Scope.Scope> => {
+  const order = { target, graceMs, endMs: Number.MAX_SAFE_INTEGER, killMs: 0, isTerminated: false }
+  return Effect.acquireRelease(
+    Effect.sync(() => WatchdogStarter.follow(order)),
+    () => Effect.andThen(terminate(order), Effect.sync(() => WatchdogStarter.forget(order)))
+  )
+}
+
+/** All processes of the programs inherit this variable, also those that leave their session. */
+const runVariable = "TITAN_DEV_RUN"
+
+/**
+ * Starts copies of the user's program. Each is stopped with all of its descendants, because the
+ * server is often the child of `node --watch`, `npm` or a shell. That happens when the scope
+ * closes, or when its first process ends.
+ */
+export const startPrograms = Effect.fnUntraced(function*(
+  programs: ReadonlyArray<Program>
+): Effect.fn.Return<ReadonlyArray<Child>, never, Scope.Scope> {
+  const run = randomUUID()
+  const scope = yield* Effect.scope
+  yield* guard({ pid: undefined, isLeader: false, mark: `${runVariable}=${run}` }, killAfterMs / 2)
+  const together = yield* Scope.fork(scope, "parallel")
+  return yield* Effect.forEach(programs, (program, position) =>
+    Effect.gen(function*() {
+      const [executable = "", ...args] = program.args
+      const child = spawn(executable, args, {
+        detached: true,
+        env: { ...inherited(), ...program.variables, [runVariable]: run },
+        stdio: ["ignore", "pipe", "pipe"]
+      })
+      attach(child, program, position)
+      const own = yield* Scope.fork(together)
+      yield* Scope.provide(guard({ pid: child.pid, isLeader: true, mark: `${run}=${program.id}` }, killAfterMs), own)
+      const gone = Effect.tap(awaitExit(child), () => Effect.uninterruptible(Scope.close(own, Exit.void)))
+      return { ...program, pid: child.pid, gone }
+    }))
+}, Effect.uninterruptible)

@@ -3,6 +3,7 @@ import * as Flag from "effect/cli/Flag"
 import * as Option from "effect/Option"
 import { deploymentKeys } from "../../server/settings/OptionNames.ts"
 import { describe, groups, type Key, keys, type Values } from "../../server/settings/ServerSettings.ts"
+import * as SettingNames from "../../server/settings/SettingNames.ts"
 import * as Sources from "../settings/Sources.ts"
 
 const required = (key: Key): Flag.Flag<unknown> => {
@@ -62,3 +63,10 @@ export const toArguments = (values: Values): ReadonlyArray<string> =>
     if (typeof value === "boolean") return [value ? `--${flag}` : `--no-${flag}`]
     return [value].flat().flatMap((one) => [`--${flag}`, String(one)])
   })
+
+/** Returns the variables from which `Server.layerConfig` reads these values. */
+export const toVariables = (values: Values): Readonly<Record<string, string>> =>
+  Object.fromEntries(keys.flatMap((key) => {
+    const text = [values[key] ?? []].flat().join(",")
+    return text === "" ? [] : [[SettingNames.variable(key), text]]
+  }))

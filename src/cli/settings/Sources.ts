@@ -83,7 +83,7 @@ const isOfKubernetes = (name: string, value: string): boolean =>
   (name.endsWith("_PORT") && /^(tcp|udp|sctp):\/\//.test(value))
 
 /** Titan sets these for the commands that it runs, and those may call `titan`. */
-const isFromTitan = (name: string): boolean => /^TITAN_(?:WATCH|LOCK|CRON|JOB)_/.test(name)
+const isFromTitan = (name: string): boolean => /^TITAN_(?:WATCH|LOCK|CRON|JOB|DEV)_/.test(name)
 
 /**
  * Returns a warning for each variable that looks like a setting but belongs to no loaded command.
