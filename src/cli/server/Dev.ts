@@ -209,7 +209,8 @@ const asTyped = (nodeArgs: ReadonlyArray<string>, environment: NodeJS.ProcessEnv
 }
 
 const welcome = (
-  members: ReadonlyArray<Member & { readonly pid: number | undefined }>,
+  members: ReadonlyArray<Member>,
+  children: ReadonlyArray<DevProcesses.Child>,
   { leaderless, leaderId }: Led,
   directory: string,
   database: string | undefined
@@ -221,7 +222,7 @@ const welcome = (
     `${
       members.length === 1 ? "One server runs" : `${members.length} servers run`
     }; ${leaderId} leads. Ctrl-C stops all.`,
-    ...members.map(({ id, pid, url }) => `  ${id}  ${url}  process ${pid ?? "-"}`),
+    ...members.map(({ id, url }, i) => `  ${id}  ${url}  process ${children[i]?.pid ?? "-"}`),
     `Dashboard: ${members[0]?.url}/ui`,
     ...(process.env["TITAN_LOG_LEVEL"] === undefined
       ? ["Only warnings and errors are logged; start with TITAN_LOG_LEVEL=info to see more."]
@@ -374,8 +375,8 @@ export const command = Command.make("dev", {
       args: serveCommand(member, shared)
     }))
     const children = yield* DevProcesses.start(servers)
-    const running = members.map((member, i) => ({ ...member, pid: children[i]?.pid }))
-    const announce = Effect.flatMap(led, (found) => Console.log(welcome(running, found, directory, database?.name)))
+    const announce = Effect.flatMap(led, (found) =>
+      Console.log(welcome(members, children, found, directory, database?.name)))
     return yield* Effect.raceFirst(watch(children), Effect.andThen(announce, Effect.never))
   }).pipe(Effect.scoped)).pipe(
     Command.annotate(SectionOf, ServerFlags.sectionOf),
