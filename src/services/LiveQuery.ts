@@ -13,7 +13,7 @@ import * as Stream from "effect/Stream"
 import type { MachineError } from "./procedures/MachineError.ts"
 import * as Backoff from "./time/Backoff.ts"
 
-/** `SubscriptionFailed` arrives without its own reason, which may be a server with too many watches. */
+/** `SubscriptionFailed` arrives without its own reason, which may be `TooMany`. */
 const passingReasons: ReadonlySet<unknown> = new Set<MachineError["reason"]>([
   "DeadlineExceeded",
   "NoLeader",
@@ -36,7 +36,7 @@ const pauses = Schedule.jittered(Backoff.growing({ firstMs: 250, longestMs: 2000
 
 /**
  * Calls a streaming procedure again whenever its connection is lost, its server interrupts it, or
- * it fails with a passing `MachineError`. It never gives up, and pauses for up to about two seconds.
+ * it fails with a passing `MachineError`. It never gives up. Its pauses grow to two seconds.
  *
  * **Details**
  *

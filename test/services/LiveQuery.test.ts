@@ -1,8 +1,12 @@
 import { assert, describe, expectTypeOf, it } from "@effect/vitest"
-import { Cause, Effect, Exit, Fiber, Stream } from "effect"
+import * as Cause from "effect/Cause"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as Fiber from "effect/Fiber"
 import { RpcClientError } from "effect/rpc/RpcClientError"
-import { Socket } from "effect/socket"
-import { TestClock } from "effect/testing"
+import * as Socket from "effect/socket/Socket"
+import * as Stream from "effect/Stream"
+import * as TestClock from "effect/testing/TestClock"
 import { LiveQuery, Machine } from "titan-raft"
 
 const lost = new RpcClientError({ reason: new Socket.SocketCloseError({ code: 1006 }) })
@@ -10,7 +14,7 @@ const lost = new RpcClientError({ reason: new Socket.SocketCloseError({ code: 10
 const failed = (reason: Machine.MachineError["reason"]): Machine.MachineError =>
   new Machine.MachineError({ reason, outcome: "not-applied" })
 
-/** Follows a procedure whose first call emits 1 and fails with `cause`. Its second emits 2 and ends. */
+/** The first call emits 1 and fails with `cause`. The second emits 2 and ends. */
 const followed = Effect.fnUntraced(function*(cause: Cause.Cause<unknown>) {
   let calls = 0
   const seen: Array<number> = []
