@@ -13,6 +13,7 @@ import type { Service } from "../interface/MachineService.ts"
 import * as PromptQueries from "../interface/PromptQueries.ts"
 import { EventCursor } from "./EventCursor.ts"
 import type { EventHistory } from "./EventHistory.ts"
+import { SharedAnswers } from "./SharedAnswers.ts"
 import { unsupported } from "./TypedSubscriptions.ts"
 import * as WatchSweeps from "./WatchSweeps.ts"
 
@@ -23,8 +24,11 @@ interface Parts {
   readonly history: EventHistory
   readonly query: Service["query"]
   readonly changed: WatchSweeps.Changed
+  readonly shared: SharedAnswers
   readonly inTurn: <A>(work: () => Effect.Effect<A>) => Effect.Effect<A>
 }
+
+type WatchRequest = Extract<Request, { readonly _tag: "Watch" }>
 
 const opened = (later: Stream.Stream<Message>): Stream.Stream<Message> =>
   Stream.concat(Stream.succeed<Message>({ _tag: "Opened" }), later)
@@ -46,34 +50,70 @@ const events = ({ history, inTurn }: Parts, after: LogIndex): Stream.Stream<Mess
   )
 }
 
+/** Emits the first reply, and each later one that differs from the one before. */
 const answers = (
-  { changed, history, inTurn, query: own }: Parts,
-  request: Extract<Request, { readonly _tag: "Watch" }>,
-  { query = own }: SubscriptionContext
-): Stream.Stream<Message> => {
-  const asked = new Uint8Array(request.query)
-  const ask = PromptQueries.of({ query })
-  const watch: WatchSweeps.Watch = { ask: () => ask(asked, undefined), position: request.from - 1, sent: undefined }
-  const look = (): Effect.Effect<Uint8Array> => {
-    watch.position = history.index
-    return query(asked)
-  }
-  const alone = Effect.suspend(() => Effect.andThen(history.passed(watch.position), inTurn(look)))
-  const later = request.isExact || !PromptQueries.isPrompt(query)
-    ? alone
-    : Effect.flatMap(changed(watch), (begun) => PromptQueries.isComplete(begun) ? begun : inTurn(() => begun))
-  return Stream.fromEffectRepeat(Effect.gen(function*() {
+  watch: Pick<WatchSweeps.Watch, "position" | "sent">,
+  next: Effect.Effect<Uint8Array | undefined>
+): Stream.Stream<Message> =>
+  Stream.fromEffectRepeat(Effect.gen(function*() {
     for (;;) {
-      // The first answer waits for no pause between sweeps.
-      const reply = yield* watch.sent === undefined ? alone : later
-      // A decorated query can take so long that it sees a later state.
-      if (request.isExact && history.index !== watch.position) continue
-      if (watch.sent !== undefined && areSame(watch.sent, reply)) continue
+      const reply = yield* next
+      if (reply === undefined || (watch.sent !== undefined && areSame(watch.sent, reply))) continue
       watch.sent = reply
       return { _tag: "Answer", reply, index: watch.position } satisfies Message
     }
   }))
+
+/** Runs the query in the subscriber's own fiber. */
+const ownAnswers = ({ history, inTurn }: Parts, request: WatchRequest, query: Service["query"]) => {
+  const asked = new Uint8Array(request.query)
+  const watch = { position: request.from - 1, sent: undefined }
+  const look = (): Effect.Effect<Uint8Array> => {
+    watch.position = history.index
+    return query(asked)
+  }
+  const next = Effect.suspend(() => Effect.andThen(history.passed(watch.position), inTurn(look)))
+  // A decorated query can take so long that it sees a later state.
+  const isInexact = (): boolean => request.isExact && history.index !== watch.position
+  return answers(watch, Effect.map(next, (reply) => isInexact() ? undefined : reply))
 }
+
+const sharedAnswers = ({ changed, history, inTurn, shared }: Parts, request: WatchRequest, query: Service["query"]) => {
+  const asked = new Uint8Array(request.query)
+  const prompt = PromptQueries.of({ query })
+  const joined = Effect.acquireRelease(
+    Effect.sync(() => shared.join(asked, () => prompt(asked, undefined))),
+    ({ leave }) => Effect.sync(leave)
+  )
+  return Stream.unwrap(Effect.map(joined, (share) => {
+    const watch: WatchSweeps.Watch = {
+      ask: (least) => {
+        const { begun, index } = share.ask(least)
+        watch.position = index
+        return begun
+      },
+      position: request.from - 1,
+      sent: undefined
+    }
+    // The first answer waits for no pause between sweeps.
+    const first = Effect.andThen(history.passed(watch.position), inTurn(() => watch.ask(request.from)))
+    const later = Effect.flatMap(
+      changed(watch),
+      (begun) => PromptQueries.isComplete(begun) ? begun : inTurn(() => begun)
+    )
+    return answers(watch, Effect.suspend(() => watch.sent === undefined ? first : later))
+  }))
+}
+
+/** A program's decorator of `query` is not prompt, and may answer each caller differently. */
+const watched = (
+  parts: Parts,
+  request: WatchRequest,
+  { query = parts.query }: SubscriptionContext
+): Stream.Stream<Message> =>
+  request.isExact || !PromptQueries.isPrompt(query)
+    ? ownAnswers(parts, request, query)
+    : sharedAnswers(parts, request, query)
 
 export const make = (history: EventHistory, query: Service["query"]): NonNullable<Service["subscribe"]> => {
   const turns = Semaphore.makeUnsafe(workingMax)
@@ -81,6 +121,7 @@ export const make = (history: EventHistory, query: Service["query"]): NonNullabl
     history,
     query,
     changed: WatchSweeps.make(history),
+    shared: new SharedAnswers(history),
     inTurn: (work) => turns.withPermit(Effect.andThen(Effect.yieldNow, work))
   }
   return (bytes, context) =>
@@ -92,7 +133,7 @@ export const make = (history: EventHistory, query: Service["query"]): NonNullabl
           "this server's state machine has no events; give it the schema event, or usesEvents, on all servers"
         )
       }
-      const all = request._tag === "Events" ? events(parts, request.after) : opened(answers(parts, request, context))
+      const all = request._tag === "Events" ? events(parts, request.after) : opened(watched(parts, request, context))
       return Stream.map(all, messages.encode)
     })
 }

@@ -13,8 +13,8 @@ import { LinkedSet } from "../../../support/LinkedMap.ts"
 import { monotonicMs } from "../../time/MonotonicClock.ts"
 import { unwatched } from "../../time/WatchedClock.ts"
 import { areSame } from "../encoding/SchemaNotes.ts"
-import { isComplete } from "../interface/PromptQueries.ts"
 import type { EventHistory } from "./EventHistory.ts"
+import { replyOf } from "./SharedAnswers.ts"
 
 /** A slice ends at the first of these limits. */
 const sliceMax = { asked: 256, woken: 8, ms: 2 } as const
@@ -33,8 +33,9 @@ const pauseMsAfter = (asked: number, workMs: number): number =>
 type Begun = Effect.Effect<Uint8Array>
 
 export interface Watch {
-  readonly ask: () => Begun
-  /** The index at which the query was last asked. */
+  /** Returns the answer of a state at the index `least` or later, and moves `position` there. */
+  readonly ask: (least: LogIndex) => Begun
+  /** The index of the state that has given the last answer. */
   position: LogIndex
   sent: Uint8Array | undefined
 }
@@ -46,10 +47,14 @@ interface Waiting {
 }
 
 /** Returns `undefined` if the answer is the one that was sent. */
-const findChange = ({ ask, sent }: Watch): Begun | undefined => {
+const findChange = (watch: Watch, least: LogIndex): Begun | undefined => {
   try {
-    const begun = ask()
-    return sent && isComplete(begun) && Exit.isSuccess(begun) && areSame(sent, begun.value) ? undefined : begun
+    const begun = watch.ask(least)
+    const reply = replyOf(begun)
+    if (reply === undefined || watch.sent === undefined) return begun
+    if (reply !== watch.sent && !areSame(watch.sent, reply)) return begun
+    watch.sent = reply
+    return undefined
   } catch (defect) {
     return Exit.die(defect)
   }
@@ -93,12 +98,15 @@ class Sweeps {
       // No query may run within `apply`.
       yield* Effect.yieldNow
       this.#isDue = false
-      const left = [...this.#waiting].filter(({ watch }) => watch.position < this.#history.index).toReversed()
+      // Commands between two slices cause another sweep. If this one demanded their state, the
+      // watches of a busy machine would share nothing.
+      const least = this.#history.index
+      const left = [...this.#waiting].filter(({ watch }) => watch.position < least).toReversed()
       const asked = left.length
-      let workMs = this.#slice(left, clock)
+      let workMs = this.#slice(left, least, clock)
       while (left.length > 0) {
         yield* Effect.yieldNow
-        workMs += this.#slice(left, clock)
+        workMs += this.#slice(left, least, clock)
       }
       const pauseMs = pauseMsAfter(asked, workMs)
       if (pauseMs > 0) yield* Effect.sleep(pauseMs)
@@ -107,7 +115,7 @@ class Sweeps {
   })
 
   /** Takes watches from the end of `left`. Returns the milliseconds that their queries took. */
-  #slice(left: Array<Waiting>, clock: Clock.Clock): number {
+  #slice(left: Array<Waiting>, least: LogIndex, clock: Clock.Clock): number {
     const startMs = monotonicMs(clock)
     const changes: Array<readonly [Waiting, Begun]> = []
     let workMs = 0
@@ -115,8 +123,7 @@ class Sweeps {
       const waiting = left.pop()
       if (waiting === undefined) break
       if (!this.#waiting.has(waiting)) continue
-      waiting.watch.position = this.#history.index
-      const begun = findChange(waiting.watch)
+      const begun = findChange(waiting.watch, least)
       if (begun !== undefined) changes.push([waiting, begun])
       workMs = monotonicMs(clock) - startMs
     }

@@ -9,6 +9,8 @@ import { messages, requests } from "../../../../src/services/machine/encoding/Su
 import * as PromptQueries from "../../../../src/services/machine/interface/PromptQueries.ts"
 import { EventHistory } from "../../../../src/services/machine/subscriptions/EventHistory.ts"
 import * as ServedSubscriptions from "../../../../src/services/machine/subscriptions/ServedSubscriptions.ts"
+import { SharedAnswers } from "../../../../src/services/machine/subscriptions/SharedAnswers.ts"
+import { finish } from "../../../../src/services/scheduling/SlicedWork.ts"
 import * as WatchedClock from "../../../../src/services/time/WatchedClock.ts"
 
 const settled = Effect.repeat(Effect.yieldNow, { times: 100 })
@@ -28,20 +30,23 @@ const machineOf = Effect.fnUntraced(
         return answer(history.index, id)
       })
     )
-    const open = Effect.fnUntraced(function*(id: number, taking: Effect.Effect<void>, own: Clock.Clock = clock) {
-      const seen: Array<number> = []
-      const request = requests.encode({ _tag: "Watch", query: Uint8Array.of(id), from: 1, isExact: false })
-      const fiber = yield* Stream.runForEach(subscribe(request, { clusterId: "" }), (bytes) => {
-        const message = messages.decode(bytes)
-        if (message._tag !== "Answer") return Effect.void
-        seen.push(...message.reply)
-        return taking
-      }).pipe(Effect.provideService(Clock.Clock, own), Effect.forkScoped)
-      return { seen, fiber }
-    })
+    const open = Effect.fnUntraced(
+      function*(id: number, taking: Effect.Effect<void>, own: Clock.Clock = clock, from = 1) {
+        const seen: Array<number> = []
+        const request = requests.encode({ _tag: "Watch", query: Uint8Array.of(id), from, isExact: false })
+        const fiber = yield* Stream.runForEach(subscribe(request, { clusterId: "" }), (bytes) => {
+          const message = messages.decode(bytes)
+          if (message._tag !== "Answer") return Effect.void
+          seen.push(...message.reply)
+          return taking
+        }).pipe(Effect.provideService(Clock.Clock, own), Effect.forkScoped)
+        return { seen, fiber }
+      }
+    )
     history.advance(1)
     return {
       clock,
+      history,
       open,
       asked: () => asked,
       watch: (length: number, taking: Effect.Effect<void> = Effect.void) =>
@@ -121,5 +126,66 @@ describe("watches", () => {
       assert.strictEqual(all[0]?.fiber.pollUnsafe()?._tag, "Failure")
       yield* Effect.andThen(TestClock.adjust(5), settled)
       haveSeen(all.slice(1), [1, 2])
+    }))
+})
+
+describe("equal watches", () => {
+  const equal = <A, R>(open: (id: number, taking: Effect.Effect<void>) => Effect.Effect<A, never, R>, length: number) =>
+    Effect.tap(Effect.all(Array.from({ length }, (_, i) => open(i % 2, Effect.void))), settled)
+
+  it.effect("share one run of their query for each state", () =>
+    Effect.gen(function*() {
+      const { apply, asked, open } = yield* machineOf(0, (index, id = 0) => withIndex(10 * id + index))
+      const all = yield* equal(open, 40)
+      yield* apply(2)
+      assert.strictEqual(asked(), 2 * 3)
+      haveSeen(all.filter((_, i) => i % 2 === 0), [1, 2, 3])
+      haveSeen(all.filter((_, i) => i % 2 === 1), [11, 12, 13])
+    }))
+
+  it.effect("share it also if commands arrive during a sweep, and all get the last answer", () =>
+    Effect.gen(function*() {
+      const { asked, history, open } = yield* machineOf(0)
+      const all = yield* equal(open, 160)
+      for (let index = 2; index <= 60; index++) {
+        history.advance(index)
+        history.publish()
+        yield* Effect.yieldNow
+      }
+      yield* settled
+      // A sweep has 20 slices.
+      assert.isAtMost(asked(), 2 * 6)
+      for (const { seen } of all) {
+        assert.deepStrictEqual(seen, seen.toSorted((a, b) => a - b))
+        assert.strictEqual(seen.at(-1), 60)
+      }
+    }))
+
+  it.effect("give a watch that comes from a later state no earlier answer", () =>
+    Effect.gen(function*() {
+      const { apply, clock, open, watch } = yield* machineOf(0)
+      const ahead = yield* open(0, Effect.void, clock, 3)
+      const present = yield* watch(1)
+      yield* apply(2)
+      haveSeen(present, [1, 2, 3])
+      haveSeen([ahead], [3])
+    }))
+
+  it.effect("give a new watch no answer from before its start", () =>
+    Effect.gen(function*() {
+      let time = 1
+      const { watch } = yield* machineOf(0, () => withIndex(time))
+      yield* watch(1)
+      time = 2
+      haveSeen(yield* watch(1), [2])
+    }))
+
+  it.effect("share no answer of the version before a switch", () =>
+    Effect.gen(function*() {
+      const history = new EventHistory(undefined)
+      const { ask } = new SharedAnswers(history).join(Uint8Array.of(0), () => withIndex(history.generation))
+      ask(0)
+      finish(history.convert(undefined, undefined))
+      assert.deepStrictEqual(yield* ask(0).begun, Uint8Array.of(1))
     }))
 })

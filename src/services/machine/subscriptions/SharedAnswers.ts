@@ -1,0 +1,68 @@
+/** Lets equal watches share one run of their query. Each watch keeps its own position. */
+import type * as Effect from "effect/Effect"
+import * as Base64 from "effect/encoding/Base64"
+import * as Exit from "effect/Exit"
+import type { LogIndex } from "../../../domain/Entry.ts"
+import { areSame } from "../encoding/SchemaNotes.ts"
+import { isComplete } from "../interface/PromptQueries.ts"
+import type { EventHistory } from "./EventHistory.ts"
+
+export interface Run {
+  /** The position of the state that the query has seen. */
+  readonly index: LogIndex
+  /** See `PromptQuery`. */
+  readonly begun: Effect.Effect<Uint8Array>
+}
+
+export interface Share {
+  /** Returns a run at the index `least` or later. The machine must have reached that index. */
+  readonly ask: (least: LogIndex) => Run
+  readonly leave: () => void
+}
+
+interface Shared {
+  watches: number
+  latest: Run & { readonly generation: number } | undefined
+}
+
+/** Returns `undefined` if the query has failed or needs a fiber. */
+export const replyOf = (begun: Run["begun"]): Uint8Array | undefined =>
+  isComplete(begun) && Exit.isSuccess(begun) ? begun.value : undefined
+
+export class SharedAnswers {
+  readonly #history: EventHistory
+  readonly #all = new Map<string, Shared>()
+
+  constructor(history: EventHistory) {
+    this.#history = history
+  }
+
+  /** `run` must not depend on its caller. */
+  join(query: Uint8Array, run: () => Run["begun"]): Share {
+    const key = Base64.encode(query)
+    const shared = this.#all.get(key) ?? { watches: 0, latest: undefined }
+    this.#all.set(key, shared)
+    shared.watches++
+    // A query may read the clock, so a new watch gets no answer from before its start.
+    shared.latest = undefined
+    return {
+      ask: (least) => {
+        const { generation, index } = this.#history
+        const { latest } = shared
+        if (latest?.generation === generation && latest.index >= least) return latest
+        const begun = run()
+        const reply = replyOf(begun)
+        // The rest of an incomplete answer runs in the fiber of one watch.
+        if (reply === undefined) return { index, begun }
+        // An unchanged reply keeps its identity, so that the watches need not compare its bytes.
+        const earlier = latest && replyOf(latest.begun)
+        const kept = earlier !== undefined && areSame(earlier, reply) ? earlier : reply
+        shared.latest = { index, generation, begun: Exit.succeed(kept) }
+        return shared.latest
+      },
+      leave: () => {
+        if (--shared.watches === 0) this.#all.delete(key)
+      }
+    }
+  }
+}
