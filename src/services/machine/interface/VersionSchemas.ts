@@ -40,7 +40,7 @@ export interface Matched {
 export interface ServedSchemas extends VersionSchemas {
   readonly running: () => number
   /** Returns a command of the running version with its stored key, unless it needs no change. */
-  readonly matchKey?: ((command: Uint8Array) => Matched | undefined) | undefined
+  readonly matchKey?: ((command: Uint8Array, isConverted: boolean) => Matched | undefined) | undefined
 }
 
 /** The members of a machine that decide how its requests are checked. */

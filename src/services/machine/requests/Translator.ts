@@ -23,6 +23,8 @@ import * as Layouts from "./Layouts.ts"
 
 export interface Translated {
   readonly command: Uint8Array
+  /** True if the client has sent a command of an earlier version. */
+  readonly isConverted?: boolean
   /** The reply to a command that must not be applied. */
   readonly refusal?: Uint8Array
   /** Completes the reply. After a refusal, that may be the result of an earlier attempt. */
@@ -148,7 +150,7 @@ export class Translator {
     const { matchKey } = this.#versionSchemas
     // Only a wrapper knows what a packed command contains.
     if (matchKey === undefined || translated.refusal !== undefined || !this.#seesClientBytes.command) return translated
-    const matched = matchKey(translated.command)
+    const matched = matchKey(translated.command, translated.isConverted === true)
     return matched === undefined ? translated : joined(matched, translated)
   }
 
@@ -189,7 +191,7 @@ export class Translator {
     try {
       const converted = this.#versionSchemas.convert(command, reader.version, running.version)
       checkName(offer, running, reader, converted)
-      return { command: converted, finish }
+      return { command: converted, finish, isConverted: true }
     } catch (cause) {
       const what =
         `version ${running.version} of the state machine cannot take this command of version ${reader.version}`

@@ -110,8 +110,8 @@ export class KeyMatching {
   }
 
   /** Takes a command of the running version. Returns `undefined` if it needs no change. */
-  match(contract: Contract, command: Uint8Array): Matched | undefined {
-    const { keepSeconds = 0, keyOf } = contract.schemas[rule] ?? {}
+  match(contract: Contract, command: Uint8Array, isConverted: boolean): Matched | undefined {
+    const { isSupplied, keepSeconds = 0, keyOf } = contract.schemas[rule] ?? {}
     const procedure = procedureIn(command)
     if (keyOf === undefined || this.#withoutKey.get(procedure) === contract) return undefined
     const isKeyed = KeyEntries.isKeyed(command)
@@ -122,6 +122,9 @@ export class KeyMatching {
     try {
       value = contract.codecs.command.decode(command)
       key = keyOf(value as never)
+      // A conversion or a default may give all calls of an older client the same key. Only the first
+      // of them would then run.
+      if (!isKeyed && key !== undefined && (isConverted || isSupplied?.(value as never) !== true)) return undefined
     } catch {
       // The admission refuses an invalid command. A client without the key may have an empty one.
       return undefined

@@ -22,6 +22,35 @@ describe("the leader", () => {
       assert.strictEqual(yield* call(first, "Total"), 100)
     }).pipe(running(release({ commands: [keyed("Pay"), unkeyed("Tip")] }))))
 
+  it.effect("adds no key to a converted command, whose field may be the same for all calls", () => {
+    const older = release({ commands: [unkeyed("Pay")] })
+    const commands = [keyed("Pay", { key: Schema.String }, (payload) => Reflect.get(payload, "key"))]
+    const newer = following(older, { commands, convert: (old) => ({ ...old, _tag: "Pay", key: "none" }) })
+    return Effect.gen(function*() {
+      yield* deploy(newer)
+      assert.strictEqual(yield* call(newer, "Pay", { ...a, key: "k" }), 100)
+      for (const total of [200, 300]) assert.strictEqual(yield* call(older, "Pay", a), total)
+    }).pipe(running(older, 1))
+  })
+
+  const optional = { key: Schema.optionalKey(Schema.String) }
+  const byKey = (payload: object) => `${Reflect.get(payload, "order")}/${Reflect.get(payload, "key")}`
+  it.effect.each([
+    { field: "an optional field", Pay: keyed("Pay", optional, byKey), total: 200 },
+    { field: "the whole payload", Pay: keyed("Pay", optional, JSON.stringify), total: 200 },
+    {
+      field: "a field with a default",
+      Pay: keyed("Pay", { key: Schema.String.pipe(Schema.withDecodingDefaultKey(Effect.succeed("none"))) }, byKey),
+      total: 200
+    },
+    { field: "a required field beside an optional one", Pay: keyed("Pay", optional), total: 100 }
+  ])("adds a key only if every client sends its parts: $field", ({ Pay, total }) =>
+    Effect.gen(function*() {
+      const older = release({ commands: [unkeyed("Pay")] })
+      yield* call(older, "Pay", a)
+      assert.strictEqual(yield* call(older, "Pay", a), total)
+    }).pipe(running(release({ commands: [Pay] }), 1)))
+
   it.effect("finds the stored key for a client with another primaryKey, and leaves it its new ones", () =>
     Effect.gen(function*() {
       const edited = release({ commands: [keyed("Pay", {}, ({ cents, order }) => `${order}/${cents}`)] })
