@@ -65,7 +65,7 @@ export default defineConfig(({ mode }) => ({
     ...options.test,
     maxWorkers: workers,
     env: { ...options.test?.env, ...compileCache, ...hugePages, TEST_WORKERS: String(workers) },
-    globalSetup: ["test/packed.ts"],
+    globalSetup: ["test/packed.ts", "scripts/linkAuction.ts"],
     sequence: { sequencer: LongestFirst },
     projects: isQuickRun(mode) ? [{ extends: true, test: { include: quick, experimental: withoutVite } }] : [
       { extends: true, test: { name: "node", include: everyTest, exclude: withVite, experimental: withoutVite } },

@@ -66,6 +66,7 @@ export interface Status {
   readonly term: number
   readonly leader: { readonly id: string; readonly url: string } | null
   readonly level?: number
+  readonly machineVersions?: ReadonlyArray<{ readonly machine?: string; readonly running: number }>
   readonly commitIndex: number
   readonly lastApplied: number
   readonly lastLogIndex: number

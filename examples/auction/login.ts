@@ -1,0 +1,82 @@
+/**
+ * Signs users in with a password, and gives them a signed cookie. Every server has the secret, so
+ * each accepts the cookies of the others.
+ */
+import { Clock, Effect, Layer, Redacted, Schema } from "effect"
+import { Cookies, HttpRouter, HttpServerRequest, HttpServerResponse } from "effect/http"
+import { createHmac, hash, timingSafeEqual } from "node:crypto"
+import * as Config from "./config.ts"
+import { Auth, SignedOut, User } from "./protocol.ts"
+
+const cookieName = "auction"
+const lifetimeMs = 12 * 60 * 60_000
+
+/** The time of this comparison tells nothing about the texts. */
+const isSame = (a: string, b: string) => timingSafeEqual(hash("sha256", a, "buffer"), hash("sha256", b, "buffer"))
+
+const sessions = Effect.gen(function*() {
+  const secret = Redacted.value(yield* Config.secret)
+  const users = Object.entries(yield* Config.users)
+  const passwords = new Map(users.map(([user, password]) => [user, Redacted.value(password)]))
+  // The signature covers the password, so that a new password ends the user's sessions.
+  const cookieOf = (user: string, untilMs: number) => {
+    const signature = createHmac("sha256", secret).update(JSON.stringify([user, untilMs, passwords.get(user)]))
+    return `${user}.${untilMs}.${signature.digest("base64url")}`
+  }
+  return {
+    signIn: (user: string, password: string, nowMs: number) =>
+      isSame(password, passwords.get(user) ?? "") && passwords.has(user)
+        ? cookieOf(user, nowMs + lifetimeMs)
+        : undefined,
+    userOf: (cookie: string, nowMs: number) => {
+      const [user = "", until] = cookie.split(".")
+      return nowMs < Number(until) && isSame(cookie, cookieOf(user, Number(until))) ? user : undefined
+    }
+  }
+})
+
+/** Checks the cookie at the start of each call. */
+export const AuthLive = Layer.effect(
+  Auth,
+  Effect.map(
+    sessions,
+    ({ userOf }) =>
+      Auth.of((handler, { headers }) =>
+        Effect.flatMap(Clock.currentTimeMillis, (nowMs) => {
+          const user = userOf(Cookies.parseHeader(headers["cookie"] ?? "")[cookieName] ?? "", nowMs)
+          return user === undefined ? Effect.fail(new SignedOut()) : Effect.provideService(handler, User, user)
+        })
+      )
+  )
+)
+
+/**
+ * Refuses the requests of foreign pages. A browser lets any page post a form or open a WebSocket,
+ * and may add the user's cookie, so such a page could otherwise bid in the user's name.
+ */
+export const fromOwnPage = <E, R>(route: Effect.Effect<HttpServerResponse.HttpServerResponse, E, R>) =>
+  Effect.map(
+    Config.origins,
+    (origins) => ({ headers }: HttpServerRequest.HttpServerRequest) =>
+      origins.includes(headers["origin"] ?? "")
+        ? route
+        : Effect.succeed(HttpServerResponse.text("This page's address is not in AUCTION_ORIGINS.", { status: 403 }))
+  )
+
+const Form = Schema.Struct({ user: Schema.String, password: Schema.String })
+
+export const LoginLive = HttpRouter.use(Effect.fnUntraced(function*(router) {
+  const { signIn } = yield* sessions
+  const secure = (yield* Config.origins).some((origin) => origin.startsWith("https:"))
+  const goHome = (cookie: string, maxAge: number) =>
+    HttpServerResponse.redirect("/", { status: 303 }).pipe(
+      HttpServerResponse.setCookieUnsafe(cookieName, cookie, { httpOnly: true, sameSite: "strict", secure, maxAge })
+    )
+  const login = Effect.gen(function*() {
+    const { password, user } = yield* HttpServerRequest.schemaBodyUrlParams(Form)
+    const cookie = signIn(user, password, yield* Clock.currentTimeMillis)
+    return cookie === undefined ? HttpServerResponse.redirect("/#wrong", { status: 303 }) : goHome(cookie, lifetimeMs)
+  })
+  yield* router.add("POST", "/login", yield* fromOwnPage(login))
+  yield* router.add("POST", "/logout", yield* fromOwnPage(Effect.succeed(goHome("", 0))))
+}))

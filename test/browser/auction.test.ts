@@ -1,0 +1,150 @@
+/**
+ * Two pages of `examples/auction` bid against each other, while its servers die and are replaced.
+ *
+ * @module-tag long/tools
+ */
+import { assert, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import { readFileSync, writeFileSync } from "node:fs"
+import { join } from "node:path"
+import type { Page } from "playwright-core"
+import * as Servers from "../examples/auctionServers.ts"
+import { until } from "../examples/walletServers.ts"
+import * as Browser from "./Browser.ts"
+import { browser, describeInBrowser } from "./sharedBrowser.ts"
+
+/** In version 2, a bid of a million dollars closes its lot a second later. */
+const version2 = `
+import * as Result from "effect/Result"
+import { Machine } from "titan-raft"
+import { Auction, procedures } from "./auction.ts"
+import * as V1 from "./handlers.ts"
+
+const Next = Machine.make("auction", { ...procedures, version: 2, previous: Auction })
+
+const NextLive = Next.implement({ state: V1.State, initial: V1.initial, usesTime: true, roles: { Close: "admin" } })({
+  ...V1.handlers,
+  Bid: (state, bid, at) =>
+    Result.map(V1.handlers.Bid(state, bid, at), (done) => bid.cents < 100_000_000 ? done : {
+      ...done,
+      timers: { ["close " + bid.lot]: { atMs: at.timeMs + 1000, command: { _tag: "Close", lot: bid.lot } } }
+    })
+})
+
+export const AuctionLive = Machine.upgrade(V1.AuctionLive, NextLive)
+export { Next as Auction }
+`
+
+const nextRelease = Effect.map(Servers.copy, (folder) => {
+  writeFileSync(join(folder, "version2.ts"), version2)
+  for (const [file, old] of [["main.ts", "handlers"], ["api.ts", "auction"], ["sales.ts", "auction"]] as const) {
+    const path = join(folder, file)
+    writeFileSync(path, readFileSync(path, "utf8").replace(`"./${old}.ts"`, `"./version2.ts"`))
+  }
+  return folder
+})
+
+const title = `<img src="x"> A lamp`
+
+const recordPrices = `
+  window.prices = []
+  const price = document.getElementById("price")
+  new MutationObserver((changes) => {
+    for (const { addedNodes: [text] } of changes) prices.push(Number(text.data.replace(/\\D/g, "")))
+  }).observe(price, { childList: true })`
+
+const signIn = Effect.fnUntraced(function*(url: string, user: string) {
+  const { page, problems } = yield* Browser.pageOf(browser())
+  page.setDefaultTimeout(90_000)
+  yield* Effect.promise(async () => {
+    await page.goto(url)
+    await page.getByLabel("Name").fill(user)
+    await page.getByLabel("Password").fill(`password-of-${user}`)
+    await page.getByRole("button", { name: "Sign in" }).click()
+    await page.getByRole("button", { name: "Sign out" }).waitFor()
+  })
+  return { page, problems, user, accepted: [] as Array<number> }
+})
+
+/** Returns whether the bid was accepted. */
+const bid = async (page: Page, dollars: number): Promise<boolean> => {
+  await page.getByLabel("Your bid").fill(String(dollars))
+  await page.getByRole("button", { name: "Bid", exact: true }).click()
+  const reply = await page.locator("#reply", { hasNotText: "Sending" }).textContent() ?? ""
+  assert.match(reply, /is accepted|Bid at least/)
+  return reply.includes("is accepted")
+}
+
+describeInBrowser("the auction in a browser", () => {
+  it.live("two pages bid through a killed leader and a release with a new version", () =>
+    Effect.gen(function*() {
+      const [first, second] = yield* Effect.all([Servers.copy, nextRelease], { concurrency: 2 })
+      const servers = yield* Servers.make(3, first)
+      const leader = yield* servers.leader
+      const urlAt = (step: number) => servers.urls[(leader + step) % 3] ?? assert.fail()
+      const eve = yield* signIn(urlAt(2), "eve")
+      const ada = yield* signIn(urlAt(0), "ada")
+      const bob = yield* signIn(urlAt(1), "bob")
+      const bidders = [ada, bob]
+      yield* Effect.promise(async () => {
+        await eve.page.getByLabel("Title").fill(title)
+        await eve.page.getByLabel("Starting price").fill("1")
+        await eve.page.getByRole("button", { name: "Open the lot" }).click()
+        for (const { page } of bidders) {
+          await page.evaluate(recordPrices)
+          await page.getByRole("link", { name: title }).click()
+          await page.getByRole("heading", { name: title }).waitFor()
+        }
+      })
+
+      const race = { dollars: 0, isOver: false }
+      const bidding = yield* Effect.forkChild(Effect.forEach(bidders, ({ accepted, page }) =>
+        Effect.promise(async () => {
+          while (!race.isOver) {
+            const dollars = ++race.dollars
+            if (await bid(page, dollars)) accepted.push(dollars)
+          }
+        }), { concurrency: 2 }))
+      const bothGoOn = Effect.suspend(() => {
+        const { dollars } = race
+        const hasGoneOn = until(() => bidders.every(({ accepted }) => (accepted.at(-1) ?? 0) > dollars))
+        return Effect.raceFirst(hasGoneOn, Fiber.join(bidding))
+      })
+
+      yield* bothGoOn
+      assert.strictEqual(yield* servers.leader, leader, "Ada's page is connected to the leader")
+      yield* servers.stop(leader, "SIGKILL")
+      yield* bothGoOn
+      yield* servers.start(leader)
+      for (const i of [0, 1, 2]) {
+        yield* servers.stop(i, "SIGTERM")
+        yield* servers.start(i, second)
+        yield* bothGoOn
+      }
+      yield* servers.switched(2)
+      yield* bothGoOn
+      race.isOver = true
+      yield* Fiber.join(bidding)
+
+      yield* Effect.promise(async () => {
+        assert.isTrue(await bid(bob.page, 1_000_000))
+        await bob.page.getByText("You have won").waitFor()
+        for (const { page } of [ada, eve]) await page.getByText("Sold to bob").waitFor()
+        for (const { accepted, page, problems } of bidders) {
+          // A lost bid would lower this count, and a repeated one would come back as too low.
+          assert.strictEqual(await page.textContent("#bids"), `${ada.accepted.length + bob.accepted.length + 1} bids`)
+          const prices = await page.evaluate<Array<number>>("prices")
+          assert.deepStrictEqual(prices, prices.toSorted((a, b) => a - b))
+          assert.isAbove(new Set(prices).size, accepted.length / 2)
+          assert.strictEqual(prices.at(-1), 100_000_000)
+          assert.strictEqual(await page.locator("img").count(), 0)
+          assert.deepStrictEqual(problems, [])
+        }
+      })
+      yield* until(() => servers.sales.length > 0)
+      const [sale] = servers.sales
+      assert.isString(sale?.id)
+      assert.deepStrictEqual(sale?.sold, { _tag: "Sold", lot: 1, seller: "eve", winner: "bob", cents: 100_000_000 })
+    }), 240_000)
+})
