@@ -1,5 +1,5 @@
 /**
- * The five rules of durability (D1 to D5, docs/ARCHITECTURE.md, "Durability is a field") and the
+ * The five rules of durability (D1 to D5, CONTRIBUTING.md, "Durability is a field") and the
  * guarantees of the three loops: writes happen in order, each entry is applied once and in order,
  * callers get their own answers, and time never goes back.
  */
