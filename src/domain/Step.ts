@@ -7,6 +7,10 @@
  * all changes that a step makes to the term, the vote and the log into one `Persist` command. The
  * messages wait in its `then` field.
  *
+ * Comments in this folder cite Titan's rules by names such as "V4" or "L6". The table "The rules"
+ * in `docs/PROOF.md` has them all. "The paper" is "In Search of an Understandable Consensus
+ * Algorithm", and "the thesis" is Diego Ongaro's "Consensus: Bridging Theory and Practice".
+ *
  * @since 0.1.0
  */
 

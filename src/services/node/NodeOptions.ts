@@ -48,8 +48,8 @@ export interface Options {
    */
   readonly subscriptionsMax?: number
   /**
-   * The most bytes of events that a consumer may be behind. The leader then refuses the commands of
-   * its machine with `DiskFull`. Default 64 MiB.
+   * The most bytes of events that may wait for one consumer. Beyond that, the leader refuses the
+   * machine's commands with `DiskFull` until the consumer catches up. Default 64 MiB.
    */
   readonly backlogBytesMax?: number
   /** Turns off the refusals for lack of memory, so that a large state can end the process. */

@@ -60,11 +60,18 @@ export interface NodeParts extends MainLoops, Pick<SnapshotWork.SnapshotWork, "c
 
   /** Takes, sends and receives snapshots. It owns `compactor` and `disk`. */
   readonly snapshots: SnapshotWork.SnapshotWork
-  /** Refuses growth before the heap is full; `undefined` without a `heap` to measure. */
+  /**
+   * Refuses commands that add data before the heap is full. Is `undefined` if the node has no
+   * `heap` to measure.
+   */
   readonly memory: MemoryKeeper | undefined
   /** Compares this server's state with those of the others. */
   readonly comparisons: Comparisons
-  /** `undefined` if the machine has fixed rules, or the storage keeps no checksums. */
+  /**
+   * Stores checksums, by which the next start notices that a changed program computes other results
+   * from the log. Is `undefined` if the machine's rules can't change, or the storage keeps no
+   * checksums.
+   */
   readonly checksums: ChecksumKeeper | undefined
   /** Switches machines to their next versions, and holds their commands meanwhile. */
   readonly upgrades: Upgrades
@@ -73,7 +80,10 @@ export interface NodeParts extends MainLoops, Pick<SnapshotWork.SnapshotWork, "c
 
   /** Raises the feature level, and refuses commands that need a higher one. */
   readonly levels: FeatureLevels
-  /** Begins the cluster's timeline, and holds requests until then. */
+  /**
+   * Writes the id of the timeline, which is new after each creation, restore or recovery of the
+   * cluster. Requests wait until then.
+   */
   readonly timelines: Timelines
   /** Writes the leader's time into the log, for the machines that use it. */
   readonly clocks: MachineClocks
@@ -89,9 +99,9 @@ export interface NodeParts extends MainLoops, Pick<SnapshotWork.SnapshotWork, "c
   readonly newServer: NewServer.NewServer
 
   readonly subscriptions: Subscriptions
-  /** Paces the writes of callers that bring rules of fairness. */
+  /** Paces the writes of clients with limited tokens, so that each team gets a fair share. */
   readonly pacedWrites: PacedWrites
-  /** Keeps the commands that the leader's machine runs before the log. */
+  /** Keeps the commands that the leader runs before they are in the log, such as SQL writes. */
   readonly earlyCommands: EarlyCommands
   /** Callbacks from outside the node. They run after the parts have observed a turn. */
   readonly watchers: Set<Observers.Watcher>

@@ -61,7 +61,8 @@ const statusOf = (node: NodeParts, peers: Status["peers"], timeMs: number): Stat
     limits: NodeLimits.of(state, node.options, node)
   }
   for (const part of node.partList) Object.assign(status, part.report?.(state, nowMs))
-  // A stopped server leads nobody, whatever its last role was.
+  // The core's state keeps its last role after a stop, so a stopped server would otherwise still
+  // report that it leads.
   return status.isStopped ? { ...status, role: "Follower", leaderId: undefined, followers: [] } : status
 }
 

@@ -21,8 +21,8 @@ export interface Found extends Pick<ServerEvent, "kind" | "text" | "about" | "in
 const compareEveryMs = 500
 
 /**
- * An election causes an extra comparison after this many milliseconds. By then a transfer of the
- * leadership has ended, whose first step looks like the loss of a leader.
+ * After an election, the status is compared again after this delay. A transfer of leadership begins
+ * like the loss of a leader, so comparing at once would record a failure that isn't one.
  */
 const afterElectionMs = 50
 

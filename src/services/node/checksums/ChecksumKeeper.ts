@@ -37,7 +37,10 @@ interface Parts extends NodeBase {
   readonly notes: { readonly write: (notes: Uint8Array) => Effect.Effect<void, StorageError> }
   readonly hashing: StateHashing | undefined
   readonly copyWork: CopyWork
-  /** False while other work holds a copy of the states. */
+  /**
+   * Returns false while a snapshot or other work has a copy of the states in the heap. Hashing then
+   * waits, because a second copy might not fit.
+   */
   readonly canCopy: () => boolean
 }
 

@@ -13,7 +13,10 @@ const Note = Schema.Struct({
   /** Raise it when equal results or states get other checksums. Other formats are ignored. */
   format: Schema.Literal(1),
   engine: Schema.String,
-  /** The versions of Effect and Node, for messages. Notes of 0.5.0 lack them. */
+  /**
+   * The versions of Effect and Node that computed the checksums. If a replay differs, its message
+   * names them as a possible cause. Notes written by 0.5.0 lack this field.
+   */
   runtime: Schema.optionalKey(Schema.String),
   /** An entry that this server has applied, and so a committed one. */
   last: Schema.Struct({ index: Schema.Int, term: Schema.Int }),
@@ -61,7 +64,10 @@ export const copyStates = (hashing: StateHashing | undefined): Effect.Effect<Rea
 export const ofStates = ({ hashes }: Hashed): Checksums =>
   hashes.map(({ exact, machine, version }) => ({ machine, layout: version, value: exact }))
 
-/** Returns the names of the machines whose checksums are comparable and differ. */
+/**
+ * Returns the names of the machines whose checksums differ. A machine whose layout has changed is
+ * left out, because its checksums would differ even for the same data.
+ */
 export const findDifferent = (noted: Checksums, found: Checksums): ReadonlyArray<string> =>
   noted.filter(({ layout, machine, value }) =>
     found.some((one) => one.machine === machine && one.layout === layout && one.value !== value)

@@ -86,7 +86,10 @@ export const check = (machine: Machine, entries: ReadonlyArray<Entry>): Effect.E
   return problem === undefined ? Effect.void : Effect.fail(unsupported(problem))
 }
 
-/** Clients try again for so long while members don't connect, as in a cluster that is starting. */
+/**
+ * While a cluster starts, its members may not have connected yet. For this long, a command that
+ * needs their support is answered with "try again" instead of a refusal.
+ */
 const absenceMsMax = 3000
 
 type Refusal = Uint8Array | "Soon" | undefined
@@ -157,7 +160,10 @@ export class FeatureLevels {
     })
   }
 
-  /** Does the same for Titan's level. */
+  /**
+   * Like `obstacleTo`, but for Titan's own feature level. That differs from the level of a user's
+   * machine that runs alone, without the store.
+   */
   obstacleToTitanLevel(state: LeaderState, needed: number): Obstacle | undefined {
     return this.obstacleTo(state, needed, this.#titanSupported === 0 ? this.announced : this.#announcedOfTitan)
   }
@@ -183,7 +189,12 @@ export class FeatureLevels {
     return { ...common, titanLevel: this.titanLevel(state), supportedTitanLevels: this.#announcedOfTitan }
   }
 
-  /** Returns a function that lets clients try again while the members of a new cluster connect. */
+  /**
+   * Returns a function that turns a refusal into "Soon", so that the client tries again, while some
+   * member has not announced its level. Otherwise the first commands of a new cluster would fail
+   * only because a member is still connecting. It stops doing so `absenceMsMax` after the first
+   * refusal.
+   */
   patience(now: () => number): (state: LeaderState, refusal: Refusal) => Refusal {
     let untilMs: number | undefined
     return (state, refusal) => {

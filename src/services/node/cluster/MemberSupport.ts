@@ -8,17 +8,19 @@ import { adviceOnHold } from "./UpgradeHold.ts"
 
 export interface Question<A> {
   readonly members: Iterable<NodeId>
-  /** The announcements of this server, and of the members that it is connected to. */
+  /** The latest announcement of each server, including this one, unless it is not connected. */
   readonly announced: ReadonlyMap<NodeId, A>
-  /** Gets `undefined` for a member that is not connected. */
+  /**
+   * Returns true if this member supports it. `announcement` is `undefined` if it is not connected.
+   */
   readonly supports: (announcement: A | undefined, id: NodeId) => boolean
-  /** The members that hold upgrades (`UpgradeHold.ts`). */
+  /** The members with the setting `holdUpgrades`, which blocks anything new (`UpgradeHold.ts`). */
   readonly holders: ReadonlyArray<NodeId>
 }
 
 export interface Obstacle {
   readonly lacking: ReadonlyArray<NodeId>
-  /** The members that lack it, and those that hold upgrades. */
+  /** All members that stand in the way: those in `lacking`, and those that hold upgrades. */
   readonly servers: ReadonlyArray<NodeId>
   readonly advice: string
 }

@@ -72,7 +72,7 @@ export class Priorities {
   #sentMs = -Infinity
   #healthySinceMs: number | undefined
   #hold: Hold | undefined
-  /** The hold of a transfer to this server while it led already. */
+  /** Set by `stay`. Priorities are ignored in this term, until this time. */
   #stay: { readonly term: number; readonly untilMs: number } | undefined
   #writeMs = 0
 
@@ -122,7 +122,11 @@ export class Priorities {
     if (ownPriority(this.#parts.state()) > 0 || this.#heard.size > 0) this.#hold = { _tag: "Requested" }
   }
 
-  /** Holds a transfer whose successor is this leader itself. */
+  /**
+   * Call it when an operator transfers the leadership to the server that leads already. No transfer
+   * happens, but priorities are ignored for `holdMs` all the same. Otherwise a follower with a
+   * higher priority could take over right after the operator's choice.
+   */
   stay(): void {
     this.#stay = { term: this.#parts.state().term, untilMs: this.#parts.now() + holdMs }
   }
@@ -132,7 +136,10 @@ export class Priorities {
     if (this.#hold?._tag === "Requested") this.#hold = undefined
   }
 
-  /** Returns true if a follower has a priority, and no server holds a requested transfer. */
+  /**
+   * True if priorities may move the leadership now. That needs a follower with a priority, and no
+   * recent transfer by an operator, which they would undo.
+   */
   get areInForce(): boolean {
     if (this.#stay?.term === this.#parts.state().term && this.#parts.now() < this.#stay.untilMs) return false
     return this.#heard.size > 0 && ![...this.#heard.values()].some(({ isHolding }) => isHolding)

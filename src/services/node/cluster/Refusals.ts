@@ -1,6 +1,7 @@
 /**
- * Tells the leader which members refuse each other. The leader may hear both of them, and would
- * otherwise count both among the voters that can stand in for it.
+ * Tells the leader which members refuse each other's connections. The leader itself may reach both
+ * of them. Its status would then count both as healthy, although they could not vote for each other
+ * if it failed.
  */
 import type * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
@@ -33,7 +34,8 @@ export const make = ({ now, run, transport }: Parts) => {
     checkedMs = nowMs
     for (const [id, { atMs }] of heard) if (nowMs - atMs > keptMs) heard.delete(id)
     const refused = transport.refusedPeers()
-    // A server that is joining may be refused for a moment.
+    // Report only peers that were refused at the previous check too, because a server that is
+    // joining may be refused for a moment.
     const lasting = refused.filter((id) => before.includes(id))
     const hasNews = before.length > 0
     before = refused

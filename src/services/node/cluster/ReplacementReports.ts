@@ -11,10 +11,16 @@ import * as Replacements from "../../../domain/Replacements.ts"
 import type { KeptVoters, SilentMember } from "../../status/KeptVoters.ts"
 import { duration } from "../../text/Wording.ts"
 
-/** A silence is logged after this share of `replaceAfterMs`, so that a restart logs nothing. */
+/**
+ * A silent member is logged only after this share of `replaceAfterMs`, so that an ordinary restart
+ * causes no warning.
+ */
 const seriousShare = 0.2
 
-/** Gives the spares to the silent voters in the order in which the leader would. */
+/**
+ * Predicts which spare will replace which silent voter, and when. Like the core, it serves the
+ * voter that has been silent longest first.
+ */
 const outlook = (state: LeaderState, nowMs: number): Required<Pick<KeptVoters, "ready" | "silent">> => {
   const { joining, learners, voters } = state.configuration.latest
   const ready = joining.filter((id) => hasCaughtUp(state, id, nowMs) && !hasDiverged(state, id))
@@ -44,10 +50,13 @@ const describeSilence = ({ configuration, settings }: LeaderState, { id, leftMs,
     : `the voter ${silence}, and stays because no spare is ready: ${startSpare}`
 }
 
-/** The latest line about a silence. "Overdue" is for a voter that stays for lack of a spare. */
+/**
+ * The latest warning that was logged about a silent member, so that none is logged twice. "Overdue"
+ * means that a voter should have been replaced by now, but no spare is ready.
+ */
 type Logged = "Serious" | "Overdue"
 
-/** The state of a leadership at the previous turn. */
+/** This leader's view at the previous turn. Changes since then are logged. */
 interface Seen {
   readonly term: number
   readonly configuration: Configuration

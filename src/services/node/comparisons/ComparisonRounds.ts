@@ -10,17 +10,25 @@ const Round = Schema.Struct({
   term: Schema.Int,
   serial: Schema.Int,
   index: Schema.Int,
-  /** A thorough round also hashes without order. Only then can servers of one schema differ. */
+  /**
+   * In a thorough round, servers also hash their states with sorted collections. Ordinary hashes
+   * differ even if only the order does, so a mismatch is repeated as a thorough round before a
+   * server counts as diverged.
+   */
   isThorough: Schema.Boolean,
-  /** The machines whose schemas differ between servers, and whose present values are hashed too. */
+  /**
+   * The machines whose schemas differ between servers, as during a deployment that adds a field.
+   * Their ordinary hashes can't be compared, so servers also hash their `PresentValues`.
+   */
   mixed: Schema.optionalKey(Schema.Array(Schema.String))
 })
 export type Round = typeof Round.Type
 
 export const Note = Schema.Union([
   /**
-   * A follower's state has changed, or it has started, and no round has covered that. If it
-   * `isWaiting`, it is not ready until it has been compared.
+   * A follower asks for a round, because it has started or its state has changed since the last
+   * one. `isWaiting` means that it reports itself as not ready until it has been compared, so the
+   * leader hurries.
    */
   Schema.TaggedStruct("Wanted", { isFirst: Schema.Boolean, isWaiting: Schema.optionalKey(Schema.Boolean) }),
   Schema.TaggedStruct("Begun", { round: Round }),
@@ -33,7 +41,10 @@ export type Note = typeof Note.Type
 export const order = (a: Round, b: Round | undefined): number =>
   b === undefined ? 1 : a.term - b.term || a.serial - b.serial
 
-/** The leader waits this long for silent members while a restarted server is not ready. */
+/**
+ * A restarted server is not ready until its round ends. Once it and the leader have reported, the
+ * leader waits only about this long for the others, so that a dead member doesn't delay the start.
+ */
 const hurriedPatienceMs = 100
 
 interface Parts {
@@ -80,7 +91,10 @@ export class ComparisonRounds {
     this.#tellAll({ _tag: "Begun", round })
   }
 
-  /** Begins a round at once, or invites a server that has started after the running one. */
+  /**
+   * Gets a restarted server compared soon. Begins a round if none is running. Otherwise it tells
+   * the server of the running round, whose beginning it may have missed.
+   */
   hurryFor(id: NodeId): void {
     this.#waiting.add(id)
     if (!this.isRunning || this.#round === undefined) return this.begin()
@@ -118,7 +132,8 @@ export class ComparisonRounds {
     this.#mixed = findMixed(reports)
     const isNewlyMixed = this.#mixed.some((machine) => !round.mixed?.includes(machine))
     if (isNewlyMixed || (this.#hadMismatch && !round.isThorough)) {
-      // Each repetition only adds work, so that they come to an end.
+      // Keep what this round has already hashed. Otherwise a thorough round and a mixed one could
+      // call for each other forever.
       this.#hadMismatch ||= round.isThorough
       this.#mixed = [...new Set([...this.#mixed, ...round.mixed ?? []])]
       return this.begin()

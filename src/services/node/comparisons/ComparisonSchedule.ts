@@ -7,7 +7,10 @@ import * as Timer from "../../time/Timer.ts"
 /** The pause for each millisecond of hashing, which therefore takes 0.5 % of one core. */
 const restPerMs = 200
 
-/** The pace while a server is on trial (`Trial.ts`). Hashing then takes 2 % of one core. */
+/**
+ * The faster pace in the minutes after a restart, when a changed handler is most likely to show
+ * (`Trial.ts`). Hashing then takes 2 % of one core.
+ */
 const duringTrial = { restPerMs: 50, intervalMs: 250 } as const
 
 /** A follower asks so often for one state, because its leader may have comparisons turned off. */

@@ -9,19 +9,28 @@ import { Difference, type StateComparison } from "../../status/StateComparison.t
 
 const MachineHash = Schema.Struct({
   machine: Schema.String,
-  /** `exact` and `content` of different versions say nothing about each other. */
+  /**
+   * Identifies the schema with which the state was hashed. If two servers have different ones,
+   * their `exact` and `content` differ even for the same data, and must not be compared.
+   */
   version: Schema.String,
   exact: Schema.String,
   /** Ignores order in a thorough round, and equals `exact` in any other. */
   content: Schema.String,
-  /** The hash of `PresentValues`, in a round that has found several versions of this machine. */
+  /**
+   * A hash that can be compared although one server's schema has additions (`PresentValues`). It is
+   * computed only after a round has found that the servers' schemas differ.
+   */
   present: Schema.optionalKey(
     Schema.Struct({ outline: Schema.Record(Schema.String, Schema.String), values: Schema.String })
   )
 })
 export type MachineHash = typeof MachineHash.Type
 
-/** Tells which server has changed its program last (`Trial.ts`). */
+/**
+ * Says for how long a server has run its program. If two servers differ, the one that has restarted
+ * more recently is the probable cause (`Trial.ts`).
+ */
 const Seniority = Schema.Struct({
   isOnTrial: Schema.Boolean,
   /** The time since this process first had the same state as others. */
@@ -37,9 +46,12 @@ export const Report = Schema.Struct({
   diverged: Schema.Array(Difference),
   /** True if the server would take the leader's snapshot to get the same order. */
   mayReplace: Schema.Boolean,
-  /** The versions of Effect and Node. A server of 0.5.0 neither sends nor forwards them. */
+  /**
+   * The versions of Effect and Node. Is missing if the report comes from a server of 0.5.0, or has
+   * passed through such a leader.
+   */
   runtime: Schema.optionalKey(Schema.String),
-  /** A server of 0.6.0 neither sends nor forwards it. */
+  /** Is missing if the report comes from a server of 0.6.0, or has passed through such a leader. */
   seniority: Schema.optionalKey(Seniority)
 })
 export type Report = typeof Report.Type
@@ -65,7 +77,10 @@ export const findMixed = (reports: Reports): ReadonlyArray<string> => {
   return [...new Set(mixed.map(({ machine }) => machine))]
 }
 
-/** Returns `undefined` if the hashes say nothing about each other. */
+/**
+ * Returns `undefined` if the hashes can't be compared, because they belong to different machines or
+ * to schemas that differ too much.
+ */
 const areEqual = (a: MachineHash, b: MachineHash): boolean | undefined => {
   if (a.machine !== b.machine) return undefined
   if (a.version === b.version) return a.content === b.content

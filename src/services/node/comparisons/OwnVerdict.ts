@@ -105,7 +105,8 @@ export class OwnVerdict {
   /** Takes the result at once, and returns the work that logs and stores it. */
   accept(given: StateComparison, hint?: string): Effect.Effect<void> {
     const before = this.result
-    // Later restarts say nothing about the cause of a divergence.
+    // If this server had diverged already, keep the cause that was found then. A new guess would
+    // rest on which server has restarted last, and restarts after a divergence didn't cause it.
     const isKnown = before !== undefined && before.diverged.length > 0 && given.diverged.length > 0
     const result = isKnown
       ? { index: given.index, disputed: given.disputed, ...toStored({ ...before, diverged: given.diverged }) }

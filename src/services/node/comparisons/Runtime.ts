@@ -1,4 +1,7 @@
-/** Names the versions of Effect and Node, which may decode or compute differently. */
+/**
+ * Names the versions of Effect and Node for messages about states that differ. Servers with
+ * different versions may decode a command or round a number differently, so this can be the cause.
+ */
 import * as Version from "effect/Version"
 import type { Report } from "./ComparisonVerdict.ts"
 
@@ -7,7 +10,10 @@ export const current = (): string => `Effect ${Version.getCurrentVersion()} on N
 export const mayBeCause = "Another version of Effect or Node may decode the same command differently, or give "
   + "another last digit for **, Math.pow, Math.exp, Math.log, Math.sin and the like (docs/machine.md#implement-it)"
 
-/** Returns a sentence on the servers' versions, unless they are known to be the same. */
+/**
+ * Returns a sentence that names each server's versions as a possible cause of a difference, or
+ * `undefined` if all have the same.
+ */
 export const describeMixed = (ownId: string, given: ReadonlyArray<Report>): string | undefined => {
   const reports = given.map(({ id, runtime }) => ({ id, runtime: id === ownId ? current() : runtime }))
   if (new Set(reports.map(({ runtime }) => runtime)).size <= 1) return undefined

@@ -11,7 +11,10 @@ export interface Hashed {
   readonly costMs: number
 }
 
-/** The result of hashing that has run short of memory. Its cost causes a pause of a minute. */
+/**
+ * Stands in for the result if hashing was stopped for lack of memory. The pause after hashing is
+ * 200 times its cost, so this made-up cost delays the next attempt by a minute.
+ */
 export const stopped: Hashed = { hashes: [], costMs: 300 }
 
 export interface Copy {
@@ -38,7 +41,10 @@ const newHash = () => process.getBuiltinModule("node:crypto").createHash("sha256
 
 export const digestOf = (text: string): string => newHash().update(text).digest("base64url")
 
-/** The server is then compared only with those that have its schemas. */
+/**
+ * Returns `undefined` if hashing the `PresentValues` throws. The server then still reports its
+ * ordinary hash, and is compared only with servers that have the same schemas.
+ */
 const orAbstain = <A>(work: Effect.Effect<A>): Effect.Effect<A | undefined> =>
   Effect.catchDefect(work, () => Effect.undefined)
 
@@ -50,13 +56,16 @@ export class StateHashes {
   /** The measured time of all hashing. */
   spentMs = 0
 
-  /** Hashing gives way to commands while `lastApplied` rises. */
+  /** A rising `lastApplied` shows that the server is busy with commands, so hashing slows down. */
   constructor(now: () => number, lastApplied: () => number = () => 0) {
     this.#lastApplied = lastApplied
     this.#now = now
   }
 
-  /** Copies the states. Must run in the apply loop. The servers' schemas differ for `mixed`. */
+  /**
+   * Copies the states for hashing. It must run in the apply loop, so that no command changes them
+   * meanwhile. `mixed` names the machines whose schemas differ between servers.
+   */
   capture(
     hashing: StateHashing | undefined,
     isThorough: boolean,

@@ -1,8 +1,11 @@
 /**
- * Treats a restart as the trial of a new program, because no schema shows a changed handler.
+ * Watches a restarted server for a handler that was changed by mistake. No schema shows such a
+ * change, so every restart counts as the *trial* of a new program. (The trial of a conversion
+ * before a switch, in `upgrades/`, is something else.)
  *
- * The server is compared before it is ready, and often for some minutes. If it then differs from a
- * server that has run for longer, its program is the probable cause.
+ * The server's state is compared with the others before it reports ready, and then more often than
+ * usual for some minutes. If it differs from a server that has run for longer, a *senior* one, its
+ * own program is the probable cause.
  */
 import * as Log from "../../../domain/Log.ts"
 import type { NodeId } from "../../../domain/NodeId.ts"
@@ -11,16 +14,25 @@ import { type StateComparison, storeName, type Suspicion } from "../../status/St
 import * as Timer from "../../time/Timer.ts"
 import { differsIn, findMixed, type Report, type Seniority } from "./ComparisonVerdict.ts"
 
-/** Bounds the wait for the first comparison, because the state may be slow to hash. */
+/**
+ * The server reports ready after this time even without a comparison, because a large state may be
+ * slow to hash.
+ */
 const waitMsMax = 1500
 
-/** A request may get lost, or meet a round that has begun without this server. */
+/**
+ * The server repeats its request for a comparison at this interval, because the request may get
+ * lost, or arrive during a round that has begun without this server.
+ */
 const askAgainMs = 100
 
 /** The length of a trial. It goes on while the servers' schemas differ. */
 const trialMs = 600_000
 
-/** Servers whose first agreements are closer have started together. */
+/**
+ * A server is senior to another only if it has agreed with the cluster for this much longer.
+ * Otherwise they count as started together, and neither is blamed.
+ */
 const togetherMs = 1000
 
 const isSenior = (a: Seniority | undefined, b: Seniority | undefined): boolean =>
@@ -29,7 +41,10 @@ const isSenior = (a: Seniority | undefined, b: Seniority | undefined): boolean =
 interface Parts {
   readonly now: () => number
   readonly state: () => NodeState
-  /** True if the server has other members, and a comparable machine with the user's handlers. */
+  /**
+   * Returns true if a trial makes sense: the cluster has other members, and runs a machine with the
+   * user's handlers whose state can be compared.
+   */
   readonly hasHandlers: () => boolean
   readonly isCatchingUp: (state: NodeState) => boolean
   readonly ask: (leaderId: NodeId) => void
@@ -42,7 +57,10 @@ export class Trial {
   #wait: Wait
   #endMs: number
   #isProlonged = false
-  /** Is `undefined` unless this process is known to have had the same state as others. */
+  /**
+   * When this process first had the same state as others. Is `undefined` before that, and after a
+   * difference for which it may be to blame.
+   */
   #agreedAtMs: number | undefined
   readonly timer: Timer.Timer
 
@@ -57,7 +75,7 @@ export class Trial {
     this.timer = Timer.make(parts.now, () => this.#onDue())
   }
 
-  /** True until the first comparison, or until it has taken too long. */
+  /** True while the server must not report ready: until its first comparison, or `waitMsMax`. */
   get isWaiting(): boolean {
     return this.#wait._tag !== "Over" && this.#parts.hasHandlers()
   }
@@ -70,7 +88,7 @@ export class Trial {
     }
   }
 
-  /** Begins to ask once the server has applied the commands that it has missed. */
+  /** Begins to ask the leader for a comparison once this server has caught up with the log. */
   observe(state: NodeState): void {
     if (this.#wait._tag !== "CatchingUp" || knownLeader(state) === undefined || this.#parts.isCatchingUp(state)) return
     const nowMs = this.#parts.now()
@@ -86,7 +104,10 @@ export class Trial {
     if (leaderId !== undefined) this.#parts.ask(leaderId)
   }
 
-  /** Takes the end of a round, and returns the probable cause if this server differs. */
+  /**
+   * Call it when a round has ended. If states differ, it returns whose program is the probable
+   * cause.
+   */
   onJudged(
     own: Report,
     reports: ReadonlyArray<Report>,
@@ -100,7 +121,8 @@ export class Trial {
     const { seniority } = this
     const isOpposedByNewcomers = opponents.length > 0 &&
       opponents.every((other) => isSenior(seniority, other.seniority))
-    // After a restart of all servers none is senior, so that a dispute leaves them ready.
+    // If no majority says who is right, a server blames itself only if an opponent is senior. After
+    // a restart of all servers none is, so they stay ready instead of all failing their trials.
     const hasFailed = seniority.isOnTrial && !isOpposedByNewcomers
       && opponents.some((other) => diverged.length > 0 || isSenior(other.seniority, seniority))
     this.#isProlonged = seniority.isOnTrial && (hasFailed || findMixed(reports).length > 0)

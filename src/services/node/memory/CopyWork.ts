@@ -1,15 +1,25 @@
-/** Runs work that copies a state and may give up, and stops it if memory runs short. */
+/**
+ * Runs work that needs a copy of a state in the heap, but can be tried again later, such as hashing
+ * or the trial of a conversion. If memory runs short, it interrupts the work, because V8 would
+ * otherwise end the process.
+ */
 import * as Effect from "effect/Effect"
 import type { Heap, Usage } from "./Heap.ts"
 import { reserveShare } from "./MemoryPlan.ts"
 
-/** V8 ends a process after a few collections in a row that leave more of its heap in use. */
+/**
+ * V8 ends the process if several garbage collections in a row leave more than this share of the
+ * heap in use.
+ */
 const heapShareMax = 0.8
 
 const isShort = ({ heap, process }: Usage, max: Usage): boolean =>
   heap > heapShareMax * max.heap || process > reserveShare * max.process
 
-/** Ends when a new collection has left too little room. */
+/**
+ * Waits until a garbage collection leaves too little room. It ignores the one before the work
+ * began, whose result may be outdated.
+ */
 const shortage = Effect.fnUntraced(function*({ collected, max }: Heap) {
   const before = collected()
   while (collected() === before || !isShort(collected(), max)) yield* Effect.sleep(1)

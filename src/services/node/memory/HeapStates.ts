@@ -11,7 +11,7 @@ export interface HeapState extends MemoryUser {
   readonly shrinks: Service["shrinks"]
 }
 
-/** A command, as the state that it changes reads it. */
+/** The state that a command changes, and the command's bytes without the machine's name. */
 export interface Claim {
   readonly user: HeapState
   readonly command: Uint8Array
@@ -36,7 +36,8 @@ export const heapStatesOf = (machine: Service, state: () => NodeState): HeapStat
       const to = find(bytes)
       const user = states.get(to)
       if (user !== undefined) return { user, command: requestIn(bytes) }
-      // A machine with files of its own may still change the store.
+      // A machine that keeps its data in files, such as a database, has no state in the heap. But
+      // its command may also write keys, and then counts against the store.
       const inStore = states.get(store)
       const command = inStore && to?.machine.storeCommandOf?.(requestIn(bytes))
       return inStore && command && { user: inStore, command }

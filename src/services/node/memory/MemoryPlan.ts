@@ -25,13 +25,16 @@ export interface Sample {
   readonly used: number
   readonly collected: number | undefined
   readonly stored: number
-  /** The most that passing copies of the states may have added to the collection. */
+  /** The most bytes of `collected` that may be temporary copies of the states, not real growth. */
   readonly copied: number
 }
 
 /**
- * Only a collection raises the result. V8 hardly ever collects while writes are refused, so states
- * that have shrunk since then lower it.
+ * Updates the estimate of the memory in use without garbage. Only a garbage collection can raise
+ * it, because other samples include garbage.
+ *
+ * Between collections, the estimate falls in proportion if the states shrink. V8 hardly ever
+ * collects while writes are refused, so a full server would otherwise stay full after a deletion.
  */
 export const measure = (gauge: Gauge, { collected, copied, stored, used }: Sample): Gauge => {
   const base = Math.min(gauge.base, used, collected ?? used)
@@ -39,7 +42,8 @@ export const measure = (gauge: Gauge, { collected, copied, stored, used }: Sampl
     const live = Math.min(used, collected, Math.max(gauge.live, collected - copied))
     return { ...gauge, base, collected: live, storedThen: stored, live }
   }
-  // V8 frees buffers only some time after the collection.
+  // V8 frees buffers only some time after the collection, so a later sample can be lower than the
+  // collection's result. The lower one is then the better estimate.
   const lowest = Math.min(gauge.collected, used)
   const storedThen = Math.max(gauge.storedThen, stored)
   const live = Math.round(base + (lowest - base) * (stored < storedThen ? stored / storedThen : 1))

@@ -1,6 +1,7 @@
 /**
- * Registers the consumers of the leader's program that the machine doesn't know. Their entries
- * precede the commands of the next batch, so a new consumer misses no event of this leader.
+ * Registers each consumer that the leader's program has, but the replicated state doesn't know yet.
+ * The entry that does so *opens* the consumer. It precedes the commands of the next batch, so a new
+ * consumer misses no event of this leader.
  */
 import type { LeaderState } from "../../../domain/NodeState.ts"
 import { firstLevel } from "../../../support/Features.ts"
@@ -31,10 +32,13 @@ export class ConsumerOpenings implements Source {
   }
 
   /**
-   * A member without the schema of events keeps none, and would lack them as the next leader. But
-   * every delay loses the events of a consumer that starts "now". So the leader ignores held
-   * upgrades. It also ignores a member that is down, if the level lets that member find out later
-   * that it lacks events (`Progress.since`).
+   * Returns the reason to wait if some member's program has no schema for the machine's events.
+   * Such a member keeps no events, so the consumer would miss them if it became the leader.
+   *
+   * Waiting has a price too: a consumer that starts "now" never gets the events of that time. So
+   * unlike other new entries, this one doesn't wait for members with `holdUpgrades`. Nor does it
+   * wait for a member that is down, if the feature level lets that member find out later that it
+   * lacks events (`Progress.since`).
    */
   #findLackOfEvents(state: LeaderState): string | undefined {
     const { hosted: { machine: { nodeHooks }, name }, levels, transport } = this.#parts
@@ -51,7 +55,10 @@ export class ConsumerOpenings implements Source {
     return obstacle && `not every member has the machine's events: ${obstacle.advice}`
   }
 
-  /** Returns the reason why no consumer can begin. A level that is about to rise is none. */
+  /**
+   * Returns the reason why no consumer can begin, for the status. Returns `undefined` if all
+   * members support the needed feature level, even if the leader has yet to raise it.
+   */
   #findReason(state: LeaderState, hasLevel: boolean): string | undefined {
     const { hosted, levels } = this.#parts
     if (hasLevel) return hosted.isOpen() ? this.#findLackOfEvents(state) : "not every member has its machine yet"
@@ -65,10 +72,13 @@ export class ConsumerOpenings implements Source {
     const reason = this.#findReason(state, hasLevel)
     return unknown.flatMap((consumer) => {
       const { name, version, wasDropped } = consumer
-      // The operator has dropped it to let a switch drop its events. New ones would block it again.
+      // The consumer's unhandled events have blocked a switch of versions, and the operator has
+      // dropped it for that reason. If it began again before the switch, new events would block the
+      // switch again.
       const awaitsSwitch = wasDropped && delivery.awaitsSwitch(version) && delivery.consumers.haveBlockedSwitch
       consumer.waitsBecause = reason ?? (awaitsSwitch ? `it begins again with version ${version}` : undefined)
-      // With "oldest", the machine begins a dropped consumer at the position of its drop.
+      // A dropped consumer must get the events since its drop, even if it was declared with "now".
+      // For such a consumer, the machine takes "oldest" to mean the position of the drop.
       const start = wasDropped ? "oldest" : consumer.start
       const bytes = hosted.addressed(ConsumerEntries.encode({ _tag: "Open", name, start }))
       const isDue = hasLevel && consumer.waitsBecause === undefined && !isFrozen(bytes) && !hosted.isUndeclared()
@@ -80,7 +90,10 @@ export class ConsumerOpenings implements Source {
     return this.entriesDue(state).length > 0
   }
 
-  /** Each batch repeats an entry until it is applied, which changes nothing. */
+  /**
+   * Until a consumer's entry is applied, each batch gets it again. That is harmless, because the
+   * machine ignores a repetition.
+   */
   entriesDue(state: LeaderState): ReadonlyArray<OwnEntry> {
     const unknown = this.#parts.delivery.consumers.listUnknown()
     return unknown.length === 0 ? none : this.#entriesOf(state, unknown)

@@ -1,4 +1,7 @@
-/** Refuses idempotency keys, and the entries of consumers, until every member can apply them. */
+/**
+ * Refuses commands with an idempotency key, and the entries of consumers, until the cluster has the
+ * feature level for them. A server of an earlier release would not understand them.
+ */
 import { firstLevel } from "../../../support/Features.ts"
 import * as ConsumerEntries from "../../machine/encoding/ConsumerEntries.ts"
 import { isKeyed } from "../../machine/encoding/KeyEntries.ts"
@@ -24,7 +27,8 @@ export const make = ({ machine, now }: NodeBase, levels: FeatureLevels): Source 
       levels.titanLevel(state) >= latest
         ? undefined
         : patiently(state, levels.refusalOfTitanLevel(state, levelFor(bytes))),
-    // The level may rise before the entry is appended.
+    // A refused command of a session still gets an entry. Replace its content, because the level
+    // may rise before it is appended, and servers would then apply a command that was refused.
     voided: (bytes) => levelFor(bytes) === 0 ? bytes : find(bytes)?.addressed(voided) ?? bytes
   }
 }

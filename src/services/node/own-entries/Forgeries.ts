@@ -1,10 +1,16 @@
-/** Refuses the entries that only a leader may write for a machine, if a client sends them. */
+/**
+ * Refuses a client's command that has the bytes of an entry that only a leader may write. A client
+ * could otherwise set a machine's time, or switch its version.
+ */
 import { kindOf } from "../../machine/encoding/OwnEntryKinds.ts"
 import * as Reply from "../../machine/encoding/Reply.ts"
 import type { HostedMachines } from "../../machine/interface/NodeHooks.ts"
 import type { Source } from "./OwnEntries.ts"
 
-/** A machine without a clock, or without versions, gets such bytes as an ordinary command. */
+/**
+ * Only machines that have such entries are guarded. To a machine without a clock, the bytes of a
+ * time entry are an ordinary command, and likewise for versions.
+ */
 export const refusingForgeries = ({ find, requestIn }: HostedMachines): Source => ({
   entriesDue: () => [],
   refusalOf: (bytes) => {

@@ -1,6 +1,9 @@
 /**
- * Lets idempotency keys age (`KeyTable.ts`), also while the leader refuses all commands. Each entry
- * states the time since this leader applied the one before, so the sum never exceeds the real time.
+ * Writes the entries by which idempotency keys grow older and expire (`KeyTable.ts`). They don't
+ * depend on commands, so keys also expire while a full leader refuses all commands.
+ *
+ * Each entry states how much time has passed on this leader since it applied the previous one. The
+ * sum never exceeds the real time, so no key expires early, even if the servers' clocks differ.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -27,7 +30,7 @@ export class KeyAging implements Source {
   readonly #timer: Timer.Timer
   #term = 0
   #ledSinceMs = 0
-  /** The beginning of the time that the log lacks. */
+  /** The start of the period that no entry has reported yet. The next entry reports it. */
   #sinceMs: number | undefined
   #onDue: (() => void) | undefined
 
@@ -52,7 +55,9 @@ export class KeyAging implements Source {
       this.#sinceMs = undefined
     }
     const sinceMs = this.#sinceMs ??= nowMs
-    // The pauses only double, so that a change of the leader loses at most half of its time.
+    // Time that a leader has not reported is lost when it fails. So never wait longer than this
+    // server had already led. The pauses then at most double, and keys still expire if leaders
+    // change often.
     const dueMs = sinceMs + Math.max(pauseMs, Math.min(keys.dueInMs, sinceMs - this.#ledSinceMs))
     const isDue = nowMs >= dueMs && !isFrozen(hosted.addressed(KeyEntries.aging(pauseMs)))
     if (!isDue) this.#timer.arm(nowMs < dueMs ? dueMs : nowMs + pauseMs)

@@ -1,7 +1,11 @@
 /**
- * Records how a machine computes its idempotency keys, so that an edited program refuses to start
- * (`KeyChanges.ts`). It waits until all members compute them alike, because until then a release
- * that adds a key can be rolled back. For the same reason it leaves out a key that is still unused.
+ * Writes into the log how a machine computes its idempotency keys. A program with an edited
+ * `primaryKey` would not recognize a repeated command, and would apply it twice. With this record,
+ * such a program refuses to start (`KeyChanges.ts`).
+ *
+ * The record also keeps out the previous release, if that had no such key. So that a deployment can
+ * be rolled back, the leader waits until all members compute the keys alike, and leaves out a
+ * procedure whose key no command has used yet.
  */
 import type { Proposal } from "../../../domain/Event.ts"
 import type { LeaderState } from "../../../domain/NodeState.ts"
@@ -22,13 +26,16 @@ interface Parts extends Pick<NodeBase, "transport"> {
   readonly isFrozen: (entry: Uint8Array) => boolean
 }
 
-/** A record for the log, with the name that members announce if they compute all keys alike. */
+/**
+ * The entry with this program's record. A member that computes all keys in the same way lists
+ * `announced` among its supported machines.
+ */
 interface Own {
   readonly announced: string
   readonly bytes: Uint8Array
 }
 
-/** The result of a comparison, and what it depends on. */
+/** The cached result of `#compare` in `own`. The other fields are the inputs that it had. */
 interface Compared {
   readonly record: KeyEntries.KeyRecord
   readonly stored: KeyEntries.KeyRecord | undefined
@@ -48,7 +55,8 @@ export class KeyRecords implements Source {
 
   #compare(record: KeyEntries.KeyRecord): Own | undefined {
     const { delivery: { keys: { record: stored, size }, usedKeys }, hosted } = this.#parts
-    // Keys from before the first record of a version may belong to any procedure.
+    // If keys are stored but this version has no record yet, nothing says which procedures they
+    // belong to. So treat the keys of all procedures as used.
     const known = (stored?.version === record.version ? stored : size > 0 ? record : undefined)?.marks ?? {}
     const marks = Object.entries(record.marks).filter(([tag, mark]) =>
       usedKeys.has(tag) || Object.hasOwn(known, tag) || (mark !== "" && Object.values(known).includes(mark))
@@ -61,7 +69,10 @@ export class KeyRecords implements Source {
     return { announced: keysName(hosted.name, record), bytes: hosted.addressed(KeyEntries.recording(next)) }
   }
 
-  /** Runs for every batch, so it compares only after a change. */
+  /**
+   * Returns the record that the log still lacks, if any. This runs for every batch, so it reuses
+   * the last comparison until one of its inputs changes.
+   */
   #unrecorded(state: LeaderState): Own | undefined {
     const { delivery: { keyRecordOf, keys, usedKeys: { size: used } }, hosted } = this.#parts
     const record = keyRecordOf(hosted.machine.nodeHooks?.versions?.running() ?? 1)

@@ -1,7 +1,11 @@
 /**
  * Opens the state machines that share the log with the key-value store (`StateMachine.machines`),
- * and refuses their commands until then. A machine opens by an entry of the log, which the leader
- * appends once every member has told it that it has the machine.
+ * and refuses their commands until then. A machine opens by an entry of the log, its *opening*,
+ * which the leader appends once every member has told it that it has the machine. Later openings
+ * change the machine's level or layout.
+ *
+ * In `loops/`, `requests/` and `waiting/`, an "opening" is something else: a client's request to
+ * open a session.
  */
 import * as Levels from "../../../domain/Levels.ts"
 import type { NodeId } from "../../../domain/NodeId.ts"
@@ -72,7 +76,8 @@ export class MachineOpenings implements Source {
   }
 
   #refusal(state: LeaderState, { isInForce, level, name }: Needed): TooNew {
-    // Only the leader's declaration is missing, which needs no other member.
+    // The machine is open at this level already, and only waits for this leader to declare its
+    // schema. That needs no other member, so let the client try again instead of refusing.
     if (isInForce === true) return "Soon"
     const announced = this.#announced(state)
     const obstacle = findObstacle(this.#parts.transport, {

@@ -37,7 +37,10 @@ export interface Source {
   readonly onAppended?: (state: NodeState, hasAsked: boolean) => void
   /** Returns the reply to a command that must stay out of the log, such as a forged entry. */
   readonly refusalOf?: (command: Uint8Array) => Uint8Array | undefined
-  /** Returns true if a leader with another program may have accepted a refused command. */
+  /**
+   * Returns true if a refused command has the right types, and fails only this program's checks. An
+   * earlier leader with other checks may then have accepted an attempt of the same command.
+   */
   readonly failsOnlyChecks?: (command: Uint8Array) => boolean
   /** Refuses a command that needs an entry which not all members can apply. */
   readonly tooNew?: (state: LeaderState, command: Uint8Array) => TooNew

@@ -1,6 +1,12 @@
 /**
- * Keeps commands out of the log that the leader or another member can't read (`Agreement.ts`), and
- * declares the schema of the others before the first of them (`CommandGuard.ts`).
+ * During a deployment, servers have different schemas for a machine's commands, and an old server
+ * could misread a new command. So the leader refuses a command that it or another member can't read
+ * (`Agreement.ts`).
+ *
+ * Before the first command that needs a new schema, it also writes that schema's layout into the
+ * log, as a *declaration*. Each server can then check that it reads the following commands as they
+ * were meant (`CommandGuard.ts`). For a named machine, the declaration is an opening
+ * (`MachineOpenings.ts`). A machine that runs *alone*, without the store, has a special entry.
  */
 import type { Configuration } from "../../../domain/Configuration.ts"
 import type { Proposal } from "../../../domain/Event.ts"
@@ -27,14 +33,19 @@ interface Parts extends Pick<NodeBase, "machine" | "now" | "state" | "transport"
   readonly schemas: Schemas
 }
 
-/** A new leader lets clients try again for so long while members connect. */
+/**
+ * Members may not have connected to a new leader yet. For this long, a command that needs their
+ * support is answered with "try again" instead of a refusal.
+ */
 const absenceMsMax = 3000
 
 /** The leader's knowledge of one version of a machine, in one term. */
 interface Known {
   readonly term: number
   readonly version: number
-  /** The layout at the end of the log, if the machine may not have applied it yet. */
+  /**
+   * The latest layout that the log declares, if the machine may not have applied that entry yet.
+   */
   latest: SchemaLayout | undefined
   hasDeclared: boolean
   agreement?: Agreement
@@ -51,12 +62,15 @@ export class SchemaDeclarations implements Source {
   readonly #hosted: HostedMachines
   readonly #typed: ReadonlyArray<Typed>
   readonly #known = new Map<Hosted, Known>()
-  /** The level that each machine had before this server could raise it. */
+  /** Each machine's level before this server could raise it, for `#judge`. */
   readonly #firstLevels = new Map<Hosted, number>()
   #members: ReadonlyArray<Member> = []
   #term = 0
   #patientUntilMs = 0
-  /** True once the commands of the next batch have had a look at the members. */
+  /**
+   * True if `#members` was refreshed for the batch that is being collected, and all members can
+   * read all commands. The other commands of that batch then skip the refresh.
+   */
   #isFresh = false
   readonly #due = new Map<Known, SchemaLayout>()
   #appendedIndex = 0
@@ -76,7 +90,10 @@ export class SchemaDeclarations implements Source {
     if (!this.#firstLevels.has(hosted)) this.#firstLevels.set(hosted, hosted.declarations.level(state))
   }
 
-  /** Returns true while an opening would repeat an outdated layout. */
+  /**
+   * Returns true while this leader's latest declaration is not applied. An opening repeats the
+   * applied layout, so one that is written now would undo that declaration.
+   */
   readonly isDeclaring = ({ lastApplied, term }: NodeState): boolean =>
     term === this.#term && this.#appendedIndex > lastApplied
 
@@ -85,7 +102,8 @@ export class SchemaDeclarations implements Source {
     const [hosted] = this.#typed
     if (hosted === undefined || hosted.declarations.areOpenings) return false
     const { latest } = state.configuration
-    // Snapshots have no layout for a machine that runs alone, so a new member needs a declaration.
+    // A new member begins with a snapshot, which has no layout for a machine that runs alone. So
+    // when the members change while their schemas differ, declare the layout again.
     if (latest !== this.#configuration && this.#configuration !== undefined) {
       this.#lookAtMembers(state)
       this.#mustRepeat = this.#agreementOf(state, hosted, this.#knownOf(state, hosted))?.isComplete === false
@@ -145,9 +163,12 @@ export class SchemaDeclarations implements Source {
     if (command === undefined || isBookkeeping(command)) return undefined
     const { levels } = hosted.machine
     const level = levels?.neededFor(command) ?? 0
-    // No server applies it.
+    // The command needs a level that the machine lacks. No server will apply it, so its schema
+    // doesn't matter.
     if (level > hosted.declarations.level(state)) return undefined
-    // An earlier level says nothing about the fields that its commands have gained since.
+    // A level is raised only when all members have it, so it can prove that an absent member knows
+    // this command. But a level that rose on demand under an earlier program proves nothing,
+    // because a later release may have added fields to its commands.
     const usedLevel = levels?.risesOnDemand === true ? this.#firstLevels.get(hosted) ?? Infinity : 0
     return agreement.judge(command, level > usedLevel)
   }
@@ -173,7 +194,9 @@ export class SchemaDeclarations implements Source {
     const agreement = this.#agreementOf(state, hosted, this.#knownOf(state, hosted))
     if (agreement?.isComplete !== false) return undefined
     const verdict = this.#judge(state, hosted, agreement, bytes)
-    // A command that only waits for its declaration stays as its client wrote it.
+    // A command may be too new only because it has a new optional field that is `undefined`. Leave
+    // that field out if the command would otherwise be refused. If it only needs a declaration
+    // first, it stays as its client wrote it.
     const isRefused = verdict?._tag === "Refuse"
       || (verdict?.part !== undefined && this.#parts.hold.holders(state).length > 0)
     const command = isRefused ? hosted.commandIn(bytes) : undefined
@@ -215,7 +238,10 @@ export class SchemaDeclarations implements Source {
     return hosted?.addressed(TimeEntries.voided) ?? command
   }
 
-  /** Judges the commands again, because they may have arrived before this server began to lead. */
+  /**
+   * Returns the layout to declare before this batch, if any. It judges the commands again, because
+   * `tooNew` has not seen those that arrived before this server began to lead.
+   */
   #layoutFor(
     state: LeaderState,
     hosted: Typed,

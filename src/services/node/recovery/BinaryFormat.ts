@@ -53,7 +53,10 @@ const samples = (): ReadonlyArray<readonly [Schema.Codec<unknown, unknown>, unkn
   ]
 }
 
-/** The hash of the samples' bytes under Effect 4.1.0. It must never change. */
+/**
+ * The hash of the samples' bytes under Effect 4.1.0. Never update it: if a new Effect gives another
+ * hash, it would misread the logs that users have stored.
+ */
 const releasedHash = 878_607_572
 
 const isReleased = memoize((codecOf: typeof effectCodec): boolean => {
@@ -83,7 +86,10 @@ const keys = (): ReadonlyArray<unknown> => {
   return [...samples().map(([, value]) => value), ...primitives, ...wrappers, ...others]
 }
 
-/** Returns the order of a map and a set that have grown and shrunk. Some of their keys collide. */
+/**
+ * Returns the order in which a sample map and set list their items. The map also shrinks and grows
+ * again, and some keys have equal hashes, because both can affect the order.
+ */
 const orders = (): ReadonlyArray<number> => {
   const all = Array.from({ length: 120 }, (_, n) => ({ n, [Hash.symbol]: () => Math.imul(n % 100, 0x9e37_79b1) }))
   const gone = all.filter(({ n }) => n % 3 > 0)
@@ -94,7 +100,10 @@ const orders = (): ReadonlyArray<number> => {
   return [...[map, smaller, again].flatMap((one) => HashMap.toValues(one)), ...inSet]
 }
 
-/** The hash of the keys' hashes and of the orders under Effect 4.1.0. It must never change. */
+/**
+ * The hash of `keys` and `orders` under Effect 4.1.0. Never update it: if a new Effect gives
+ * another hash, handlers would see their collections in another order.
+ */
 const releasedOrder = 2_333_288_355
 
 const hasReleasedOrder = memoize((hash: (key: unknown) => number): boolean =>

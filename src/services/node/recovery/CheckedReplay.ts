@@ -75,7 +75,9 @@ const report = (
     ? found
     : `${found}. ${Runtime.mayBeCause}: it had ${runtime ?? "unknown versions"}, and has ${Runtime.current()}`
   if (instability !== undefined) return Effect.logWarning(`${problem}. The machine starts, because ${instability}`)
-  // `apply` may have kept the text of an error, so a difference under another V8 proves nothing.
+  // A handler may have stored the message of a built-in error, which differs between versions of
+  // V8. So under another V8, a difference doesn't prove that the program has changed, and only
+  // causes a warning.
   return engine === Checksums.engine()
     ? Effect.fail(refused(problem, advice))
     : Effect.logWarning(`${problem}. This server starts, because the cause may be its other version of Node`)

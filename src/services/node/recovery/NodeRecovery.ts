@@ -36,7 +36,11 @@ export interface Recovered {
   readonly replayed: CheckedReplay.Replayed
   /** The first configuration in the storage. */
   readonly first: Configuration
-  /** Adapts the disk to this program. Run it once no check can refuse the program any more. */
+  /**
+   * Carries out the writes that recovery has held back, such as the notes of this program's
+   * schemas. Run it only after all checks of the start, so that a refused program leaves the disk
+   * as the previous one needs it.
+   */
   readonly accept: Effect.Effect<void, StorageError>
 }
 

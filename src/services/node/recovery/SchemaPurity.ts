@@ -1,4 +1,9 @@
-/** Refuses to start a machine whose schemas would give this process another state than others. */
+/**
+ * Refuses to start a machine whose schemas can give different results on different servers, for
+ * example because a filter reads the clock, or a `HashMap` has keys whose hashes differ between
+ * processes. For such keys, a machine that already has data only gets a warning, so that its data
+ * stays reachable.
+ */
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Configuration from "../../../domain/Configuration.ts"
@@ -22,10 +27,12 @@ import type { NodePart } from "../NodePart.ts"
 const subjectOf = ({ name }: Hosted): string => `the state machine ${name}`.trim()
 
 const isNew = ({ isOpen, name }: Hosted, log: Recovered): boolean => {
-  // A server that joins, or waits for a snapshot, doesn't know the cluster's machines.
+  // A server that joins, or waits for a snapshot, can't tell whether the cluster has this machine
+  // already. Assume that it has, so that the server isn't refused by mistake.
   const lacksState = log.damage !== undefined || log.prev.index > log.snapshot.last.index
   if (lacksState || Configuration.isUnknown(log.configuration)) return false
-  // An empty disk may replace a lost one, so the first leader decides (`refusingNewCluster`).
+  // An empty disk doesn't prove that the cluster is new, because it may replace a lost one.
+  // `refusingNewCluster` decides that case after the first election.
   const isEmpty = log.entries.length === 0 && log.snapshot.last.index === 0
   if (isEmpty && Configuration.members(log.configuration).length > 1) return false
   if (name === "") return isPristine(log)
@@ -47,7 +54,11 @@ const checkKeys = (hosted: Hosted, log: Recovered): Effect.Effect<void, StorageE
     : Effect.logWarning(`${problem}. No handler may depend on that order. ${UnstableKeys.cure}`)
 }
 
-/** Stops a leader whose log is blank, because its election proves that the cluster is new. */
+/**
+ * Refuses a machine with unstable keys in a new cluster of several servers, which `isNew` can't
+ * recognize at the start. A server that wins an election with a blank log proves that the cluster
+ * is new, so this part stops it then.
+ */
 export const refusingNewCluster = (machine: Service): NodePart | undefined => {
   const [problem] = hostedBy(machine).all.flatMap((hosted) => {
     const key = hosted.machine.nodeHooks?.purity?.unstableKey
@@ -63,7 +74,11 @@ export const refusingNewCluster = (machine: Service): NodePart | undefined => {
   }
 }
 
-/** The checksums lack the last second before a crash, so they don't find all such commands. */
+/**
+ * Refuses to start if a filter that reads the clock now rejects a command in the log, because the
+ * replay would skip a command that was acknowledged. The checksums of `CheckedReplay.ts` don't find
+ * all such cases, because they lack the last second before a crash.
+ */
 const checkCommands = (hosted: Hosted, log: Recovered): Effect.Effect<void, StorageError> => {
   const { entries, snapshot } = log
   const { purity, versions } = hosted.machine.nodeHooks ?? {}
@@ -78,11 +93,13 @@ const checkCommands = (hosted: Hosted, log: Recovered): Effect.Effect<void, Stor
     version = Math.max(version, VersionEntries.decode(command)?.version ?? 1)
     const clock = purity.findRefusingClock(command, version)
     if (clock === undefined) continue
-    // The server applies a command that its leader has accepted, unless a transformation fails.
+    // From `trustedIndex` on, servers rely on the leader's checks, and apply a command even if
+    // their own filter rejects it. Such a command is lost only if it can't be decoded at all.
     if (entry.index > trustedIndex && versions?.formatOf(version)?.lenient?.reread(command) !== undefined) continue
     return Effect.fail(refused(
       `${subjectOf(hosted)} would lose the command of entry ${entry.index}: its schema calls ${clock}, and refuses it`,
-      // The running servers would refuse a program without the filter.
+      // Don't advise removing the filter, because this server would then be refused for having
+      // another schema than the running ones.
       `Let that filter accept every value, and start again. ${ImpureSchemas.cure}, in a new version (docs/change-machines.md)`
     ))
   }

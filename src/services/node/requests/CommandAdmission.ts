@@ -96,7 +96,7 @@ export type Admission =
     readonly ifUnreadable: Uint8Array | undefined
     readonly release?: () => void
     readonly isRetry?: true
-    /** Takes the place of the client's command. */
+    /** A command with the same meaning that all members can read. The log gets it instead. */
     readonly substitute?: Uint8Array
   }
 
@@ -107,7 +107,10 @@ const notLeader = (state: NodeState.NodeState): NotLeader => {
 }
 const accepted: Admission = { _tag: "Accept", ifUnreadable: undefined }
 
-/** If `received` has `voided`, the translation has replaced the command by one that none reads. */
+/**
+ * Decides whether a command may enter the log. If `received.voided` is set, the command was refused
+ * while it was translated, and `command` is a placeholder that no server applies.
+ */
 export type Admit = (
   command: Uint8Array,
   sequenced: Sequenced | undefined,
@@ -131,11 +134,14 @@ export const make = (parts: Parts): Admit => {
     if (problem !== undefined) return refuse(problem)
     const state = turns.state()
     const answer = isVoided ? undefined : ownEntries.refusalOf(command)
-    // The core refuses the command, and names the leader. But this server may win an election
-    // before that, and the others rely on a leader's checks.
+    // On a follower, the core normally refuses the command and names the leader. But this server
+    // may win an election before the core sees the command, and would then append it. The other
+    // servers rely on a leader's checks, so a command that fails them is refused here.
     if (!NodeState.isLeader(state)) return answer === undefined ? accepted : refuse(notLeader(state))
     if (answer !== undefined) {
-      // An earlier leader with other checks may have taken an attempt, which only the log can tell.
+      // This may be the retry of a command that an earlier leader with other checks has accepted.
+      // Answering "not applied" could then be false. So send it through the log, where its session
+      // returns the first answer if there is one.
       const mayBeApplied = sequenced !== undefined && ownEntries.failsOnlyChecks(command)
       return mayBeApplied ? { _tag: "Accept", ifUnreadable: answer } : { _tag: "Answer", answer }
     }
@@ -157,9 +163,11 @@ export const make = (parts: Parts): Admit => {
       disk.admit(command)
       return { _tag: "Accept", ifUnreadable: tooNew, isRetry: true }
     }
-    // A handler that sends a command could otherwise never get past its event.
+    // Commands from a consumer's handler are exempt from the limit on waiting events. Otherwise the
+    // handler could never finish its event, and the backlog would never shrink.
     const behind = received?.isOfHandler === true ? undefined : refusalOfBacklog(command)
-    // A new leader can't tell retries yet, so the client tries again.
+    // Until a new leader has applied its log, it can't tell whether this is the retry of a command
+    // that was applied. So let the client try again, instead of saying "not applied".
     if (behind !== undefined) return refuse(isSettled(state) ? behind : new Overloaded())
     const noRoom = refusalOfGrowth(parts, state, command, origin, full)
     if (noRoom !== undefined) return refuse(noRoom)

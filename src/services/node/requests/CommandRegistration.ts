@@ -47,7 +47,10 @@ const replyWithoutLog = (received: Received | undefined, answer: Uint8Array): Ui
     ? refusedBySchema
     : finishOf(received)?.(answer) ?? answer
 
-/** If the log shows no earlier attempt, the caller gets the same refusal as without a session. */
+/**
+ * Finishes a refused command of a session, which went through the log in case an earlier attempt
+ * had been applied. If none was, the log answers "unreadable", and the caller gets `refusal`.
+ */
 const refusing = (refusal: Uint8Array, received: Received | undefined): Finish => (answer) =>
   replyWithoutLog(received, isUnreadable(answer) ? refusal : answer)
 

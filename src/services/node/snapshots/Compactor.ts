@@ -76,7 +76,7 @@ export interface Compactor {
   readonly renew: Effect.Effect<Snapshot, SnapshotFailed>
   /** True while the log is full, and the snapshot that would shorten it has failed. */
   readonly isLogStuck: () => boolean
-  /** Returns why the latest attempt has failed, until the server has a later snapshot. */
+  /** Returns why the latest snapshot has failed, or `undefined` once the server has a newer one. */
   readonly failure: () => Failure | undefined
   /** Waits until no unfinished snapshot keeps an earlier state in memory. */
   readonly released: Effect.Effect<void>
@@ -222,7 +222,7 @@ const renewing = (jobs: Queue.Queue<Job>): Compactor["renew"] =>
     return Deferred.await(waiting)
   })
 
-/** Other errors of the storage than a full disk stop the node. */
+/** A `StorageError` here means a full disk, because any other one stops the node. */
 const failureOf = (error: StorageError | SnapshotFailed): Failure =>
   error._tag === "StorageError" ? "DiskFull" : error instanceof SnapshotPostponed ? "Postponed" : "Unwritable"
 

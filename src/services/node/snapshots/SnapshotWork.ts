@@ -17,7 +17,10 @@ export interface SnapshotWork extends Required<Pick<NodePart, "holdsCopy" | "loo
   readonly disk: DiskKeeper
   readonly sender: SnapshotSender.SnapshotSender
   readonly receiver: SnapshotReceiver.SnapshotReceiver
-  /** Has required fields, which the compiler could not check in the hook `report`. */
+  /**
+   * Returns this part's fields of the status. It doesn't use the hook `report`, whose fields are
+   * all optional, because the compiler would then not notice a missing one.
+   */
   readonly status: () => Pick<
     Status,
     "disk" | "hasDiskReserve" | "isLogStuck" | "receiving" | "sending" | "sharedBytes"

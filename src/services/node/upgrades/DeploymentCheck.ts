@@ -22,7 +22,7 @@ const explain = (name: string, version: number, options: string): string =>
   `fail as not applied. If that version adds no command, add "isKnown: () => true" to the options of ${options}. ` +
   "Otherwise let isKnown return false for the new commands"
 
-/** Returns true if more peers may announce their programs soon. */
+/** Returns true while it is worth waiting for more peers to connect and announce their programs. */
 const areCalling = ({ now, transport }: NodeBase, untilMs: number): Effect.Effect<boolean> =>
   // A peer is also "Unreachable" while the first call to it is under way.
   Effect.map(transport.contacts, (all) => now() < untilMs && all.some(({ problem }) => problem === "Unreachable"))
@@ -43,7 +43,10 @@ const adviceFor = (hosted: Hosted, version: number, peer: NodeId): string => {
   ].join(". ")
 }
 
-/** Compares this program with those of the peers, until one is the same or all have answered. */
+/**
+ * Compares this program's schemas with those of the peers. It waits for more peers only while all
+ * that have answered differ, and at most until `untilMs`.
+ */
 const comparePeers = Effect.fnUntraced(function*(base: NodeBase, hosted: Hosted, untilMs: number) {
   const { transport } = base
   const compared = new Map<NodeId, SharedParts.Comparison>()
@@ -52,7 +55,8 @@ const comparePeers = Effect.fnUntraced(function*(base: NodeBase, hosted: Hosted,
       const levels = hosted.name === "" ? transport.supportedLevels().get(peer) : levelIn(machines, hosted.name)
       if (!compared.has(peer)) compared.set(peer, SharedParts.compare(hosted, machines, levels ?? 0))
     }
-    // A dead member must not delay a healthy deployment, so only a difference waits for all peers.
+    // Stop waiting as soon as one peer has no conflicting schema. Otherwise a dead member would
+    // delay each start of a healthy deployment.
     return [...compared.values()].every(({ _tag }) => _tag === "Changed")
   }
   while (isOpen() && (yield* areCalling(base, untilMs))) yield* Effect.sleep(20)
@@ -61,9 +65,12 @@ const comparePeers = Effect.fnUntraced(function*(base: NodeBase, hosted: Hosted,
 })
 
 /**
- * Refuses a program with an edited type or check. An edited program may have started while it
- * reached nobody, and must not keep the others out. So it refuses only if a majority runs the other
- * schema, or the log was written with it.
+ * Refuses to start if a type or check was edited without a new version, because servers would then
+ * disagree on which commands are valid.
+ *
+ * A difference alone doesn't show which side was edited. An edited program may have started while
+ * it reached nobody, and must not keep the correct ones out. So this server refuses only if a
+ * majority runs the other schema, or its own log was written with another one.
  */
 const checkSharedParts = Effect.fnUntraced(function*(base: NodeBase, hosted: Hosted, untilMs: number) {
   const compared = yield* comparePeers(base, hosted, untilMs)
@@ -73,7 +80,8 @@ const checkSharedParts = Effect.fnUntraced(function*(base: NodeBase, hosted: Hos
   const version = hosted.declarations?.version() ?? 1
   const machine = `version ${version} of the state machine${hosted.name && ` "${hosted.name}"`}`
   const problem = `${first.peer} runs ${machine} with another schema: ${first.change}`
-  // If the others differ from each other too, a check has a bound such as the time of the start.
+  // If the peers also differ from each other, there is no one right schema. A check then probably
+  // has a bound such as the time of the start, so this server only warns.
   const isAgreed = changed.every(({ change, isCertain }) => isCertain && change === first.change)
   const votes = new Map(changed.map(({ peer }) => [peer, true]))
   const isEdited = tally(base.state().configuration.latest, votes) === "won" || SharedParts.differsFromLog(hosted)
@@ -83,7 +91,11 @@ const checkSharedParts = Effect.fnUntraced(function*(base: NodeBase, hosted: Hos
   yield* Effect.annotateLogs(Effect.logWarning(line), { node: base.id })
 })
 
-/** Refuses a program whose commands would all fail until its rolling deployment ends. */
+/**
+ * Refuses a program with a new version that lacks `isKnown`, while peers run the old one. Nothing
+ * says which of its commands the old version understands, so all of them would fail until the last
+ * server is upgraded.
+ */
 const checkIsKnown = Effect.fnUntraced(function*(base: NodeBase, untilMs: number) {
   const { id, machine, state, transport } = base
   for (const { name, versions: { running, withoutIsKnown: version = 0 } } of versionedIn(machine)) {
@@ -95,7 +107,8 @@ const checkIsKnown = Effect.fnUntraced(function*(base: NodeBase, untilMs: number
     const peers = listPeers(state())
     const earlier = peers.filter((peer) => {
       const machines = announced.get(peer)
-      // A machine that a member lacks altogether takes no commands, even with `isKnown`.
+      // Ignore a member that lacks the machine altogether. No command is accepted then anyway, so
+      // `isKnown` would not help.
       if (machines === undefined || (name !== "" && levelIn(machines, name) === undefined)) return false
       return (machines[announcedName(name)] ?? 1) < version
     })
@@ -108,9 +121,13 @@ const checkIsKnown = Effect.fnUntraced(function*(base: NodeBase, untilMs: number
   }
 })
 
-/** Call it before the node's loops run, so that a refused server has taken no part. */
+/**
+ * Runs the checks. Call it before the node's loops start, so that a refused server has neither
+ * voted nor stored entries.
+ */
 export const run = Effect.fnUntraced(function*(base: NodeBase): Effect.fn.Return<void, SettingsError | StorageError> {
-  // A new cluster switches before its first command, and a joining server knows no members yet.
+  // With a blank log there is nothing to check. A new cluster switches to its newest version before
+  // its first command, and a joining server knows no members yet.
   if (Log.isBlank(base.state().log)) return
   const untilMs = base.now() + waitMsMax
   for (const hosted of hostedBy(base.machine).all) {

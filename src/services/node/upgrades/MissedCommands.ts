@@ -1,6 +1,8 @@
 /**
- * Finds commands in the leader's messages that use a part which this server's program lacks. The
- * core then catches up by a snapshot instead (`domain/UnreadableEntries.ts`).
+ * Finds commands in the leader's messages that this server's program can't read. That happens if a
+ * release has removed a procedure or a field, and clients used it while this server was down.
+ * Applying such a command would stop the server, so the core asks for the leader's snapshot instead
+ * (`domain/UnreadableEntries.ts`).
  */
 import * as Effect from "effect/Effect"
 import type { LogIndex } from "../../../domain/Entry.ts"
@@ -17,13 +19,17 @@ import { hostedBy, unappliedLayout } from "../../machine/interface/HostedMachine
 import type { Hosted } from "../../machine/interface/NodeHooks.ts"
 import type { NodeBase, NodePart } from "../NodePart.ts"
 
-/** Returns a test for unreadable commands, if the program lacks a part of the declared layout. */
+/**
+ * Returns a function that recognizes unreadable commands, or `undefined` if none is needed, as when
+ * this program can read everything in the layout that the log declares.
+ */
 const testOf = (hosted: Hosted, declared: SchemaLayout | undefined): ((bytes: Uint8Array) => boolean) | undefined => {
   const { levels, nodeHooks: { versions } = {} } = hosted.machine
   const version = versions?.running() ?? 1
   const format = versions?.formatOf(version)
   if (format === undefined || declared === undefined || covers(format.command, declared)) return undefined
-  // No leader holds back commands for these programs, so a snapshot would not help.
+  // If this program wraps `apply` or has changed a type, the leader doesn't refuse the commands
+  // that it can't read. More of them would follow any snapshot, so asking for one would not help.
   if (isWrapped(hosted) || between(declared, format.command, "command").misread !== undefined) return undefined
   return (bytes) => {
     const command = hosted.commandIn(bytes)

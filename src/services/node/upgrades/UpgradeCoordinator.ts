@@ -36,7 +36,11 @@ interface Round {
   isDrained?: boolean
   isAppended?: boolean
   askedMs?: number
-  /** The drops of consumers before the latest trial. After another one, the leader tries again. */
+  /**
+   * The number of consumers that had been dropped before the latest trial of the conversion. A
+   * consumer's waiting events can make a trial fail, so the leader tries again at once when this
+   * number rises.
+   */
   drops?: number
 }
 
