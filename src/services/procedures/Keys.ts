@@ -46,7 +46,7 @@ export const problem = (options: Options): string | undefined => {
     : "keepKeys must be a time from a second to 136 years, such as \"24 hours\""
 }
 
-/** Returns the fields that may be absent, or lack a part, because a client is older than they are. */
+/** Returns the fields that an older client may leave out, as a whole or in part. */
 const optionalFieldsOf = (procedure: Procedure): ReadonlySet<PropertyKey> => {
   const { ast } = plain(procedure).payloadSchema
   const fields = ast._tag === "Objects" ? ast.propertySignatures : []

@@ -122,8 +122,8 @@ export class KeyMatching {
     try {
       value = contract.codecs.command.decode(command)
       key = keyOf(value as never)
-      // A conversion or a default may give all calls of an older client the same key. Only the first
-      // of them would then run.
+      // A conversion or a default may give all calls of an older client the same key. Only the
+      // first of them would then run.
       if (!isKeyed && key !== undefined && (isConverted || isSupplied?.(value as never) !== true)) return undefined
     } catch {
       // The admission refuses an invalid command. A client without the key may have an empty one.
