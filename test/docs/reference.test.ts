@@ -3,11 +3,13 @@
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as OpenApi from "effect/http-api/OpenApi"
+import * as Rpc from "effect/rpc/Rpc"
 import * as Schema from "effect/Schema"
 import { readdirSync, readFileSync } from "node:fs"
 import { join } from "node:path"
 import { connect, type EmbeddedServer } from "../../src/promise.ts"
 import * as Api from "../../src/server/api/Api.ts"
+import * as Machine from "../../src/services/Machine.ts"
 import { pageOf, root } from "./Pages.ts"
 
 const http = pageOf("docs/reference/http.md").text
@@ -54,6 +56,63 @@ const promiseMembers = (): ReadonlyArray<string> => {
   }
   return [titan, ...made, ofServers].flatMap((one) => Object.keys(one))
 }
+
+/** Returns the names at the start of table rows under a heading, without arguments or members. */
+const machineRowsOf = (title: string): ReadonlyArray<string> => {
+  const section = pageOf("docs/reference/state-machines.md").text.split(`# ${title}\n`)[1]?.split("\n#")[0] ?? ""
+  return sorted(rowsOf(section).map((name) => name.replace(/[(.].*/, "")))
+}
+
+type Procedure = Machine.Procedure
+
+/** The compiler requires each option here, so a new one fails the test until the page has it. */
+const makeOptions: Record<keyof Machine.Options<number, Procedure, Procedure, never, never>, true> = {
+  commands: true,
+  queries: true,
+  event: true,
+  keepKeys: true,
+  version: true,
+  previous: true,
+  convert: true,
+  isKnown: true,
+  levels: true,
+  sharedKeys: true,
+  dropKeys: true
+}
+
+const implementOptions: Record<keyof Machine.ImplementOptions<never, Procedure, Procedure, true>, true> = {
+  state: true,
+  initial: true,
+  usesTime: true,
+  roles: true,
+  shrinks: true,
+  isFullFor: true
+}
+
+const clientMembers: Record<keyof Machine.Client<never, never>, true> = {
+  watch: true,
+  events: true,
+  withPosition: true,
+  position: true
+}
+
+describe("the reference of Machine", () => {
+  const definition = Machine.make("bell", { commands: [Rpc.make("Ring")], queries: [Rpc.make("Check")] })
+  const internal = new Set(["~versions", "convertedAt"])
+  const tables: Record<string, object> = {
+    "Functions of `Machine`": Machine,
+    "Options of `make` and `contract`": makeOptions,
+    "Options of `implement`": implementOptions,
+    "The definition": definition,
+    "The client": clientMembers
+  }
+
+  for (const [title, described] of Object.entries(tables)) {
+    it(`has exactly one row for each name under "${title}"`, () => {
+      assert.deepStrictEqual(machineRowsOf(title), sorted(Object.keys(described).filter((name) => !internal.has(name))))
+    })
+  }
+})
 
 describe("the reference", () => {
   it("lists exactly the routes of the API", () => {
