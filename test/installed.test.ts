@@ -56,9 +56,14 @@ const project = Effect.acquireRelease(
   (folder) => Effect.sync(() => rmSync(folder, { recursive: true, force: true }))
 )
 
+const documented = TypeScriptExamples.examplesOf(TypeScriptExamples.allBlocks())
+
 /** Examples to run here: those of README.md and AGENTS.md, and all that need a server. */
-const shown = TypeScriptExamples.examplesOf(TypeScriptExamples.allBlocks())
+const shown = documented
   .filter(({ needs, path }) => needs === "server" || (needs === "nothing" && /^(?:README|AGENTS)\.md/.test(path)))
+
+/** The tests in AGENTS.md import its machine. */
+const imported = documented.filter(({ path }) => path === "AGENTS.md/stock.ts")
 
 /** Programs in `examples/`: `clients` run when they are loaded, and `clusters` export a program. */
 const clients = ["client.ts", "increment.ts"]
@@ -174,7 +179,7 @@ const servedUrl = Effect.map(LocalCluster.freePorts(1), (port) => ({ SERVED_URL:
 /** Writes the examples into a project that has Titan and Effect, and runs them with a server. */
 const runsExamples = Effect.fnUntraced(function*(folder: string) {
   const url = `http://127.0.0.1:${yield* LocalCluster.freePorts(1)}`
-  TypeScriptExamples.write(shown, folder, url)
+  TypeScriptExamples.write([...shown, ...imported], folder, url)
   cpSync(join(root, "examples"), folder, { recursive: true })
   writeFileSync(join(folder, "everything.ts"), everything())
   cpSync(join(root, "test/fixtures/together.ts"), join(folder, "together.ts"))
