@@ -91,7 +91,8 @@ export default defineConfig({
         ["Guarantees", "/guarantees"],
         ["How it works", "/ARCHITECTURE"],
         ["Change a machine", "/change-machines"],
-        ["Replay the history", "/replay"]
+        ["Replay the history", "/replay"],
+        ["Personal data", "/personal-data"]
       ]),
       group("Built on it", [
         ["Store and locks", "/features/store"],
