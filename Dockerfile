@@ -1,4 +1,4 @@
-# A server of Titan, and its commands: docs/operations/deploy.md#docker
+# A server of Titan, and its commands: docs/operations/deploy.md#titan-serve-in-docker
 FROM node:24.21.0-slim AS base
 
 FROM base AS build

@@ -1,4 +1,4 @@
-# Three servers with TLS and tokens, to try on one machine: docs/operations/deploy.md#docker
+# Three servers with TLS and tokens, to try on one machine: docs/operations/deploy.md#titan-serve-in-docker
 name: titan
 
 x-image: &image

@@ -1,4 +1,4 @@
-# Three servers of Titan with TLS and tokens: docs/operations/deploy.md#kubernetes
+# Three servers of Titan with TLS and tokens: docs/operations/deploy.md#titan-serve-in-kubernetes
 apiVersion: v1
 kind: Service
 metadata:

@@ -8,7 +8,7 @@ import * as Yaml from "effect/encoding/Yaml"
 import * as Result from "effect/Result"
 import { execFile, spawnSync } from "node:child_process"
 import { once } from "node:events"
-import { globSync, readFileSync } from "node:fs"
+import { globSync } from "node:fs"
 import { createServer } from "node:http"
 import type { AddressInfo } from "node:net"
 import { join, resolve } from "node:path"
@@ -16,9 +16,9 @@ import { promisify } from "node:util"
 import { runHere } from "../cli/titan.ts"
 import { pageOf, valueOf } from "../docs/Pages.ts"
 import { describeWith } from "../tools/describeWith.ts"
+import { read, readDockerfile } from "./Recipes.ts"
 
 const root = resolve(import.meta.dirname, "../..")
-const read = (path: string): string => readFileSync(join(root, path), "utf8")
 const manifest: {
   readonly bin: { readonly titan: string }
   readonly devDependencies: { readonly node: string }
@@ -27,19 +27,7 @@ const manifest: {
 
 type Environment = Record<string, string>
 
-const dockerfile = read("Dockerfile").replaceAll(/^#.*\n/gm, "").replaceAll("\\\n", "")
-
-/** Returns the operands of each instruction with this name. */
-const instructions = (name: string): ReadonlyArray<string> =>
-  [...dockerfile.matchAll(new RegExp(`^${name} +(.*)$`, "gm"))].map(([, operands = ""]) => operands)
-
-/** Environment variables of every process in the image. */
-const ofImage: Environment = Object.fromEntries(
-  instructions("ENV").flatMap((line) => line.trim().split(/ +/)).map((one) => {
-    const [name = "", ...value] = one.split("=")
-    return [name, value.join("=")]
-  })
-)
+const { environment: ofImage, healthCheck, instructions, text: dockerfile } = readDockerfile("Dockerfile")
 
 /**
  * Returns the settings that `titan serve` reads from these variables. Fails if they do not work
@@ -96,7 +84,6 @@ describe("Dockerfile", () => {
 
   it.live("has a health check that fails if the server does", () =>
     Effect.promise(async () => {
-      const program = /--eval "(.*)"/.exec(instructions("HEALTHCHECK")[0] ?? "")?.[1] ?? ""
       let status = 200
       const asked: Array<string | undefined> = []
       const server = createServer((request, response) => {
@@ -106,7 +93,7 @@ describe("Dockerfile", () => {
       await once(server, "listening")
       const { port } = server.address() as AddressInfo
       const isHealthy = () =>
-        promisify(execFile)(process.execPath, ["--eval", program], { env: { TITAN_LISTEN: `[::]:${port}` } }).then(
+        promisify(execFile)(process.execPath, ["--eval", healthCheck], { env: { TITAN_LISTEN: `[::]:${port}` } }).then(
           () => true,
           () => false
         )
@@ -204,7 +191,8 @@ describe("ops/kubernetes/titan.yaml", () => {
     }))
 
   it.each(["titan-0", "titan-1", "titan-2"])("shows %s the files of its settings, and no other key", (id) => {
-    const { text } = pageOf("docs/operations/deploy.md")
+    const { fences } = pageOf("docs/operations/deploy.md")
+    const text = fences.find((fence) => fence.text.includes("create secret generic titan "))?.text ?? ""
     const all = [...text.matchAll(/--from-file=(?:certs\/)?(\S+)/g)].map(([, key = ""]) => ({ key, path: key }))
     const pod = find("StatefulSet")?.spec.template.spec
     const [container] = pod?.containers ?? []
