@@ -91,7 +91,7 @@ describe("a page", () => {
     }).pipe(Effect.scoped, inCluster))
 
   it.effect.each(["crash", "pause", "isolate"] as const)(
-    "goes on during a %s of each server",
+    "goes on while each server in turn has the fault %s",
     (fault) =>
       Effect.gen(function*() {
         const cluster = yield* TestCluster.TestCluster
@@ -160,6 +160,43 @@ describe("equal watches on a server", () => {
       assert.strictEqual(runs - before, 1)
       for (const prices of pages) assert.deepStrictEqual(prices, [1, 2])
     }).pipe(Effect.scoped, inCluster))
+
+  let listings = 0
+  const Shelf = StateMachine.make({
+    command: Schema.Int,
+    result: Schema.Void,
+    query: Schema.String,
+    answer: Schema.Struct({
+      price: Schema.Int,
+      list: Schema.mutable(Schema.Array(Schema.Int)),
+      bytes: Schema.Uint8Array
+    }),
+    state: Schema.Int,
+    initial: 0,
+    apply: (sum, add) => ({ state: sum + add, result: undefined }),
+    respond: (price) => {
+      listings++
+      return { price, list: Array.of(price), bytes: Uint8Array.of(price) }
+    }
+  })
+
+  it.effect("each get an answer of their own, which a subscriber may modify", () =>
+    Effect.gen(function*() {
+      const cluster = yield* TestCluster.TestCluster
+      const shelf = Shelf.on(cluster.client)
+      yield* shelf.propose(1)
+      const { watch } = Shelf.on({ ...cluster.client, subscribe: cluster.node("n1").subscribe })
+      const spoiling = Stream.map(watch(""), ({ bytes, list }) => {
+        const price = 10 * (list.pop() ?? 0) + (bytes[0] ?? 0)
+        bytes.fill(0)
+        return { price }
+      })
+      const pages = yield* Effect.replicateEffect(open(spoiling), 3)
+      const before = listings
+      for (const add of [0, 1]) yield* Effect.andThen(shelf.propose(add), TestClock.adjust(200))
+      assert.strictEqual(listings - before, 2)
+      for (const prices of pages) assert.deepStrictEqual(prices, [11, 22])
+    }).pipe(Effect.scoped, Effect.provide(TestCluster.layer({ stateMachine: Shelf.layer }))))
 
   const Caller = Context.Reference<string>("Caller", { defaultValue: () => "" })
   const Sum = StateMachine.make({
