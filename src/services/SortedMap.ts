@@ -18,14 +18,15 @@ import * as Schema from "effect/Schema"
 import * as SchemaGetter from "effect/SchemaGetter"
 import * as SchemaIssue from "effect/SchemaIssue"
 import * as SchemaParser from "effect/SchemaParser"
-import { hasTransformation } from "./machine/encoding/SchemaLayout.ts"
-import { checked, compare, endOfText, endOfTuple } from "./machine/sorted/KeyOrder.ts"
+import { hasTransformation, sortedMapId } from "./machine/encoding/SchemaLayout.ts"
+import { checked, compare, endOfText, endOfTuple, owned } from "./machine/sorted/KeyOrder.ts"
 import * as SortedTree from "./machine/sorted/SortedTree.ts"
 
 /**
  * The types of keys. `NaN` and invalid dates have no place in the order, so every function of this
  * module throws a `TypeError` for them.
  *
+ * @category models
  * @since 0.7.0
  */
 export type Key = boolean | number | bigint | Date | DateTime.Utc | string | ReadonlyArray<Key>
@@ -33,6 +34,7 @@ export type Key = boolean | number | bigint | Date | DateTime.Utc | string | Rea
 /**
  * A map from `K` to `V`. Iterating over it yields its entries in ascending order of their keys.
  *
+ * @category models
  * @since 0.7.0
  */
 export interface SortedMap<out K, out V>
@@ -41,11 +43,12 @@ export interface SortedMap<out K, out V>
   readonly "~titan/SortedMap": "~titan/SortedMap"
 }
 
-const treeOf = <K, V>(self: SortedMap<K, V>): SortedTree.Tree<K, V> => SortedTree.Sorted.treeOf(self)
+const treeOf = <K, V>(self: SortedMap<K, V>): SortedTree.Tree<K, V> => SortedTree.SortedMap.treeOf(self)
 
 /**
  * Returns true if a value is a `SortedMap`.
  *
+ * @category operations
  * @since 0.7.0
  */
 export const isSortedMap = (value: unknown): value is SortedMap<unknown, unknown> => SortedTree.isSorted(value)
@@ -53,6 +56,15 @@ export const isSortedMap = (value: unknown): value is SortedMap<unknown, unknown
 /**
  * Returns a map without entries.
  *
+ * **Example** (An index of lots by their end)
+ *
+ * ```ts
+ * import { SortedMap } from "titan-raft"
+ *
+ * export const byEnd = SortedMap.empty<readonly [endsAtMs: number, lot: string], null>()
+ * ```
+ *
+ * @category constructors
  * @since 0.7.0
  */
 export const empty = <K extends Key = never, V = never>(): SortedMap<K, V> => SortedTree.builder<K, V>().end()
@@ -60,17 +72,27 @@ export const empty = <K extends Key = never, V = never>(): SortedMap<K, V> => So
 /**
  * Makes a map from entries in any order. If a key occurs twice, its last value counts.
  *
+ * **Example** (Prices by name)
+ *
+ * ```ts
+ * import { SortedMap } from "titan-raft"
+ *
+ * export const prices = SortedMap.fromIterable([["fig", 3], ["apple", 1]])
+ * ```
+ *
+ * @category constructors
  * @since 0.7.0
  */
 export const fromIterable = <K extends Key, V>(entries: Iterable<readonly [K, V]>): SortedMap<K, V> => {
   const { add, end } = SortedTree.builder<K, V>()
-  for (const [key, value] of entries) add(checked(key), value)
+  for (const [key, value] of entries) add(owned(key), value)
   return end()
 }
 
 /**
  * Returns the number of entries, without counting them.
  *
+ * @category operations
  * @since 0.7.0
  */
 export const size = <K, V>(self: SortedMap<K, V>): number => treeOf(self).size
@@ -78,6 +100,7 @@ export const size = <K, V>(self: SortedMap<K, V>): number => treeOf(self).size
 /**
  * Returns true if the map has the key.
  *
+ * @category operations
  * @since 0.7.0
  */
 export const has: {
@@ -88,6 +111,7 @@ export const has: {
 /**
  * Returns the value of a key.
  *
+ * @category operations
  * @since 0.7.0
  */
 export const get: {
@@ -102,6 +126,7 @@ export const get: {
 /**
  * Returns a map in which the key has the value. It shares most of its memory with the old map.
  *
+ * @category operations
  * @since 0.7.0
  */
 export const set: {
@@ -109,13 +134,14 @@ export const set: {
   <K, V>(self: SortedMap<K, V>, key: NoInfer<K>, value: NoInfer<V>): SortedMap<K, V>
 } = dual(3, <K, V>(self: SortedMap<K, V>, key: K, value: V) => {
   const tree = treeOf(self).clone()
-  tree.set(checked(key), value)
-  return new SortedTree.Sorted(tree)
+  tree.set(owned(key), value)
+  return new SortedTree.SortedMap(tree)
 })
 
 /**
  * Returns a map without the key, or the same map if it lacks the key.
  *
+ * @category operations
  * @since 0.7.0
  */
 export const remove: {
@@ -123,12 +149,13 @@ export const remove: {
   <K, V>(self: SortedMap<K, V>, key: NoInfer<K>): SortedMap<K, V>
 } = dual(2, <K, V>(self: SortedMap<K, V>, key: K) => {
   const tree = treeOf(self).clone()
-  return tree.delete(checked(key)) ? new SortedTree.Sorted(tree) : self
+  return tree.delete(checked(key)) ? new SortedTree.SortedMap(tree) : self
 })
 
 /**
  * Returns a map with the same keys and other values, for example in the conversion of an upgrade.
  *
+ * @category operations
  * @since 0.7.0
  */
 export const map: {
@@ -143,6 +170,7 @@ export const map: {
 /**
  * The first parts of a key that is a tuple.
  *
+ * @category models
  * @since 0.7.0
  */
 export type FirstParts<K> = K extends readonly [...infer Head, unknown] ? Readonly<Head> | FirstParts<Head> : never
@@ -150,6 +178,7 @@ export type FirstParts<K> = K extends readonly [...infer Head, unknown] ? Readon
 /**
  * Options for `range`. All bounds apply together, so a cursor from a client can't leave its prefix.
  *
+ * @category options
  * @since 0.7.0
  */
 export interface Range<K> {
@@ -175,9 +204,9 @@ interface End {
   readonly isOpen: boolean
 }
 
-const endsOf = (
-  { after, max, min, prefix, reverse }: Range<unknown> | { readonly [P in keyof Range<unknown>]?: unknown }
-) => {
+type AnyRange = Pick<Range<unknown>, "after" | "limit" | "max" | "min" | "reverse"> & { readonly prefix?: unknown }
+
+const endsOf = ({ after, max, min, prefix, reverse }: AnyRange): Record<"starts" | "stops", ReadonlyArray<End>> => {
   const lows: Array<End> = []
   const highs: Array<End> = []
   if (min !== undefined) lows.push({ key: checked(min), isOpen: false })
@@ -195,7 +224,8 @@ const endsOf = (
  * Returns the entries within the bounds, in order. Its time depends on the number of entries that
  * it returns, and hardly on the size of the map.
  *
- * @example
+ * **Example** (Two pages of a search)
+ *
  * ```ts
  * import { SortedMap } from "titan-raft"
  *
@@ -204,12 +234,13 @@ const endsOf = (
  * SortedMap.range(prices, { prefix: "ap", limit: 1, after: page.at(-1)?.[0] }) // [["apricot", 2]]
  * ```
  *
+ * @category operations
  * @since 0.7.0
  */
 export const range: {
   <K>(bounds?: Range<NoInfer<K>>): <V>(self: SortedMap<K, V>) => Array<readonly [K, V]>
   <K, V>(self: SortedMap<K, V>, bounds?: Range<NoInfer<K>>): Array<readonly [K, V]>
-} = dual((args) => isSortedMap(args[0]), <V>(self: SortedMap<unknown, V>, bounds: Range<unknown> = {}) => {
+} = dual((args) => isSortedMap(args[0]), <V>(self: SortedMap<unknown, V>, bounds: AnyRange = {}) => {
   const { limit = Infinity, reverse = false } = bounds
   const { starts, stops } = endsOf(bounds)
   const inOrder = (a: unknown, b: unknown): number => reverse ? compare(b, a) : compare(a, b)
@@ -236,6 +267,7 @@ const fromPairs = <K, V>(pairs: ReadonlyArray<readonly [K, V]>): Effect.Effect<S
 /**
  * The type of the result of `schema`.
  *
+ * @category schemas
  * @since 0.7.0
  */
 export interface SortedMapSchema<K extends Schema.Constraint, V extends Schema.Constraint>
@@ -249,6 +281,19 @@ export interface SortedMapSchema<K extends Schema.Constraint, V extends Schema.C
  * Throws a `TypeError` if the schema of the key has a transformation, because another release of
  * the program could then decode other keys from the same bytes.
  *
+ * **Example** (A state with an index)
+ *
+ * ```ts
+ * import { Schema } from "effect"
+ * import { SortedMap } from "titan-raft"
+ *
+ * export const State = Schema.Struct({
+ *   titles: SortedMap.schema(Schema.Int, Schema.String),
+ *   byEnd: SortedMap.schema(Schema.Tuple([Schema.Date, Schema.Int]), Schema.Null)
+ * })
+ * ```
+ *
+ * @category schemas
  * @since 0.7.0
  */
 export const schema = <
@@ -272,8 +317,9 @@ export const schema = <
           : Effect.fail(new SchemaIssue.InvalidType(ast, input, options))
     },
     {
-      representation: { id: SortedTree.schemaId, payload: null },
+      representation: { id: sortedMapId, payload: null },
       expected: "SortedMap",
+      toEquivalence: ([, isSame]) => (a, b) => SortedTree.areEqual(a, b, isSame),
       toCodec: ([key, value]) =>
         Schema.link<Encoded>()(Schema.Array(Schema.Tuple([key, value])), {
           decode: SchemaGetter.transformEffect(fromPairs<K["Encoded"], V["Encoded"]>),

@@ -12,6 +12,7 @@ import * as Redacted from "effect/Redacted"
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import * as SchemaTransformation from "effect/SchemaTransformation"
+import * as SortedMap from "../../../src/services/SortedMap.ts"
 
 export type AnySchema = Schema.Codec<unknown, unknown>
 
@@ -79,6 +80,7 @@ const containers: ReadonlyArray<(a: Generated, b: Generated) => Generated> = [
   (a) => ({ schema: Schema.Chunk(a.schema), value: () => Chunk.fromIterable(items(a)) }),
   (a) => ({ schema: Schema.ReadonlyMap(Schema.String, a.schema), value: () => new Map(pairs(texts, a)) }),
   (a) => ({ schema: Schema.HashMap(Colliding, a.schema), value: () => HashMap.fromIterable(pairs(colliding, a)) }),
+  (a) => ({ schema: SortedMap.schema(Schema.String, a.schema), value: () => SortedMap.fromIterable(pairs(texts, a)) }),
   (a) => ({ schema: Schema.Option(a.schema), value: () => pick([Option.none(), Option.some(a.value())]) }),
   (a) => ({ schema: Schema.suspend(() => a.schema), value: a.value }),
   (a) => ({ schema: Schema.Redacted(a.schema), value: () => Redacted.make(a.value()) }),
@@ -138,7 +140,7 @@ export const observed = (value: unknown): unknown => {
   if (BigDecimal.isBigDecimal(value)) return ["BigDecimal", value.value, value.scale]
   if (Redacted.isRedacted(value)) return ["Redacted", observed(Redacted.value(value))]
   const isCollection = value instanceof Map || value instanceof Set || HashMap.isHashMap(value) ||
-    HashSet.isHashSet(value) || Chunk.isChunk(value)
+    HashSet.isHashSet(value) || Chunk.isChunk(value) || SortedMap.isSortedMap(value)
   const parts = isCollection
     ? Array.from(value as Iterable<unknown>, observed)
     : Object.entries(value).map(([key, part]) => [key, observed(part)])

@@ -36,6 +36,8 @@ class Comparison {
   missing: string | undefined
   /** The same anywhere. */
   missingAnywhere: string | undefined
+  /** A `SortedMap` in the place of another collection, or the reverse. It also counts as misread. */
+  reordered: string | undefined
   #unionDepth = 0
   readonly #from: SchemaLayout
   readonly #to: SchemaLayout
@@ -110,6 +112,12 @@ class Comparison {
   }
 
   #arrays(written: Sequence, read: Sequence, path: string): void {
+    // The bytes fit, but handlers would see the entries in another order than on the other servers.
+    if (written.isSorted !== read.isSorted) {
+      const kindOf = ({ isSorted }: Sequence): string => isSorted ? "a SortedMap" : "a HashMap or another collection"
+      this.reordered ??= `${path} was ${kindOf(written)} and is ${kindOf(read)}, which has another order`
+      this.misread ??= this.reordered
+    }
     const shapeOf = ({ elements, rest }: Sequence) =>
       JSON.stringify([elements.map((one) => one.isOptional), rest.length])
     if (shapeOf(written) !== shapeOf(read)) {
@@ -169,6 +177,13 @@ export const obstacle = (from: SchemaLayout, to: SchemaLayout, name: string): st
   const comparison = new Comparison(from, to)
   comparison.compare(0, 0, name, false)
   return comparison.misread ?? comparison.missing
+}
+
+/** Returns a place of a state where only one of the schemas has a `SortedMap`. */
+export const reordering = (from: SchemaLayout, to: SchemaLayout): string | undefined => {
+  const comparison = new Comparison(from, to)
+  comparison.compare(0, 0, "state", false)
+  return comparison.reordered
 }
 
 /** Returns the nodes for the results of a `Machine`, by procedure (`Procedures.ts`). */

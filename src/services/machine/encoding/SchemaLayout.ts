@@ -24,9 +24,11 @@ const Node = Schema.Union([
     ),
     rest: Schema.Array(Schema.Struct({ key: Schema.String, node: Index }))
   }),
+  /** `isSorted` marks the pairs of a `SortedMap`. Other layouts lack the field, and keep their text. */
   Schema.TaggedStruct("Array", {
     elements: Schema.Array(Schema.Struct({ isOptional: Schema.Boolean, node: Index })),
-    rest: Schema.Array(Index)
+    rest: Schema.Array(Index),
+    isSorted: Schema.optionalKey(Schema.Boolean)
   }),
   /** `key` distinguishes the members in the encoded bytes. */
   Schema.TaggedStruct("Union", { members: Schema.Array(Schema.Struct({ key: Schema.String, node: Index })) }),
@@ -48,6 +50,9 @@ export type SchemaLayout = typeof SchemaLayout.Type
  * records it, and a server without the wrapper runs the checks itself (`LeaderTrust.ts`).
  */
 export const behindWrapper = "behind a wrapper"
+
+/** Identifies the schema of a `SortedMap`. Outlines of states have it, so it can't change. */
+export const sortedMapId = "titan/SortedMap"
 
 /** Declarations that SchemaBinary encodes natively. */
 const scalars = new Set(["Date", "DateTimeUtc", "DateTimeZoned", "Duration", "BigDecimal", "Uint8Array"])
@@ -202,7 +207,9 @@ class Describer {
     }
     if (id === "Json" || id === "MutableJson") return { _tag: "Leaf", type: "JSON" }
     const link = findLink(ast, ast.typeParameters.map(SchemaAST.toEncoded))
-    return link === undefined ? { _tag: "Leaf", type: id } : this.#node(resolved(SchemaAST.toEncoded(link.to)))
+    if (link === undefined) return { _tag: "Leaf", type: id }
+    const node = this.#node(resolved(SchemaAST.toEncoded(link.to)))
+    return id === sortedMapId && node._tag === "Array" ? { ...node, isSorted: true } : node
   }
 }
 

@@ -44,6 +44,12 @@ export const checked = <K>(key: K): K => {
   throw new TypeError(noKey)
 }
 
+const copyOf = (key: unknown): unknown =>
+  typeof key !== "object" ? key : Array.isArray(key) ? key.map(copyOf) : key instanceof Date ? new Date(key) : key
+
+/** Checks and copies a key, because a loop may go on to change the `Date` that it has just stored. */
+export const owned = <K>(key: K): K => copyOf(checked(key)) as K
+
 const compareTuples = (a: ReadonlyArray<unknown>, b: ReadonlyArray<unknown>): number => {
   for (let i = 0; i < a.length && i < b.length; i++) {
     const order = compare(a[i], b[i])

@@ -17,9 +17,6 @@ export type Tree<K, V> = InstanceType<typeof BTree<K, V>>
 
 const TypeId = "~titan/SortedMap"
 
-/** Identifies the schema. Data directories and peers record it. */
-export const schemaId = "titan/SortedMap"
-
 const treeKey = Symbol.for("titan/SortedMap/tree")
 
 /**
@@ -33,7 +30,8 @@ const shownEntries: PropertyDescriptor = {
   }
 }
 
-export class Sorted<K, V> extends Inspectable.Class {
+/** Error messages show the name of the class. */
+export class SortedMap<K, V> extends Inspectable.Class {
   readonly #tree: Tree<K, V>
 
   constructor(tree: Tree<K, V>) {
@@ -42,9 +40,9 @@ export class Sorted<K, V> extends Inspectable.Class {
     Object.defineProperty(this, "entries", shownEntries)
   }
 
-  /** Also works for a map from another copy of this module, such as the bundle of the promise form. */
+  /** Also works for a map from another copy of this module. */
   static treeOf<K, V>(map: Iterable<readonly [K, V]>): Tree<K, V> {
-    return (map as Sorted<K, V>)[treeKey]
+    return (map as SortedMap<K, V>)[treeKey]
   }
 
   get [treeKey](): Tree<K, V> {
@@ -60,13 +58,7 @@ export class Sorted<K, V> extends Inspectable.Class {
   }
 
   [Equal.symbol](that: unknown): boolean {
-    if (!isSorted(that) || that[treeKey].size !== this.#tree.size) return false
-    const others = that[treeKey].entries()
-    for (const [key, value] of this) {
-      const other = others.next()
-      if (other.done || compare(key, other.value[0]) !== 0 || !Equal.equals(value, other.value[1])) return false
-    }
-    return true
+    return isSorted(that) && areEqual<unknown, unknown>(this, that, Equal.equals)
   }
 
   /** The hash of a value may differ between processes, so it is left out. */
@@ -83,14 +75,27 @@ export class Sorted<K, V> extends Inspectable.Class {
   }
 }
 
-export const isSorted = (value: unknown): value is Sorted<unknown, unknown> => Predicate.hasProperty(value, TypeId)
+export const isSorted = (value: unknown): value is SortedMap<unknown, unknown> => Predicate.hasProperty(value, TypeId)
+
+export const areEqual = <K, V>(
+  a: Iterable<readonly [K, V]>,
+  b: Iterable<readonly [K, V]>,
+  isSame: (a: V, b: V) => boolean
+): boolean => {
+  const others = b[Symbol.iterator]()
+  for (const [key, value] of a) {
+    const other = others.next()
+    if (other.done || compare(key, other.value[0]) !== 0 || !isSame(value, other.value[1])) return false
+  }
+  return others.next().done === true
+}
 
 export interface Builder<K, V> {
   /** Takes only a checked key. */
   readonly add: (key: K, value: V) => void
   /** For decoding, which must not drop an entry. Returns the problem with an invalid or repeated key. */
   readonly addNew: (key: K, value: V) => string | undefined
-  readonly end: () => Sorted<K, V>
+  readonly end: () => SortedMap<K, V>
 }
 
 export const builder = <K, V>(): Builder<K, V> => {
@@ -98,6 +103,15 @@ export const builder = <K, V>(): Builder<K, V> => {
   return {
     add: (key, value) => void tree.set(key, value),
     addNew: (key, value) => !isKey(key) ? noKey : tree.set(key, value) ? undefined : "a SortedMap has a key twice",
-    end: () => new Sorted(tree)
+    end: () => new SortedMap(tree)
   }
 }
+
+/**
+ * Returns the problem with a key that a handler has modified after reading it from the map. Such a
+ * map must reach no snapshot, which would restore another order, or be unreadable.
+ */
+export const disorderAt = (key: unknown, previous: unknown): string | undefined =>
+  isKey(key) && (previous === undefined || compare(previous, key) < 0)
+    ? undefined
+    : "a key of a SortedMap was modified; copy a Date or a tuple before you change it"

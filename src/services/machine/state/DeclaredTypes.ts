@@ -12,7 +12,7 @@ import * as Option from "effect/Option"
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import * as SchemaAST from "effect/SchemaAST"
-import { findRepresentation } from "../encoding/SchemaLayout.ts"
+import { findRepresentation, sortedMapId } from "../encoding/SchemaLayout.ts"
 import { codec } from "../encoding/ValueCodec.ts"
 import * as SortedTree from "../sorted/SortedTree.ts"
 import {
@@ -47,6 +47,8 @@ interface Collection {
   readonly begin: () => Builder
   /** Only for collections whose order follows the hashes of their keys. */
   readonly keyOf?: (item: unknown) => unknown
+  /** Returns the reason why an item can't follow the previous one in a snapshot. */
+  readonly disorderAt?: (item: unknown, previous: unknown) => string | undefined
 }
 
 type Pair = readonly [unknown, unknown]
@@ -82,8 +84,9 @@ const collections: Readonly<Record<string, Collection>> = {
       return { add: ([key, value]: Pair) => HashMap.set(map, key, value), end: () => HashMap.endMutation(map) }
     }
   },
-  [SortedTree.schemaId]: {
+  [sortedMapId]: {
     is: SortedTree.isSorted,
+    disorderAt: (item, previous) => SortedTree.disorderAt((item as Pair)[0], (previous as Pair | undefined)?.[0]),
     begin: () => {
       const { addNew, end } = SortedTree.builder()
       const add = ([key, value]: Pair): Refusal | undefined => {
@@ -164,7 +167,12 @@ const collection = (compiler: Compiler, ast: SchemaAST.Declaration, type: string
     const builder = to.begin()
     const order = keyOf && new HashOrder()
     let i = 0
+    let previous: unknown
     for (const item of value as Iterable<unknown>) {
+      const disorder = from.disorderAt?.(item, previous)
+      // After a refusal, the map would be stored without its schema, which can't help here.
+      if (disorder !== undefined) throw new Error(disorder)
+      previous = item
       let result: unknown
       // A task for each entry of a map would cost more than its key and its value.
       if (entry !== undefined && Array.isArray(item) && item.length === 2) {
