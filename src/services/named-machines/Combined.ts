@@ -186,6 +186,7 @@ const describe = (parts: Parts): NamedMachines => ({
       if (NamedRequests.isOpening(command)) {
         const opening = NamedRequests.decodeOpening(command)
         requireOpening(parts, opening, index)
+        parts.get(opening.name)?.requireSameOrder(opened.get(opening.name), opening)
         opened.set(opening.name, openedBy(opened.get(opening.name), opening, index))
       }
       const part = NamedRequests.find(parts, command)

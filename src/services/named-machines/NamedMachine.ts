@@ -16,6 +16,7 @@ import { owning } from "../machine/decorators/OwnedResults.ts"
 import { adopted } from "../machine/decorators/WrappedMachine.ts"
 import * as NamedRequests from "../machine/encoding/NamedRequests.ts"
 import * as Reply from "../machine/encoding/Reply.ts"
+import { reordering } from "../machine/encoding/SchemaChanges.ts"
 import type { SchemaLayout } from "../machine/encoding/SchemaLayout.ts"
 import * as SchemaNotes from "../machine/encoding/SchemaNotes.ts"
 import * as VersionEntries from "../machine/encoding/VersionEntries.ts"
@@ -47,6 +48,9 @@ export const openedBy = (
 
 const writersOf = (form: SchemaLayout | undefined, version = 1): Opened["writers"] =>
   form === undefined ? [] : [{ from: 0, form, isAlone: true, ...SchemaNotes.ofVersion(version) }]
+
+const isFirstOpening = (before: Opened | undefined, version: number): boolean =>
+  before === undefined || (before.writers[0]?.version ?? 1) !== version
 
 /**
  * Returns the commands of one machine. Earlier versions of Titan declared no schema for a wrapped
@@ -139,6 +143,7 @@ export class NamedMachine implements Hosted {
           name: this.name,
           level: level(),
           command,
+          ...this.#firstState,
           ...SchemaNotes.ofVersion(this.#version)
         }),
       decode: (bytes) => {
@@ -147,6 +152,11 @@ export class NamedMachine implements Hosted {
         return opening?.name === this.name && (opening.version ?? 1) === this.#version ? opening.command : undefined
       }
     }
+  }
+
+  get #firstState(): Pick<NamedRequests.Opening, "state"> {
+    const state = isFirstOpening(this.#opened, this.#version) ? this.#running?.state : undefined
+    return state === undefined ? {} : { state }
   }
 
   /** A format without schemas can't show the parts that a command uses. */
@@ -217,6 +227,25 @@ export class NamedMachine implements Hosted {
     if (opened.level !== before?.level) this.#tellLevel(opened)
   }
 
+  /**
+   * Throws a `StorageError` if handlers would replay the log with a collection in another order.
+   * Only a snapshot has the latest schema of the state, so until then the opening stands in for it.
+   */
+  requireSameOrder(before: Opened | undefined, { state, version = 1 }: NamedRequests.Opening): void {
+    const own = isFirstOpening(before, version) ? this.#reader?.formatOf(version)?.state : undefined
+    if (own === undefined) return
+    const change = state && reordering(state, own)
+    if (change !== undefined) {
+      throw refused(`this program's schema of the state of ${this.name} does not fit the log: ${change}`, keepState)
+    }
+    if (state !== undefined || !own.nodes.some((node) => node._tag === "Array" && node.isSorted)) return
+    throw refused(
+      `the state of ${this.name} has gained a SortedMap, and the log doesn't show whether it replaces a HashMap`,
+      "Declare the change with upgrade. If the map is a new field, you can instead start the version that last ran "
+        + "here, and take a snapshot first (titan snapshot take)"
+    )
+  }
+
   /** Returns the opening that is due, given the members' levels and the one that commands need. */
   due(levels: () => ReadonlyArray<number | undefined>, demanded = 0): NamedRequests.Opening | undefined {
     const opened = this.#opened
@@ -230,6 +259,7 @@ export class NamedMachine implements Hosted {
       name: this.name,
       level,
       ...(this.#running && { command: this.#declarable(this.#running.command, this.#declared) }),
+      ...this.#firstState,
       ...SchemaNotes.ofVersion(this.#version),
       ...(initial === undefined ? {} : { initial })
     }

@@ -24,7 +24,9 @@ const Opening = Schema.Struct({
   level: Schema.Int,
   /** The schema of the commands that follow, if the machine has one. */
   command: Schema.optionalKey(SchemaLayout),
-  /** The version of the machine that has this schema. */
+  /** The schema of the state, in the first opening of each version. Titan before 0.7.0 ignores it. */
+  state: Schema.optionalKey(SchemaLayout),
+  /** The version of the machine that has these schemas. */
   version: Version,
   /** The state before the first command, if the leader's program can encode it. */
   initial: Schema.optionalKey(Schema.Uint8ArrayFromBase64)
