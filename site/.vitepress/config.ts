@@ -113,6 +113,7 @@ export default defineConfig({
       group("Reference", [
         ["State machines", "/reference/state-machines"],
         ["Changes of machines", "/reference/machine-changes"],
+        ["Sorted maps", "/reference/sorted-map"],
         ["Test clusters", "/reference/test-clusters"],
         ["Settings", "/reference/settings"],
         ["Rules of commands", "/reference/cli"],
