@@ -93,7 +93,8 @@ describe("package.json", () => {
     const packagesOf = (name: string): ReadonlyArray<string> => {
       const target = manifest.exports[`./${name}`]
       const file = typeof target === "object" ? target["default"] : undefined
-      return [...loadedBy(join(root, file ?? name))].filter((path) => !/^(?:\/|effect\/)/.test(path))
+      // Snapshots of machines need `sorted-btree`, which is plain JavaScript without imports.
+      return [...loadedBy(join(root, file ?? name))].filter((path) => !/^(?:\/|effect\/|sorted-btree$)/.test(path))
     }
     assert.include(packagesOf("StorageFile"), "node:fs")
     assert.deepStrictEqual([...core, ...services, ...client].flatMap(packagesOf), [])

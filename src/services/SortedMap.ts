@@ -8,18 +8,15 @@
  * @since 0.7.0
  */
 import type * as DateTime from "effect/DateTime"
-import * as Effect from "effect/Effect"
 import type * as Equal from "effect/Equal"
 import { dual } from "effect/Function"
 import type * as Inspectable from "effect/Inspectable"
 import * as Option from "effect/Option"
 import type * as Pipeable from "effect/Pipeable"
-import * as Schema from "effect/Schema"
-import * as SchemaGetter from "effect/SchemaGetter"
-import * as SchemaIssue from "effect/SchemaIssue"
-import * as SchemaParser from "effect/SchemaParser"
-import { hasTransformation, sortedMapId } from "./machine/encoding/SchemaLayout.ts"
+import type * as Schema from "effect/Schema"
+import { hasTransformation } from "./machine/encoding/SchemaLayout.ts"
 import { checked, compare, endOfText, endOfTuple, owned } from "./machine/sorted/KeyOrder.ts"
+import * as SortedSchema from "./machine/sorted/SortedSchema.ts"
 import * as SortedTree from "./machine/sorted/SortedTree.ts"
 
 /**
@@ -182,13 +179,13 @@ export type FirstParts<K> = K extends readonly [...infer Head, unknown] ? Readon
  * @since 0.7.0
  */
 export interface Range<K> {
-  /** The beginning of a text, or the first parts of a tuple. Each of those parts must match in full. */
+  /** The beginning of a text, or the first parts of a tuple, each of which must match in full. */
   readonly prefix?:
     | (K extends string ? string : K extends ReadonlyArray<unknown> ? K | FirstParts<K> : never)
     | undefined
   /** The lowest key, inclusive. */
   readonly min?: K | FirstParts<K> | undefined
-  /** The highest key, inclusive. The first parts of a tuple include all keys that begin with them. */
+  /** The highest key, inclusive. The first parts of a tuple include all keys that begin so. */
   readonly max?: K | FirstParts<K> | undefined
   /** The last key of the previous page, in either direction. The map needn't have it any more. */
   readonly after?: K | undefined
@@ -255,15 +252,6 @@ export const range: {
   return found
 })
 
-const fromPairs = <K, V>(pairs: ReadonlyArray<readonly [K, V]>): Effect.Effect<SortedMap<K, V>, SchemaIssue.Issue> => {
-  const { addNew, end } = SortedTree.builder<K, V>()
-  for (const [key, value] of pairs) {
-    const message = addNew(key, value)
-    if (message !== undefined) return Effect.fail(new SchemaIssue.InvalidValue({ message }))
-  }
-  return Effect.succeed(end())
-}
-
 /**
  * The type of the result of `schema`.
  *
@@ -306,25 +294,5 @@ export const schema = <
         + "Use a schema without one, such as Schema.Date instead of Schema.DateFromMillis"
     )
   }
-  type Encoded = SortedMap<K["Encoded"], V["Encoded"]>
-  return Schema.declareConstructor<SortedMap<K["Type"], V["Type"]>, Encoded>()(
-    [key, value],
-    ([key, value]) => {
-      const decode = SchemaParser.decodeUnknownEffect(Schema.Array(Schema.Tuple([key, value])))
-      return (input, ast, options) =>
-        isSortedMap(input)
-          ? Effect.flatMapEager(decode([...input], options), fromPairs<K["Type"], V["Type"]>)
-          : Effect.fail(new SchemaIssue.InvalidType(ast, input, options))
-    },
-    {
-      representation: { id: sortedMapId, payload: null },
-      expected: "SortedMap",
-      toEquivalence: ([, isSame]) => (a, b) => SortedTree.areEqual(a, b, isSame),
-      toCodec: ([key, value]) =>
-        Schema.link<Encoded>()(Schema.Array(Schema.Tuple([key, value])), {
-          decode: SchemaGetter.transformEffect(fromPairs<K["Encoded"], V["Encoded"]>),
-          encode: SchemaGetter.transform((map) => [...map])
-        })
-    }
-  )
+  return SortedSchema.make(key, value)
 }

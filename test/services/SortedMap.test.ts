@@ -177,7 +177,8 @@ describe.each([["text", texts], ["tuples", tuples]] as const)("a map with keys o
           assert.strictEqual(SortedMap.size(map), model.length)
           if (step % 300 === 0) earlier.push([map, model])
           if (step % 5 !== 0) continue
-          const [prefix, min, max, after] = [maybe(bound), maybe(bound), maybe(bound), maybe(() => keys.key(below))]
+          const [prefix, min, max] = Array.from({ length: 3 }, () => maybe(bound))
+          const after = maybe(() => keys.key(below))
           const [start, low, high, cursor] = [prefix, min, max, after].map((one) =>
             one === undefined ? one : keys.text(one)
           )

@@ -24,7 +24,7 @@ const Opening = Schema.Struct({
   level: Schema.Int,
   /** The schema of the commands that follow, if the machine has one. */
   command: Schema.optionalKey(SchemaLayout),
-  /** The schema of the state, in the first opening of each version. Titan before 0.7.0 ignores it. */
+  /** The schema of the state, in the first opening of each version. Titan 0.6.0 ignores it. */
   state: Schema.optionalKey(SchemaLayout),
   /** The version of the machine that has these schemas. */
   version: Version,

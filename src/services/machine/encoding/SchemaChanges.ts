@@ -36,7 +36,7 @@ class Comparison {
   missing: string | undefined
   /** The same anywhere. */
   missingAnywhere: string | undefined
-  /** A `SortedMap` in the place of another collection, or the reverse. It also counts as misread. */
+  /** A `SortedMap` in the place of another collection, or the reverse. It is also misread. */
   reordered: string | undefined
   #unionDepth = 0
   readonly #from: SchemaLayout

@@ -24,7 +24,7 @@ const Node = Schema.Union([
     ),
     rest: Schema.Array(Schema.Struct({ key: Schema.String, node: Index }))
   }),
-  /** `isSorted` marks the pairs of a `SortedMap`. Other layouts lack the field, and keep their text. */
+  /** `isSorted` marks the pairs of a `SortedMap`. Other layouts lack it, and keep their text. */
   Schema.TaggedStruct("Array", {
     elements: Schema.Array(Schema.Struct({ isOptional: Schema.Boolean, node: Index })),
     rest: Schema.Array(Index),

@@ -1,5 +1,5 @@
 /**
- * The order of the keys of a `SortedMap`. Handlers see it, so servers that disagree about it compute
+ * The order of the keys of a `SortedMap`. Handlers see it, so servers that disagree on it compute
  * different states from one log. It must never change.
  */
 import * as DateTime from "effect/DateTime"
@@ -47,7 +47,7 @@ export const checked = <K>(key: K): K => {
 const copyOf = (key: unknown): unknown =>
   typeof key !== "object" ? key : Array.isArray(key) ? key.map(copyOf) : key instanceof Date ? new Date(key) : key
 
-/** Checks and copies a key, because a loop may go on to change the `Date` that it has just stored. */
+/** Checks and copies a key, because a loop may go on to change a `Date` that it has stored. */
 export const owned = <K>(key: K): K => copyOf(checked(key)) as K
 
 const compareTuples = (a: ReadonlyArray<unknown>, b: ReadonlyArray<unknown>): number => {

@@ -93,7 +93,7 @@ export const areEqual = <K, V>(
 export interface Builder<K, V> {
   /** Takes only a checked key. */
   readonly add: (key: K, value: V) => void
-  /** For decoding, which must not drop an entry. Returns the problem with an invalid or repeated key. */
+  /** Returns the problem with an invalid or repeated key, because decoding must drop no entry. */
   readonly addNew: (key: K, value: V) => string | undefined
   readonly end: () => SortedMap<K, V>
 }

@@ -5,9 +5,9 @@
 import * as Redacted from "effect/Redacted"
 import * as Schema from "effect/Schema"
 import * as SchemaAST from "effect/SchemaAST"
-import * as SortedMap from "../../SortedMap.ts"
 import { allParts } from "../encoding/SchemaLayout.ts"
 import { isPlain } from "../json/JsonDraft.ts"
+import * as SortedSchema from "../sorted/SortedSchema.ts"
 import { absent, atOnce, chain, type Compiler, type Convert, expected, inSlices, Refusal, Task } from "./Conversion.ts"
 import * as SchemaCompiler from "./SchemaCompiler.ts"
 import * as Times from "./Times.ts"
@@ -35,7 +35,7 @@ const standardKinds = (): Readonly<Record<string, Schema.Constraint>> => ({
   DateTimeUtc: Schema.DateTimeUtc,
   DateTimeZoned: Schema.DateTimeZoned,
   URL: Schema.URL,
-  SortedMap: SortedMap.schema(Schema.Any, Unknown)
+  SortedMap: SortedSchema.make(Schema.Any, Unknown)
 })
 
 /** True for `Schema.Class` and its relatives, whose only parameter is also their encoded side. */
