@@ -119,8 +119,9 @@ export interface KnownDisks {
   /** The first disk that was seen for each other member. */
   readonly disks: ReadonlyMap<NodeId, DiskId>
   /**
-   * For members that were added, possibly including this server: the log index before which no disk
-   * of that id counts. If a storage drops this field, its server learns it again from the others.
+   * For each id that was added to the cluster, possibly this server's: a log index. A disk that had
+   * the id before that index belongs to a former member, and is no longer accepted. If a storage
+   * drops this field, its server learns it again from the others.
    *
    * @since 0.7.0
    */

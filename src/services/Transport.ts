@@ -234,11 +234,11 @@ export class Transport extends Context.Service<Transport, {
   readonly refuseDisk?: (id: NodeId) => Effect.Effect<void>
   /** Called before the first `reconfigure`, with a function that reads the node's state. */
   readonly useView?: (view: () => NodeView) => void
-  /** Returns the members with which the last call ended in a refusal, by either side. */
+  /** Returns the members whose latest connection attempt was refused, by them or by this server. */
   readonly refusedPeers?: () => ReadonlyArray<NodeId>
   /**
-   * Returns a server that has proved that the cluster has removed this one, whose own log still
-   * lists it as a member.
+   * If the cluster has removed this server but its own log doesn't show that yet, returns the
+   * server that has reported the removal.
    */
   readonly removedBy?: () => NodeId | undefined
   /** Returns whether `Begins` is still to come. Absent if it never comes. */

@@ -41,7 +41,8 @@ export const adapt = (given: Service): NodeMachine => {
   return {
     ...machine,
     applyNow: Eager.of(given, "apply"),
-    // Only the watches of a prompt query share a sweep.
+    // Keep the mark of a `query` that answers without a fiber (`PromptQueries.ts`). Without it,
+    // each watch would run the query on its own, instead of sharing the answer.
     query: PromptQueries.like(given.query, machine.query),
     ...Reception.make(given),
     hasReplies: (machine.format ?? machine.machines) !== undefined,

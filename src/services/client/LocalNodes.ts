@@ -1,4 +1,7 @@
-/** Lets work run beside the nodes that share a process with a client. */
+/**
+ * Lets a program start work on each node in its own process, such as a consumer of events. A server
+ * has one such node, and a test cluster has several.
+ */
 import * as Effect from "effect/Effect"
 import type { RaftNode } from "../node/NodeService.ts"
 
@@ -7,7 +10,10 @@ export type OnEachNode = <R>(
   work: (node: RaftNode["Service"]) => Effect.Effect<never, never, R>
 ) => Effect.Effect<never, never, R>
 
-/** A member, so that a copy of the client keeps it. A program may load two copies of Titan. */
+/**
+ * The property of a client that holds its `OnEachNode`. A property survives `{ ...client }`, and a
+ * registered symbol works even if a program loads two copies of Titan.
+ */
 const key = Symbol.for("titan/client/OnEachNode")
 
 export const attach = <C extends object>(client: C, onEachNode: OnEachNode): C =>

@@ -7,15 +7,16 @@ import type { Route } from "./ClientRoute.ts"
 import type { Connection } from "./Connection.ts"
 
 /**
- * Options for a query whose answer depends on nothing but the replicated state. A client recognizes
- * this very object. Other targets, and copies, read from the leader as usual.
+ * Pass this as the options of a read whose answer depends only on the replicated state, so that any
+ * server may answer it. A client recognizes the object by its identity. With a copy, or with
+ * another target, the read goes to the leader as usual.
  */
 export const anywhere: {} = Object.freeze({})
 
 export interface OwnServer {
   readonly url: string
   readonly connection: Connection
-  /** Returns false if a read would have to wait there. Safety does not depend on it. */
+  /** Returns false if this server is behind, so that a read would wait. It is only a hint. */
   readonly isCurrent: () => boolean
 }
 
@@ -23,11 +24,14 @@ export const OwnServer = Context.Reference<OwnServer | undefined>("titan/client/
   defaultValue: () => undefined
 })
 
-/** After a failure, the own server is avoided so long, because each attempt may delay its reads. */
+/**
+ * After the own server has failed a read, reads go to the leader for this long. Each further
+ * attempt could delay them again.
+ */
 const avoidedMs = 5000
 
 interface NearbyRoute extends Route {
-  /** Returns false if the own server should only name the leader. */
+  /** Returns false while the own server is behind, or has recently failed a read. */
   readonly isOwnUsable: () => boolean
 }
 
@@ -41,7 +45,7 @@ export const ownFirst = ({ isCurrent, url: own }: OwnServer, leader: Route, now:
     isAnyServer: false,
     next: (tried) => !tried.has(own) && isOwnUsable() ? own : leader.next(tried),
     onAnswer: (url) => {
-      // The own server answers without leading.
+      // An answer from the own server doesn't show that it leads, so don't remember it as leader.
       if (url !== own) leader.onAnswer(url)
     },
     onFailure: (url, failure) => {

@@ -1,7 +1,8 @@
 /**
- * The marks by which Titan recognizes its own functions. A program may replace any function of a
- * service, as in `{ ...machine, apply }`, and the replacement has no marks. No type shows a mark,
- * so add no further one.
+ * Marks are hidden properties by which Titan recognizes its own functions, and then takes a faster
+ * or a better checked path. A program may replace any function of a service, as in
+ * `{ ...machine, apply }`. The replacement has no marks, so it is called in the ordinary way. No
+ * type shows a mark, which makes them easy to overlook, so don't add further ones.
  */
 
 interface Mark {
@@ -20,27 +21,33 @@ const registered = (name: string): Mark => {
   }
 }
 
-/** Passes requests on unchanged. A program's function may pack them, and expects no envelope. */
+/**
+ * Marks a function that passes requests on unchanged, and so may get one in an envelope
+ * (`Envelope.ts`). A program's own function may transform the bytes, and must not get one.
+ */
 export const passesRequests: Mark = registered("titan/passesRequests")
 
-/** The `query` of a typed machine. A program's replacement may use other layouts. */
+/** Marks the `query` of a typed machine, whose answers are known to follow its schemas. */
 export const answersBySchemas: Mark = registered("titan/answersBySchemas")
 
-/** The machine that a member belongs to, or those that a probe has reached (`InnerMachine.ts`). */
+/**
+ * On a machine's function, this holds the machine. On the test query of `InnerMachine.ts`, it holds
+ * the set of machines that the query has reached.
+ */
 export const owner: Mark = registered("titan/InnerMachine")
 
-/** The form of a function that needs no fiber (`Eager.ts`). */
+/** Holds a variant of the function that runs without a fiber (`Eager.ts`). */
 export const eagerForm: Mark = new WeakMap()
 
-/** The form of a `query` that needs no fiber (`PromptQueries.ts`). */
+/** Holds a variant of a `query` that answers without a fiber (`PromptQueries.ts`). */
 export const promptForm: Mark = new WeakMap()
 
-/** The form of a node's function that takes a request apart from its envelope (`Envelope.ts`). */
+/** Holds a variant that takes the envelope and the request as two arguments (`Envelope.ts`). */
 export const apartForm: Mark = new WeakMap()
 
 /**
- * Gives `outer`, which changes no bytes, marks of `inner`. The default leaves out the forms,
- * because their callers would skip `outer`.
+ * Copies marks from `inner` to its wrapper `outer`, which must change no bytes. By default it
+ * leaves out the faster variants, because a caller would run those and bypass `outer`.
  */
 export const copy = <F extends object>(
   inner: object,

@@ -10,5 +10,8 @@ export const withoutOutcome = (message: string, outcome: keyof typeof prefixes =
 export const replaceOutcome = (message: string, prefix: string): string =>
   message.startsWith(prefixes["not-applied"]) ? prefix + withoutOutcome(message) : message
 
-/** The advice after an unknown outcome. A read proves nothing, because the write may follow it. */
+/**
+ * The advice after an unknown outcome. It doesn't suggest checking with a read, because the write
+ * may still be applied after that read.
+ */
 export const safeRepeat = "repeat it only if it has an idempotency key, a condition or a unique id"

@@ -15,7 +15,9 @@ export const phrases = {
 export const peerReason = (message: string): "SameClusterId" | undefined =>
   message.includes(phrases.sameClusterId) ? "SameClusterId" : undefined
 
-/** Never change this phrase either, because a status has only the text of a refusal. */
+/**
+ * Never change this phrase. A status has only a refusal's text, so other versions search for it.
+ */
 export const stillJoining = "is still joining its cluster"
 
 /** Returns true if a peer's refusal ends by itself, because the peer has only just joined. */

@@ -22,10 +22,16 @@ export const unreadBytesMax: number = defaultOf("unreadEventBytes")
 /** Each event counts for so many further bytes, because it takes memory besides its own. */
 export const eventOverheadBytes = 100
 
-/** The most digits of a bigint or a `BigDecimal` in a new request to a `Machine`, at every door. */
+/**
+ * The most digits of a bigint or a `BigDecimal` in a new request to a `Machine`, whether it arrives
+ * as bytes or as JSON. Longer numbers would stall the server (`LongNumbers.ts`).
+ */
 export const payloadDigitsMax = 1000
 
-/** The same for other typed machines, which have no JSON route and may hold the keys of RSA. */
+/**
+ * The same limit for the other typed machines. It is higher, because they take no JSON requests,
+ * and their commands may contain RSA keys.
+ */
 export const requestDigitsMax = 5000
 
 /** The most bytes of an initial state. It becomes a part of the command that opens the machine. */

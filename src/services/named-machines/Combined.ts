@@ -75,10 +75,15 @@ interface Share {
   readonly positions: Array<number>
 }
 
-/** Sorts the commands of a batch by their machines, and collects the results in order. */
+/**
+ * Splits a batch of commands into one *share* for each machine, and collects the results in order.
+ */
 class Shares {
   readonly results: Array<Uint8Array>
-  /** The machine whose share contains commands for the store. They follow the store's own share. */
+  /**
+   * The machine whose share also sends commands to the store. It is applied last, so that these
+   * follow the store's own commands.
+   */
   joined: string | undefined
   readonly #all = new Map<string | undefined, Share>()
 
@@ -93,7 +98,10 @@ class Shares {
     share.positions.push(position)
   }
 
-  /** The machines are otherwise independent, so each applies its share at once. Eager. */
+  /**
+   * Applies each machine's share in one call. The order between machines doesn't matter, except for
+   * `joined`. It may begin its work before the returned effect runs (`Eager.ts`).
+   */
   apply(store: Machine, parts: Parts): Effect.Effect<void> {
     const { joined, results } = this
     const ordered = [...this.#all].toSorted(([a], [b]) => Number(a === joined) - Number(b === joined))

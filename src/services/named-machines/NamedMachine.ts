@@ -89,11 +89,15 @@ export class NamedMachine implements Hosted {
   readonly #reader: CommandGuard.Reader | undefined
   readonly #beforeApply: Check | undefined
   #opened: Opened | undefined
-  /** The version for which the latest opening has the schema that this program would declare. */
+  /**
+   * The version for which the log has declared this program's schema, if it has. That happens in an
+   * *opening*, the entry by which a leader creates a machine or states its schema anew.
+   */
   #declaredVersion: number | undefined
   /**
-   * Commands without a declared schema must decode up to here. If leaders can't check commands,
-   * this is the end of the log at the start, because a client's mistake must not stop a server.
+   * Up to this index, a command without a declared schema must decode, or the server stops. If a
+   * wrapper keeps leaders from checking commands, it is only the end of the log at the start.
+   * Otherwise a client's malformed command could stop the server.
    */
   #assumedIndex: LogIndex
   #snapshotBytes = 0
@@ -159,7 +163,10 @@ export class NamedMachine implements Hosted {
     return state === undefined ? {} : { state }
   }
 
-  /** A format without schemas can't show the parts that a command uses. */
+  /**
+   * Returns the layout that this program would declare. Without schemas, the leader can't tell
+   * which fields a command uses, so it always declares its whole layout.
+   */
   #declarable(own: SchemaLayout, declared: SchemaLayout | undefined): SchemaLayout {
     return this.machine.nodeHooks?.versionSchemas === undefined ? own : declarable(own, declared)
   }
@@ -282,7 +289,10 @@ export class NamedMachine implements Hosted {
     return reader.problem(command, writers, isTrusted)
   }
 
-  /** Does the same where the bytes alone don't tell, given all commands after the present state. */
+  /**
+   * Checks stored commands for a machine with a wrapper, where the bytes in the log don't show what
+   * the inner machine gets (`Rehearsal.ts`). Pass all commands after the present state.
+   */
   rehearse(commands: ReadonlyArray<Committed>): Effect.Effect<string | undefined> {
     if (this.#reader === undefined || this.#reader.checks.seesClientBytes) return Effect.undefined
     this.#assumedIndex = commands.at(-1)?.index ?? 0
@@ -297,7 +307,9 @@ export class NamedMachine implements Hosted {
   /** See `StartupCheck.Schemas.refusalOf`. */
   refusalOf(command: Uint8Array): Uint8Array | undefined {
     if (this.#format === undefined || this.#format.isReadable(command)) return undefined
-    // The opening that a command waits for may get before it, and no server would check it then.
+    // A command that waits for an opening is usually not refused here. But refuse one that fails
+    // the checks: once it follows the opening in the log, servers trust that the leader has checked
+    // it.
     const failsChecks = (): boolean => this.#running?.lenient?.reread(command) !== undefined
     return this.isReadyFor(this.levelFor(command)) || failsChecks() ? Reply.unreadable : undefined
   }

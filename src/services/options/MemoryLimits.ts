@@ -31,7 +31,10 @@ const readText = (path: string): string => {
   }
 }
 
-/** Node reports the lower of a control group's limits, but only the hard one ends a process. */
+/**
+ * Returns the container's hard limit of memory. Node reports the lower of the soft and the hard
+ * limit of a control group, but only the hard one kills the process.
+ */
 export const hardLimit = (reported: number, read: (path: string) => string = readText): number => {
   const groups = read("/proc/self/cgroup")
   const v1 = /^\d+:memory:(.*)$/m.exec(groups)?.[1]

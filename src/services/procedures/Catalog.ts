@@ -1,4 +1,4 @@
-/** Shows a server the procedures of a `Machine`, so that it can take calls as JSON. */
+/** Lists the procedures of a `Machine` for its server, which needs them for calls over HTTP. */
 import type { Role } from "../errors/RaftErrors.ts"
 import type { VersionSchema } from "../machine/interface/VersionSchemas.ts"
 import type { Procedure } from "./Procedures.ts"

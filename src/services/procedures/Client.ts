@@ -94,7 +94,10 @@ const methods = <A>(
 
 type Call = Effect.Effect<unknown, unknown>
 
-/** Looks for a handler only after a refusal, so that other commands pay nothing. */
+/**
+ * Sends a command. Only after a refusal does it check whether the caller is a consumer's handler,
+ * which repeats refused commands, so that other calls don't pay for that check.
+ */
 const proposing =
   (propose: Untyped["propose"], ofHandler: () => Untyped) => (command: AnyRequest, outcomes: Outcomes) =>
     Effect.matchEffect(propose(command), {
@@ -140,8 +143,9 @@ interface Owner {
 }
 
 /**
- * Annotates a procedure with its machine. Effect finds a handler by the tag alone, so one handler
- * gets the calls of all machines that share the tag.
+ * Annotates a procedure with its machine. Effect finds an RPC handler by the tag alone. If two
+ * machines have a procedure of the same name, one handler gets the calls of both, and needs this
+ * annotation to pass each to the right machine.
  */
 const Owner = Context.Service<Owner>("titan/MachineOfRpc")
 
@@ -151,7 +155,8 @@ const handlerOf =
     const owner = options?.rpc && Context.getOrUndefined(options.rpc.annotations, Owner)
     if (owner === undefined || owner.client.key === self.client.key) return call(own)
     return Effect.contextWith((context: Context.Context<never>) => {
-      // The handlers of one version may serve the protocol of another.
+      // Use the client of the procedure's own machine. If the context has none, this handler's
+      // client will do for another version of the same machine.
       const client = Context.getOrUndefined(context, owner.client) ?? (owner.name === self.name ? own : undefined)
       if (client !== undefined) return call(client)
       const problem = `${tag} of the machine ${owner.name} has reached the handlers of ${self.name}`

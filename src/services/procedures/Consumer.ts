@@ -64,12 +64,15 @@ export const check = (name: string, options: ConsumerOptions, handler: unknown):
   KnownOptions.check(options, { start: true }, "a consumer")
 }
 
-/** A member, so that a copy of the client keeps it. */
+/** The property of a client that holds its `Host`. A property survives `{ ...client }`. */
 const hostKey = Symbol.for("titan/Machine/host")
 
 export const withHost = <C extends object>(client: C, host: Host): C => Object.assign(client, { [hostKey]: host })
 
-/** The consumers that run on each server. Two of one name would skip each other's events. */
+/**
+ * The names of the consumers on each server. Two consumers of one name would share a position, and
+ * so skip each other's events.
+ */
 const running = new WeakMap<OnEachNode, Set<string>>()
 
 const serve = Effect.fnUntraced(function*<R>(
@@ -99,7 +102,10 @@ const serve = Effect.fnUntraced(function*<R>(
   )
 }, Effect.scoped)
 
-/** Returns at once, because a server may be needed for the majority that elects its leader. */
+/**
+ * Starts the consumer in the background. It must not wait for a leader, because this server may
+ * have to finish its start before the cluster can elect one.
+ */
 export const fork = Effect.fnUntraced(function*<R>(
   client: object,
   consumer: Consumer<R>
@@ -119,7 +125,8 @@ export const fork = Effect.fnUntraced(function*<R>(
   yield* onEachNode((node) => serve(host, consumer, node)).pipe(
     Effect.provideService(IsInHandler, true),
     Effect.annotateLogs(machine === undefined ? { consumer: name } : { machine, consumer: name }),
-    // The leader must know the consumer before the program's first command.
+    // Start at once, so that the leader knows the consumer before the program's first command. A
+    // consumer with `start: "now"` would otherwise miss the events of that command.
     Effect.forkScoped({ startImmediately: true })
   )
 })

@@ -33,23 +33,29 @@ export interface Parts<R> {
 
 const pauses: Backoff.Growth = { firstMs: 250, longestMs: 60_000 }
 
-/** The shortest time between two entries with a position. A crash repeats the events of so long. */
+/** The position is stored at most this often. After a crash, the events since then are repeated. */
 const storeEveryMs = 100
 
 const hangingMs = 60_000
 
-/** Handlers that never wait would otherwise keep the leader from sending its heartbeats. */
+/**
+ * The longest time that handlers may run without a turn of the event loop. Handlers that never wait
+ * would otherwise keep the leader from sending its heartbeats.
+ */
 const sliceMs = 5
 
-/** The pause between two looks at a switch, or at the reason why the consumer isn't registered. */
+/** How often a waiting consumer checks whether it can go on, such as after a switch of versions. */
 const lookEveryMs = 1000
 
-/** A new cluster opens its machines and raises its level within so many looks. */
+/** The checks before a waiting consumer is logged. A new cluster needs this long to get ready. */
 const quietLooks = 5
 
 const causesMax = 4
 
-/** Only a cause tells why `fetch` has failed. A cause that is no error may hold secrets. */
+/**
+ * Describes the chain of an error's causes, since `fetch` tells only there why it has failed. It
+ * leaves out a cause that is no `Error`, because that may be an object with secrets.
+ */
 const causesOf = (error: unknown, left = causesMax): string => {
   const { cause } = Object(error)
   if (!(cause instanceof Error) || left === 0) return ""
@@ -63,7 +69,10 @@ const textOf = (cause: Cause.Cause<unknown>): string => {
     : `${first.name}: ${first.message}${causesOf(Cause.squash(cause))}`
 }
 
-/** An error may quote a receiver's answer, which must not forge lines or command a terminal. */
+/**
+ * Logs a handler's failure with its control characters escaped. The error may quote the answer of
+ * another system, which could otherwise forge log lines or control a terminal.
+ */
 const logFailure = (cause: Cause.Cause<unknown>, text: string): Effect.Effect<void> => {
   const line = "a consumer has failed, and tries the same event again"
   const hasControls = visible(text) !== text || /[^\P{Cc}\n]/u.test(Cause.pretty(cause))
@@ -84,8 +93,9 @@ export class Delivery<R> {
   #sliceEndMs = 0
   #hasWaited = true
   /**
-   * Servers keep different events from before the consumer's registration. If this leader lacks
-   * events up to this index, the consumer skips them. If it lacks later ones, the consumer waits.
+   * The consumer may skip missing events up to this index, but waits if this leader lacks later
+   * ones. Servers keep all events only from the consumer's registration on, and may differ before
+   * that.
    */
   #optionalUpTo = 0
   #progress: Progress = { position: 0, hasBegun: false, failures: 0, error: "" }
@@ -134,21 +144,22 @@ export class Delivery<R> {
     )
   }
 
-  /** Ends a slice that is over. If no handler has waited during it, the event loop gets a turn. */
+  /** Lets the event loop run if handlers have used up `sliceMs` without ever waiting. */
   #pace(): Effect.Effect<unknown> {
     const { clock } = this.#parts
     if (monotonicMs(clock) < this.#sliceEndMs) return Effect.void
     return Effect.flatMap(this.#hasWaited ? Effect.void : Effect.yieldNow, () => {
       this.#sliceEndMs = monotonicMs(clock) + sliceMs
       this.#hasWaited = false
-      // A forked fiber begins in the next turn of the event loop.
+      // A forked fiber starts in the next turn of the event loop, so it notices if a handler waits.
       return Effect.forkChild(Effect.sync(() => void (this.#hasWaited = true)))
     })
   }
 
   readonly #handle = ({ events, index }: Emitted<unknown>): Effect.Effect<unknown, never, R> => {
     const { within } = this.#progress
-    // During a deployment, the former leader may have had more events for this entry.
+    // Resume within the entry, but no later than at its last event. During a deployment, the former
+    // leader's program may have emitted more events for the same entry.
     const first = within?.index === index ? Math.min(within.count, events.length - 1) : 0
     const from = (place: number): Effect.Effect<unknown, never, R> => {
       const id = this.#parts.hooks.consumers.idOf(index, place)
@@ -204,7 +215,10 @@ export class Delivery<R> {
       () => this.#deliverAfter(this.#progress.position)
     )
 
-  /** Reports a handler that hangs. An interruption could repeat work that is only slow. */
+  /**
+   * Reports a handler that seems to hang. It isn't interrupted, because it may only be slow, and
+   * its work would then be done twice.
+   */
   readonly #watch: Effect.Effect<never> = Effect.forever(Effect.gen({ self: this }, function*() {
     yield* this.#busy.await
     const attempt = this.#attempts
@@ -215,7 +229,9 @@ export class Delivery<R> {
     yield* Effect.logWarning(error)
   }))
 
-  /** Every entry is safe to repeat. */
+  /**
+   * Writes the position to the log after each change. Retrying is safe, since it never moves back.
+   */
   readonly #store: Effect.Effect<never> = Effect.forever(Effect.gen({ self: this }, function*() {
     const { consumer: { name }, propose } = this.#parts
     yield* this.#changed.await
@@ -253,7 +269,7 @@ export class Delivery<R> {
     consumer.isRunning = true
     const { since, ...stored } = progress
     this.#progress = { ...stored, failures: 0, error: "" }
-    // The status would otherwise show the former leader's failures while the consumer waits.
+    // Store the cleared error. The status would otherwise show the former leader's failures.
     if (stored.error !== "") this.#changed.openUnsafe()
     this.#optionalUpTo = since ?? (stored.hasBegun ? 0 : consumers.index)
     const dropped = Effect.repeat(this.#nextChange, { until: () => !consumer.isRunning })

@@ -84,13 +84,13 @@ export const ruleOf = ({ commands, dropKeys = [], keepKeys: keep, sharedKeys = {
     const method = methods.get(_tag)
     if (method === undefined) return undefined
     const key = method.call(payload)
-    // A missing field would otherwise give all callers one key.
+    // Refuse a missing or empty key. All such calls would share it, and only the first would run.
     if (typeof key !== "string" || key === "") {
       throw new Error(`primaryKey of ${_tag} must return text that is not empty`)
     }
     return JSON.stringify([firstNames.get(_tag) ?? _tag, key])
   }
-  // A suspended schema may not exist yet while the machine is defined.
+  // Computed at the first call, because a `Schema.suspend` may not resolve yet at the definition.
   let optional: ReadonlyMap<string, ReadonlySet<PropertyKey>> | undefined
   const isSupplied = ({ _tag, ...payload }: AnyRequest): boolean => {
     optional ??= new Map(commands.filter(hasKey).map((one) => [one._tag, optionalFieldsOf(one)]))

@@ -1,4 +1,4 @@
-/** Constructs payloads as Effect's `RpcClient` does. */
+/** Builds the payload of a call as Effect's `RpcClient` does: fills defaults and runs checks. */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -21,12 +21,14 @@ type Constructor = (payload: object | undefined) => Effect.Effect<object | void,
 const refuse = (problem: string): Effect.Effect<never, MachineError> =>
   Effect.fail(wrap(new Malformed({ message: `not applied: ${problem}`, reason: "Unencodable" })))
 
-/** Stands for a payload that its checks refuse once it has the field `_tag`. */
+/** Signals a payload that passes its checks, but fails them once Titan adds the field `_tag`. */
 const hasCountedTag = Symbol()
 
 /**
- * Returns `undefined` for the usual payload, whose encoding does all that `make` would. A check of
- * the whole payload needs `make`, because the encoding also shows it the tag.
+ * Returns a function that builds a payload with the schema's `make`. Returns `undefined` if the
+ * payload has no default, no class and no check of the whole struct, because encoding it then does
+ * all that `make` would. A check of the whole struct needs `make`, since the encoding runs it only
+ * with the added `_tag`.
  */
 export const constructorOf = (procedure: Procedure): Constructor | undefined => {
   const { _tag, payloadSchema } = procedure
@@ -48,11 +50,13 @@ export const constructorOf = (procedure: Procedure): Constructor | undefined => 
         : Effect.succeed(exit.value)
     }
     const error = Cause.squash(exit.cause)
-    // An asynchronous default goes on in its fiber, whose result every retry gets.
+    // A default is asynchronous. Await the fiber that has begun, so that retries get the same
+    // value.
     if (Cause.isAsyncFiberError(error)) return Effect.flatMap(Fiber.await(error.fiber as Fiber.Fiber<object>), finish)
     const problem = SchemaIssue.isIssue(error) ? new Schema.SchemaError(error).message : describe(error)
     return refuse(`not a payload of ${_tag}: ${problem}`)
   }
-  // Runs at the call, so that a retry of its effect repeats the same defaults, such as an id.
+  // Construct the payload now, and not when the effect runs. A retry of the effect then sends the
+  // same defaults, such as a generated id.
   return (payload) => finish(Effect.runSyncExit(construct(payload)))
 }

@@ -56,13 +56,19 @@ export type AnyReply = Reply<Procedure>
 
 export const failedTag = ({ _tag }: Procedure): `${string}.Failed` => `${_tag}.Failed`
 
-/** Effect makes a class of a payload with a `primaryKey`. A program's own class doesn't count. */
+/**
+ * Returns true if the procedure has the option `primaryKey`. `Rpc.make` then turns its payload into
+ * a class, which this recognizes by its identifier. A program's own class doesn't count.
+ */
 export const hasKey = ({ payloadSchema }: Procedure): boolean => {
   const { identifier, prototype } = Object(payloadSchema)
   return PrimaryKey.isPrimaryKey(prototype) && String(identifier).startsWith("effect/rpc/Rpc/")
 }
 
-/** Returns the procedure with plain fields, so that adding a key changes no layout. */
+/**
+ * Turns the class that `primaryKey` makes of a payload back into a struct. Otherwise adding a key
+ * would look like a change of the schema.
+ */
 export const plain = (procedure: Procedure): Procedure => {
   if (!hasKey(procedure)) return procedure
   const payload = (procedure.payloadSchema as Schema.Struct<{}>).mapFields((all) => all, { unsafePreserveChecks: true })
@@ -83,7 +89,7 @@ const repliesOf = (procedure: Procedure): ReadonlyArray<Schema.Codec<AnyReply, u
   const value = successSchema.ast._tag === "Literal" ? Schema.Union([successSchema]) : successSchema
   const success = Schema.TaggedStruct(_tag, { value })
   if (errorSchema.ast._tag === "Never") return [success]
-  // The encoded form lets a reply be decoded without making an error and its stack trace.
+  // Keep the error in its encoded form, so that decoding a reply builds no `Error` with a stack.
   const error = Schema.Union([Schema.toEncoded(errorSchema)])
   return [success, Schema.TaggedStruct(failedTag(procedure), { error })]
 }
@@ -95,9 +101,9 @@ export const replies = (all: ReadonlyArray<Procedure>): Schema.Codec<AnyReply, u
   Schema.Union(all.flatMap(repliesOf))
 
 /**
- * Pairs the payload of a command with its version. A browser tells no version, so a
- * server would otherwise take an old command without its conversion. An old server refuses the
- * pair, whereas it would ignore a further field.
+ * Makes an RPC client send a command's payload as `[version, payload]`. A browser states no version
+ * otherwise, so a server would take an old command without converting it. It is a pair because an
+ * old server refuses that, whereas it would ignore a further field.
  */
 const paired = (payloadSchema: Procedure["payloadSchema"], version: number): Procedure["payloadSchema"] =>
   Schema.Tuple([Schema.Literal(version), payloadSchema]).pipe(
@@ -108,9 +114,10 @@ const paired = (payloadSchema: Procedure["payloadSchema"], version: number): Pro
   )
 
 /**
- * Returns a command as RPC sends it. `RpcClient` fills the defaults, such as a new id for each
- * click. So a keyed payload names those fields, or its repetition would count as another payload.
- * An old server ignores that list.
+ * Returns a command's procedure as it travels over RPC. `RpcClient` fills the defaults, such as a
+ * new id for each click. So a payload with an idempotency key lists the filled fields
+ * (`FilledFields.ts`), or its repetition would count as another payload. An old server ignores that
+ * list.
  */
 export const marked = (procedure: Procedure, version: number | undefined): Procedure => {
   const { payloadSchema } = plain(procedure)
@@ -120,7 +127,8 @@ export const marked = (procedure: Procedure, version: number | undefined): Proce
     return version === undefined ? procedure : withPayload(paired(payloadSchema, version))
   }
   const list = { [FilledFields.listName]: Schema.optionalKey(Schema.Array(Schema.String)) }
-  // A check of the whole payload might count the list. `make` and the server's client run it.
+  // This struct leaves out the checks of the whole payload, which might count the list as a field.
+  // They still run in `make`, and again in the server's own client.
   const listing = Schema.Struct({ ...payloadSchema.fields, ...list })
   const make = (given: object): object => {
     const made = payloadSchema.make(given)
@@ -131,7 +139,10 @@ export const marked = (procedure: Procedure, version: number | undefined): Proce
   return withPayload(Object.defineProperty(sent, "make", { value: make, enumerable: true }))
 }
 
-/** Servers can't check without the tag, because they would read a log unlike earlier releases. */
+/**
+ * The error for a check such as `isMaxProperties` that counts `_tag`. Servers can't just hide the
+ * tag from checks, because they would then apply a log differently than earlier releases.
+ */
 export const countedTag = (tag: string): string =>
   `a check of the payload of ${tag} would also count the field _tag, which the log adds; `
   + "replace it with a Schema.makeFilter that names the fields"

@@ -1,6 +1,6 @@
 /**
- * Shortens the stack traces of declared errors. They travel as their fields, so no caller sees
- * where a handler made one, and a full trace costs more than all the rest of a command.
+ * Shortens the stack traces of a procedure's declared errors. Only their fields reach the caller,
+ * so the trace is lost anyway, and capturing it costs more than all the rest of a command.
  */
 const errors: { readonly name: string; stackTraceLimit?: number } = Error
 

@@ -1,23 +1,23 @@
 /**
- * Runs sliced work for which nobody waits. A command needs about eight turns of event loops, and
- * would wait for a slice in each. So the work rests between its slices while commands arrive.
+ * Runs long background work in slices, and pauses between them while commands arrive. A command
+ * needs about eight turns of event loops. Without the pauses, it would wait for a slice in each.
  */
 import * as Effect from "effect/Effect"
 import * as Scheduler from "effect/Scheduler"
 
-/** The work takes a fifth of a busy server's thread. */
+/** The pause after each millisecond of work. So the work takes a fifth of a busy server's time. */
 const restPerMs = 4
 
-/** Shorter slices share a rest, because timers count whole milliseconds. */
+/** Pause only after this much work has added up, because timers count whole milliseconds. */
 const workMsMin = 1
 
-/** A longer slice was probably a pause of the whole process. */
+/** Limits a pause, because a very long slice probably means that the whole process was stalled. */
 const restMsMax = 50
 
 interface Options {
-  /** Monotonic milliseconds. Work takes no simulated time, and so never rests there. */
+  /** Monotonic milliseconds. In a simulation, work takes no time, and so never pauses. */
   readonly now: () => number
-  /** Returns a number that changes with each piece of more urgent work. */
+  /** Returns a counter of more urgent work. The background work pauses only while it changes. */
   readonly progress: () => number
   readonly onSlice: (ms: number) => void
 }
@@ -62,7 +62,7 @@ export const run = Effect.fnUntraced(function*<A>(
   }
   return yield* Effect.yieldNow.pipe(
     Effect.andThen(work),
-    // A slice is counted when its task ends.
+    // A slice is measured when its task ends, so yield once more to have the last one counted.
     Effect.tap(Effect.yieldNow),
     Effect.provideService(Scheduler.Scheduler, scheduler)
   )

@@ -38,7 +38,7 @@ const sliceUnits = 2000
 export class Pace {
   #left = sliceUnits
 
-  /** Counts work that can't end a slice itself. */
+  /** Counts work that can't pause here. The slice then ends at the next check. */
   spend(units: number): void {
     this.#left -= units
   }

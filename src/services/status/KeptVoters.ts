@@ -1,4 +1,7 @@
-/** The status of a server with the setting `keepVoters`, and what follows from it for members. */
+/**
+ * The status of a server with the setting `keepVoters`. With it, the leader keeps that number of
+ * voters. Further servers wait as *spares*, and one of them replaces a voter that stays silent.
+ */
 import * as Schema from "effect/Schema"
 
 /** A member that the leader doesn't hear. */

@@ -22,7 +22,7 @@ export type Outline = Pick<
   | "timeMs"
 >
 
-/** A program may provide its own `RaftNode`, which has only a status. */
+/** `outline` is optional, because a program may provide its own `RaftNode` with only `status`. */
 export interface Outlined {
   readonly status: Effect.Effect<Status>
   readonly outline?: Effect.Effect<Outline>

@@ -99,8 +99,8 @@ export const describeLeaderless = (status: Status, nameOf?: (id: NodeId) => stri
   `no leader for ${duration(status.leaderless?.forMs ?? 0)}: ${describeReachability(status, nameOf)}`
 
 /**
- * Returns a sentence for a server that others refuse, or "". A server that was down when it was
- * removed doesn't learn it from servers of earlier versions, which may refuse it.
+ * Returns advice for a server that its peers refuse, or "". It may have been removed while it was
+ * down, because servers of earlier versions refuse it then without saying why.
  */
 export const refusalAdvice = ({ id, lastLogIndex, peers }: Status): string => {
   if (!peers.some(({ problem }) => problem === "Unwanted")) return ""
@@ -192,13 +192,17 @@ const comparison = (status: Status): ReadonlyArray<Check> => {
   const { disputed = [], diverged = [], suspicion } = status.comparison ?? {}
   const problems = [
     ...diverged.map(({ index }) => `${divergedText} at index ${index}; ${adviceFor("diverged", suspicion)}`),
-    // A deployment must also stop if a dead member leaves the dispute undecided.
+    // With a member down, no majority may show whose state is right. If this server has just
+    // restarted, it still counts as not ready, so that a deployment of a changed handler stops.
     ...suspicion === "OwnProgram" && disputed.length > 0 ? [`${disputedText}; ${adviceFor("disputed", suspicion)}`] : []
   ]
   return problems.slice(0, 1).map((problem) => check("comparison", problem, ""))
 }
 
-/** A deployment goes on once its server is ready, so a changed handler must show before that. */
+/**
+ * Keeps a restarted server unready until it has compared its state with the others. A rolling
+ * deployment goes on once a server is ready, so a changed handler must be found before that.
+ */
 const trial = ({ awaitsComparison, id }: Status): ReadonlyArray<Check> =>
   awaitsComparison === true ? [check("trial", `${id} is comparing its state with the other servers`, "")] : []
 

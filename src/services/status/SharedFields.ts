@@ -17,7 +17,7 @@ const LimitPart = Schema.Struct({
   bytes: Schema.Finite,
   /** The name of its own largest part. */
   mostly: Schema.optionalKey(Schema.String),
-  /** Present for a state machine. */
+  /** Present for a state machine: true if it has the option `shrinks`. */
   hasShrinks: Schema.optionalKey(Schema.Boolean),
   /** The number of a machine's idempotency keys, if it has some. */
   keys: Schema.optionalKey(Schema.Finite)
@@ -35,7 +35,7 @@ const Limit = Schema.Struct({
   parts: Schema.optionalKey(Schema.Array(LimitPart)),
   /** The server whose memory sets `max`. */
   server: Schema.optionalKey(Schema.String),
-  /** True if its container or machine does so, and not its heap. */
+  /** True if the memory of that server's container or machine sets `max`, and not its heap. */
   isOfContainer: Schema.optionalKey(Schema.Boolean),
   /** The work that has stopped for lack of this memory, and has not succeeded since. */
   stopped: Schema.optionalKey(Schema.Array(Schema.String))
@@ -76,7 +76,10 @@ const Archiving = Schema.Struct({
   listAgeMs: Schema.optionalKey(Schema.Finite),
   /** The latest snapshot that this server sees in the archive, and for how long it has known it. */
   snapshot: Schema.optionalKey(Schema.Struct({ index: Schema.Int, timeMs: Schema.Finite, knownMs: Schema.Finite })),
-  /** The time since it began a new history, because its log doesn't continue the old one. */
+  /**
+   * The time since this server began a new history in the archive, because its log doesn't continue
+   * the archived one.
+   */
   forkAgeMs: Schema.optionalKey(Schema.Finite),
   /** The latest entries that this server has found missing, and could not upload any more. */
   gap: Schema.optionalKey(Schema.Struct({ afterIndex: Schema.Int, ageMs: Schema.Finite }))
@@ -114,9 +117,9 @@ export const requiredFields = {
 export const sharedFields = {
   /** The feature level in force, whether it is committed or not. */
   level: Schema.optionalKey(Schema.Int),
-  /** The milliseconds that it adds to its election timeout, because it has observed delays. */
+  /** The milliseconds that this server adds to its election timeout, because it has seen delays. */
   electionGraceMs: Schema.optionalKey(Schema.Int),
-  /** The number of sessions that it has refused since it started, because all were in use. */
+  /** The sessions that this server has refused since it started, because all were in use. */
   sessionsRefused: Schema.optionalKey(Schema.Int),
   /** The bytes that the next snapshot is expected to share with the latest, if there are any. */
   sharedBytes: Schema.optionalKey(Schema.Int),
@@ -126,8 +129,8 @@ export const sharedFields = {
    */
   commitStalledMs: Schema.optionalKey(Schema.Int),
   /**
-   * On a leader: the servers that help no majority, because entries have waited `ms` for them. It
-   * may name the leader itself, and is absent if all servers store entries.
+   * On a leader: the servers that haven't stored waiting entries for `ms`, and so don't help to
+   * commit them. It may name the leader itself, and is absent if all servers store entries.
    */
   notStoring: Schema.optionalKey(Schema.Array(Schema.Struct({ id: Schema.String, ms: Schema.Int }))),
   /** On a leader: the new servers that get no data, each with the reason and its remedy. */
@@ -185,11 +188,14 @@ export const sharedFields = {
    * creation, restore and recovery of a cluster begins a new one.
    */
   timeline: Schema.optionalKey(Schema.String),
-  /** The ends of the members' disk ids, by which clients know a cluster and its survivors. */
+  /**
+   * The last characters of each member's disk id. Clients use them to recognize this cluster, and a
+   * cluster that was recovered from one of its disks.
+   */
   diskMarks: Schema.optionalKey(Schema.Array(Schema.String)),
   /** On a leader: the followers that report a refused call to another member, `peer`. */
   refusals: Schema.optionalKey(Schema.Array(Schema.Struct({ id: Schema.String, peer: Schema.String }))),
-  /** Present if the cluster has removed this server in its absence: the server that has told it. */
+  /** Present if the cluster has removed this server while it was away: the server that said so. */
   removedBy: Schema.optionalKey(Schema.String),
   /** The voters whose memory has no room for growth, if there are any. */
   withoutMemory: Schema.optionalKey(Schema.Array(Schema.String)),
@@ -201,7 +207,9 @@ type Always = Schema.Struct.Type<typeof requiredFields>
 type Sent = Schema.Struct.Type<typeof sharedFields>
 type OrUndefined<Fields> = { [Name in keyof Fields]: Fields[Name] | undefined }
 
-/** The released `Status` allows an explicit `undefined` in these fields. */
+/**
+ * Released versions of `Status` allow an explicit `undefined` in these fields, so that must stay.
+ */
 type Loose = "comparison" | "machines" | "timeline" | "unfitStates"
 
 export interface SharedFields extends Always, Omit<Sent, Loose>, OrUndefined<Pick<Sent, Loose>> {}

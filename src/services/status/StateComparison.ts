@@ -21,8 +21,8 @@ export const StateComparison = Schema.Struct({
   /** The machines in which it differs from other servers, while no majority agrees. */
   disputed: Schema.Array(Difference),
   /**
-   * The probable cause of a difference, if it has followed a restart: "OwnProgram" if this server
-   * has restarted, and "OtherPrograms" if those have from which it differs.
+   * The probable cause of a difference that has appeared after a restart: "OwnProgram" if this
+   * server has restarted, and "OtherPrograms" if the servers that differ from it have.
    */
   suspicion: Schema.optionalKey(Schema.String)
 })

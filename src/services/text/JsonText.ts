@@ -11,7 +11,7 @@ export const givenTwice = (name: string): string => `${JSON.stringify(shown(name
 /** Returns the digits of a number from its first to its last that is not 0. */
 const digitsOf = (number: string): string => /[1-9](?:\d*[1-9])?/.exec(number.replace(/\.|e.*/gi, ""))?.[0] ?? ""
 
-/** Programs print a double with up to so many digits, and not all choose the shortest. */
+/** Some programs print a double with up to 17 digits, even if fewer would identify it. */
 const doubleDigitsMax = 17
 
 /**
@@ -77,7 +77,7 @@ export const lossIn = (json: string, { hasExactNumbers = false }: Strictness = {
   return undefined
 }
 
-/** Appends `syntaxAdvice` to the problem of a text that is no JSON at all. */
+/** Parses strictly, or describes the problem. A syntax error gets `syntaxAdvice` appended. */
 export const parse = (text: string, syntaxAdvice = ""): Result.Result<unknown, string> => {
   let parsed: unknown
   try {

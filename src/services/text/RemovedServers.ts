@@ -1,4 +1,4 @@
-/** The words for a server that its cluster has removed. */
+/** Messages and advice for a server that its cluster has removed. */
 
 export const removedAdvice =
   "to use this machine again, start a server with a new id, an empty data directory and --join"

@@ -16,7 +16,10 @@ export const unwatched = <A, E, R>(effect: Effect.Effect<A, E, R>): Effect.Effec
     baseOf(clock) !== clock ? Effect.provideService(effect, Clock.Clock, baseOf(clock)) : effect
   )
 
-/** `watch` waits for a timer, and returns the milliseconds that are left if it hands it back. */
+/**
+ * Returns a clock whose sleeps go through `watch`. That function gets the milliseconds to wait, and
+ * returns how many of them are left for the underlying clock.
+ */
 export const make = (clock: Clock.Clock, watch: (ms: number) => Effect.Effect<number>): Watched => ({
   // A `TestClock` has further members.
   ...clock,

@@ -1,7 +1,8 @@
 /**
- * Notices a function that reads a clock or random numbers, and can give it those of another server.
- * The globals are replaced for the time of one synchronous call. So only tests use it, a start
- * that has met an unreadable command, and the sample of a `primaryKey`.
+ * Detects that a function reads a clock or random numbers, and can feed it other values, as another
+ * server would. It replaces the globals during one synchronous call, which is too invasive for
+ * ordinary commands. So it has only three users: tests, a start that has met an unreadable command,
+ * and the call of a `primaryKey` function on a sample command.
  */
 
 /** The clocks and the luck of another server. */

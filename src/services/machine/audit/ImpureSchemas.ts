@@ -12,7 +12,7 @@ export const cure = "Schemas must be pure, because each server decodes a value a
 export const hasOwnCode = (schema: Schema.Constraint | undefined): boolean =>
   schema !== undefined && describe(schema).checks.some((check) => !check.startsWith("is"))
 
-/** Tests use dates such as the year 9999. */
+/** Moves the clock beyond the year 9999, which tests use for a date that never comes. */
 const farMs = Date.UTC(12_000, 4, 2, 8, 20, 20, 333)
 
 const extremes: ReadonlyArray<Elsewhere> = [
@@ -22,7 +22,10 @@ const extremes: ReadonlyArray<Elsewhere> = [
 
 const callOf = ({ place, source }: Reading): string => `${source}()${place === undefined ? "" : ` at ${place}`}`
 
-/** Names the calls by which `work` would give another text on another server. Only for tests. */
+/**
+ * Runs `work` with the real clock, and again with extreme times and random numbers. If its result
+ * changes, returns the names of the calls that it has made. Only tests use this.
+ */
 export const findDependence = (work: () => string): string | undefined => {
   const under = (ambient: AmbientValues): string | undefined =>
     Result.getOrUndefined(ambient.during(() => Result.try(work)))
@@ -32,9 +35,12 @@ export const findDependence = (work: () => string): string | undefined => {
   return [...ambient.readings.values()].map(callOf).join(" and ")
 }
 
-/** Names the clock that a schema reads while it refuses these bytes, if it does both. */
+/**
+ * If the schema refuses these bytes and reads a clock while it does so, returns the name of that
+ * call. Such a schema may have accepted the same command when it was written.
+ */
 export const findRefusingClock = ({ decode }: Codec<unknown>, bytes: Uint8Array): string | undefined => {
-  // A transformation may change the bytes, which belong to the log.
+  // Decode a copy, because a transformation may change the bytes, and they belong to the log.
   const isRefused = (): boolean => Result.isFailure(Result.try(() => decode(new Uint8Array(bytes))))
   if (!isRefused()) return undefined
   const ambient = new AmbientValues()

@@ -1,4 +1,7 @@
-/** A handler may return more fields than the schema of its result names, as in Effect's RPC. */
+/**
+ * Compares a handler's result with its decoded copy. As in Effect's RPC, a handler may return more
+ * fields than the schema of its result names, so a copy that lacks fields is no error.
+ */
 import * as Equal from "effect/Equal"
 import * as HashMap from "effect/HashMap"
 import * as HashSet from "effect/HashSet"
@@ -16,7 +19,7 @@ export const isNarrowed = (value: unknown, copy: unknown): boolean => {
   }
   const copies = itemsOf(copy)
   if (copies?.length !== items.length) return false
-  // A narrower key has another hash, and so another place.
+  // A key that has lost a field gets another hash, so its entry can be anywhere in the copy.
   const isHashed = HashMap.isHashMap(value) || HashSet.isHashSet(value)
   return items.every((item, i) =>
     isNarrowed(item, copies[i]) || (isHashed && copies.some((one) => isNarrowed(item, one)))

@@ -160,7 +160,7 @@ export class Audit<S, R> {
     return Result.getOrThrow(outcome)
   }
 
-  /** Notes a problem of the definition, which the first command reports. */
+  /** Remembers a problem of the machine's definition. `applied` reports it after a command. */
   note(problem: string): void {
     this.#problem = problem
   }

@@ -1,9 +1,14 @@
 /**
- * Decides whether all members know the parts that a command uses.
+ * Decides whether the leader may append a command while the members run different programs.
  *
- * A member knows the layout that it announces. A member that is away, or announces none, is only
- * trusted with the layout that the log declares. So a leader declares more only when a command
- * needs it and all members announce it. Until then, every server can go back to its old program.
+ * A *layout* describes the binary form of a schema (`SchemaLayout.ts`). A *part* is something that
+ * one layout has and another may lack, such as a new field or a new kind of command. Each member
+ * announces its layout when it connects. A *declaration* is a log entry that states the layout of
+ * the commands after it.
+ *
+ * A member that is away, or announces nothing, is assumed to know only the declared layout. So the
+ * leader declares a larger one only when a command needs it and all members announce it. Until
+ * then, every server can go back to its old program.
  */
 import * as Result from "effect/Result"
 import type { NodeId } from "../../../domain/NodeId.ts"
@@ -19,23 +24,27 @@ import * as CommandLevels from "./CommandLevels.ts"
 import * as UndefinedFields from "./UndefinedFields.ts"
 
 /**
- * Returns the layout of a leader that keeps its commands within `agreed`. It has the leader's own
- * checks, so that a server with a stricter one still looks at each command (`CommandGuard.ts`).
+ * Returns the layout to declare for a leader that sends only the parts in `agreed`. It lists the
+ * leader's own checks. A server with a stricter check then sees the difference, and decodes each
+ * command before it applies it (`CommandGuard.ts`).
  */
 export const declarable = (own: SchemaLayout, agreed: SchemaLayout = own): SchemaLayout =>
   covers(agreed, own) ? own : { nodes: agreed.nodes, checks: own.checks }
 
 export interface Member {
   readonly id: NodeId
-  /** A member that is away keeps its last one, but may come back with another program. */
+  /** A member that is away keeps its last announcement, but may return with another program. */
   readonly announcement: AnnouncedLayouts.Announcement | undefined
   readonly isConnected: boolean
 }
 
-/** Is `undefined` for a command that the log can take as it is. */
+/** The decision about a command. `undefined` means that the leader can append it as it is. */
 export type Verdict =
   | { readonly _tag: "Refuse"; readonly part: string; readonly servers: ReadonlyArray<NodeId> }
-  /** The command must follow a declaration. `part` is absent if the leader can't read it. */
+  /**
+   * The leader must append a declaration of `layout` before the command. `part` names the new part
+   * that the command uses, and is absent if the leader can't decode the command.
+   */
   | { readonly _tag: "Declare"; readonly part?: string; readonly layout: SchemaLayout }
   | undefined
 
@@ -53,7 +62,8 @@ const compared = (own: SchemaLayout, layout: SchemaLayout): Other => {
   const toOwn = between(layout, own, "command")
   const misread = toOwn.misread ?? between(own, layout, "command").misread
   const parts = new UnknownParts(own, layout)
-  // A server stops at every command of a layout that it may misread.
+  // If the two layouts read the same bytes differently, a server with the other one stops at any
+  // command. So every command counts as unknown to it.
   const find: Other["find"] = (value) => misread === undefined ? parts.find(value) : `the new types (${misread})`
   return { layout, knowsAll: covers(layout, own), toOwn, misread, parts, find }
 }
@@ -71,12 +81,12 @@ export interface Facts {
 
 export class Agreement {
   readonly facts: Facts
-  /** True in the usual case, in which no command needs a look. */
+  /** True if the log and all members have the leader's layout, so no command needs `judge`. */
   readonly isComplete: boolean
   readonly #declared: Other
   readonly #others: Array<Other & { readonly id: NodeId }> = []
   readonly #unsure: Array<NodeId> = []
-  /** True if some server reads a part that the leader would overlook. */
+  /** True if the log or a member has a part that the leader lacks, and would skip in decoding. */
   #knowsLess: boolean
   #codec: Codec<unknown> | undefined
 
@@ -91,7 +101,9 @@ export class Agreement {
       if (announced === undefined) continue
       const other = compared(own, announced.layout)
       this.#knowsLess ||= other.toOwn.lost !== undefined
-      // One server with other types must not block all commands, and a wrapper may convert them.
+      // A member whose types conflict with the declared ones would make the leader refuse every
+      // command, and a member with a wrapper may convert the commands that it doesn't know. So
+      // leave both to their own check before `apply` (`CommandGuard.ts`).
       const isLeftToGuard = other.misread !== undefined || (announced.isWrapped && !covers(own, other.layout))
       if (!other.knowsAll && !(this.#declared.knowsAll && isLeftToGuard)) this.#others.push({ ...other, id })
     }
@@ -103,7 +115,10 @@ export class Agreement {
     return this.#codec ??= maker.encodedCodec(schemas.command)
   }
 
-  /** Returns a command without its `undefined` fields that the log or a member lacks, if any. */
+  /**
+   * Removes the fields that are `undefined` and that the declared layout or a member lacks, so that
+   * they don't get the command refused. Returns `undefined` if there is no such field.
+   */
   withoutUndefined(command: Uint8Array): Uint8Array | undefined {
     const readers = [this.#declared, ...this.#others].filter(({ misread }) => misread === undefined)
     return UndefinedFields.leaveOut(command, this.#encodedCodec, readers.map(({ parts }) => parts))
@@ -116,7 +131,9 @@ export class Agreement {
     const { decode, encode } = this.#encodedCodec
     const decoded = isFramed(content) ? Result.try(() => decode(content)) : Result.fail(undefined)
     if (Result.isFailure(decoded)) {
-      // Only the servers' guards see inside a packed command, and they need the leader's layout.
+      // A program's wrapper may unpack this command, for example by decompressing it. The leader
+      // can't see inside, so each server checks it before `apply`. For that, the log must declare
+      // the leader's whole layout.
       const isPacked = AnnouncedLayouts.isWrapped(hosted) && !this.#declared.knowsAll
       return isPacked ? { _tag: "Declare", layout: own } : undefined
     }
@@ -131,7 +148,7 @@ export class Agreement {
     const unsure = undeclared === undefined || isVouched ? [] : this.#unsure
     const servers = [...new Set([...lacking.map(({ id }) => id), ...unsure])].toSorted()
     if (servers.length > 0) return { _tag: "Refuse", part, servers }
-    // With three releases at once, only the parts that all of them have may be declared.
+    // The members may run three different releases. Declare only the parts that all of them have.
     const all = [own, ...this.#others.map(({ layout }) => layout)]
     const least = all.find((one) => all.every((other) => covers(other, one)))
     return least === undefined
@@ -139,7 +156,10 @@ export class Agreement {
       : { _tag: "Declare", part, layout: declarable(own, least) }
   }
 
-  /** A program that lacks a declared part applies only commands that it would write alike. */
+  /**
+   * A server that lacks a declared part encodes each command again, and stops if the bytes differ
+   * (`CommandGuard.ts`). Returns a description of that part if this command would stop the leader.
+   */
   #unguarded(command: Uint8Array): string | undefined {
     const { knowsAll, toOwn: { lost } } = this.#declared
     if (knowsAll || lost === undefined) return undefined

@@ -1,7 +1,7 @@
 /**
- * Lets servers tell each other the layouts of their commands, and their checks. These travel in
- * names among the server's machines, so they arrive with the connection, and earlier versions of
- * Titan ignore them.
+ * Lets servers tell each other the layouts of their commands (`SchemaLayout.ts`), and their checks.
+ * A connecting server already sends a list of the names of its machines. The layouts travel as
+ * further names in that list, which earlier versions of Titan ignore.
  *
  * ```
  * name = "titan/commands/" · machine · "/" · version · "/" · deflated JSON in base64, or its hash
@@ -21,13 +21,16 @@ import type { Hosted } from "../interface/NodeHooks.ts"
 
 export type Announcement = Readonly<Record<string, number>>
 
-/** The layout of one server. If its machine `isWrapped`, it may also convert other commands. */
+/**
+ * The layout that one server has announced. `isWrapped` is true if its program has replaced
+ * `apply`, and so may convert commands that don't fit this layout.
+ */
 export interface Announced {
   readonly layout: SchemaLayout
   readonly isWrapped: boolean
 }
 
-/** Keeps the greeting of a peer short. A hash stands for each further layout. */
+/** Limits the size of an announcement. Layouts that don't fit are replaced by their hashes. */
 const charactersMax = 256_000
 const inflatedBytesMax = 4 << 20
 
@@ -60,7 +63,10 @@ const hashOf = (layout: SchemaLayout): string =>
 export const layoutOf = ({ machine: { format, nodeHooks } }: Hosted, version: number): SchemaLayout | undefined =>
   (nodeHooks?.versions === undefined ? format : nodeHooks.versions.formatOf(version))?.command
 
-/** A check that refuses a result or an event makes its command fail, so these count too. */
+/**
+ * Lists the checks of a version by field. It includes results and events, because a command fails
+ * if a check refuses one of them, and servers must agree on which commands fail.
+ */
 export const placesIn = (
   { command, event, result }: Record<"command" | "result", Schema.Constraint> & {
     readonly event?: Schema.Constraint | undefined
@@ -78,7 +84,9 @@ export const isWrapped = ({ machine }: Hosted): boolean => machine.format?.check
 /** A server announces this name if its program keeps the events of a version. */
 export const eventsName = (name: string, version: number): string => `titan/events/${name}/${version}`
 
-/** A server announces this name if its program computes idempotency keys as the record says. */
+/**
+ * A server announces this name if its program computes idempotency keys as the record describes.
+ */
 export const keysName = (name: string, { marks, version }: KeyRecord): string => {
   const hash = process.getBuiltinModule("node:crypto").hash("sha256", JSON.stringify(marks), "base64url")
   return `titan/keys/${name}/${version}/${hash.slice(0, 16)}`
@@ -109,7 +117,8 @@ export const of = (machine: Service): Announcement => {
       announcement[prefixOf(one.name, version) + text] = Number(isWrapped(one))
     }
   }
-  // The leader needs the layouts for every addition, so the checks get only the room that is left.
+  // The layouts come first, because the leader needs them to admit any new field or command. The
+  // checks get only the room that is left.
   for (const name of hostedBy(machine).all.flatMap(namesOfChecks)) {
     if (name.length > left) continue
     left -= name.length

@@ -47,7 +47,7 @@ type Writers = ReadonlyArray<SchemaNotes.Writer>
 /** Checks commands against the schemas of the programs that may have written them. */
 export class Reader implements CommandReader {
   readonly checks: CommandChecks
-  /** Names a machine beside the store at the end of a message. */
+  /** Ends each message with the machine's name. It is empty for a machine that runs alone. */
   readonly #suffix: string
   readonly #format: Format
   readonly #levelMax: number
@@ -96,12 +96,15 @@ export class Reader implements CommandReader {
     return writers.some((writer) => this.#changesFrom(writer).misread !== undefined)
   }
 
-  /** True if some schema may have produced these bytes. */
+  /** Returns false for bytes that are no SchemaBinary value at all, whatever the schema is. */
   isEncoded(command: Uint8Array): boolean {
     return isFramed(CommandLevels.read(command).content)
   }
 
-  /** True if the program has made a valid command that no writer can have meant otherwise. */
+  /**
+   * Returns true if the program's wrapper has converted an old command to the present schema. The
+   * command must be valid now, and must not be an old one that merely happens to decode.
+   */
   #isConverted(command: Uint8Array, writers: Writers): boolean {
     const { isConverted } = this.checks
     if (isConverted === undefined) return false
@@ -113,11 +116,15 @@ export class Reader implements CommandReader {
   }
 
   /**
-   * Returns the reason why this program must not apply a command, if there is one. If no writer is
-   * known, it only tries to decode the command. Bytes that no schema can have produced are a
-   * client's mistake: every version refuses them and changes nothing. The same holds for commands
-   * of a feature level that this program does not support, because they are in the log only if the
-   * cluster has refused them. `isTrusted` is given for a command that is not the next to apply.
+   * Returns the reason why this program must not apply a command, if there is one. `writers` are
+   * the schemas that the command may have been written with. Without any, it only has to decode.
+   *
+   * Bytes that no schema can have produced are a client's mistake: every version refuses them and
+   * changes nothing. The same holds for commands of a feature level that this program does not
+   * support, because they are in the log only if the cluster has refused them.
+   *
+   * `isTrusted` says whether the leader's checks replace this program's (`LeaderTrust.ts`). It
+   * defaults to the rule now in force, so pass it for a command that lies further ahead.
    */
   problem(command: Uint8Array, writers: Writers, isTrusted?: boolean): string | undefined {
     const { content, level } = CommandLevels.read(command)
@@ -137,7 +144,7 @@ export class Reader implements CommandReader {
     return lost === undefined || SchemaNotes.areSame(again, command) ? undefined : `would be read only in part: ${lost}`
   }
 
-  /** Does the same for the commands that the log has at the start. */
+  /** Like `problem`, for all commands that the log holds when the server starts. */
   checkStored(commands: Iterable<Stored>): Effect.Effect<string | undefined> {
     return Effect.map(this.checks.checkStored(this, commands), (problem) => problem && problem + this.#suffix)
   }
@@ -191,7 +198,8 @@ export class CommandGuard {
     this.#note(options.notes)
     const { reader } = options
     this.#beforeApply = reader.checks.guard((commands) => {
-      // The machine itself stops at a command of a version that it lacks.
+      // If this program lacks the running version, there is no schema to compare with. The machine
+      // then stops by itself at the first command.
       if (reader.formatOf(this.#version) === undefined) return
       reader.check(commands, this.#notes.writers, this.#version, this.#notes.assumedIndex ?? 0)
     })

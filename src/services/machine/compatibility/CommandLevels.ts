@@ -21,7 +21,7 @@ import type { StateMachine } from "../interface/MachineService.ts"
 
 const markBytes = 4
 
-/** Returns the feature level that a command needs, and the command without its marks. */
+/** Returns the feature level that a command needs, and its bytes without the level and the key. */
 export const read = (bytes: Uint8Array): { readonly level: number; readonly content: Uint8Array } => {
   const command = withoutKey(bytes)
   const level = command[0] === 0 && command[1] === 1 ? 256 * (command[2] ?? 0) + (command[3] ?? 0) : 0
@@ -46,7 +46,8 @@ export const marking = <C>(codec: Codec<C>, { levels = [] }: AddedCommands<C>): 
       return level === 0 ? content : marked(content, level)
     },
     decode: (bytes) => {
-      // Only a `Machine` takes keys, and its codec has removed the key.
+      // Only a `Machine` takes idempotency keys, and its codec removes the key before it calls this
+      // one. So a key that arrives here was sent to another kind of machine.
       if (isKeyed(bytes)) throw new Error("this state machine takes no idempotency keys")
       const { content, level } = read(bytes)
       if (level > levels.length) throw new Error(`this program supports feature level ${levels.length}, not ${level}`)

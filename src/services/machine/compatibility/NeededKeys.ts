@@ -1,4 +1,7 @@
-/** Refuses to start a program that would not find the stored idempotency keys (`KeyChanges.ts`). */
+/**
+ * Refuses to start a program that computes idempotency keys differently from the stored ones
+ * (`KeyChanges.ts`). It would not recognize a repeated command, and would apply it again.
+ */
 import * as Effect from "effect/Effect"
 import type { Recovered, StorageError } from "../../Storage.ts"
 import * as KeyEntries from "../encoding/KeyEntries.ts"
@@ -19,12 +22,13 @@ const problemOf = ({ commandIn, machine, name, versions }: Versioned, log: Recov
     record = KeyEntries.recordIn(command) ?? record
     running = Math.max(running, VersionEntries.decode(command)?.version ?? 1)
   }
-  // The trial of a later switch has compared the keys.
+  // If the log switches to a later version after the record, the servers have compared the keys
+  // before that switch, and the record no longer describes the running version.
   const loss = record?.version === running ? lossOf?.(record) : undefined
   return loss && refused(`this program's state machine${name && ` "${name}"`} ${loss.harm}`, loss.cure)
 }
 
-/** The machine must have restored its snapshot. */
+/** Call this after the machine has restored its snapshot, which holds the record of the keys. */
 export const check = (machine: Service, log: Recovered): Effect.Effect<void, StorageError> =>
   Effect.forEach(versionedIn(machine), (one) => {
     const problem = problemOf(one, log)

@@ -1,6 +1,7 @@
 /**
- * Compares the parts that two programs share within one version of a machine. A type or a check
- * decides which commands succeed, so servers that differ in one would compute different states.
+ * Compares the fields and commands that two programs both have within one version of a machine.
+ * Their types and checks decide which commands succeed, so servers that differ in one would compute
+ * different states.
  */
 import * as Version from "effect/Version"
 import type { CheckPlaces } from "../encoding/CheckPlaces.ts"
@@ -11,9 +12,12 @@ import * as AnnouncedLayouts from "./AnnouncedLayouts.ts"
 
 export type Comparison =
   | { readonly _tag: "Same" }
-  /** The other program lacks the version, or converts commands, or has other `levels`. */
+  /**
+   * No comparison is possible: the other program lacks the version, may convert commands in a
+   * wrapper, or has other `levels`.
+   */
   | { readonly _tag: "Unknown" }
-  /** The change isn't certain if it may be a change within Effect, such as a corrected pattern. */
+  /** `isCertain` is false if an update of Effect may explain it, such as a corrected pattern. */
   | { readonly _tag: "Changed"; readonly change: string; readonly isCertain: boolean }
 
 type Checks = ReadonlyArray<string>
@@ -23,8 +27,9 @@ const isOfNumbers = (check: string): boolean => /^is(Int|Finite)(\(|$)/.test(che
 const without = (checks: Checks, others: Checks): Checks => checks.filter((check) => !others.includes(check))
 
 /**
- * Returns the checks that only `first` has. A layout shows whole numbers, so the leader holds back
- * a fraction like any other addition (`Agreement.ts`), and `Int` may become `Number`.
+ * Returns the checks that only `first` has, except those for whole numbers. A program may change
+ * `Int` to `Number`, because the leader refuses fractions until all members accept them
+ * (`Agreement.ts`).
  */
 const onlyIn = (first: Checks, second: Checks): Checks => {
   const hasWholeNumbers = [...first, ...second].some((check) => check.startsWith("isInt"))
@@ -51,9 +56,10 @@ const hasStricterBound = (gone: Checks, added: Checks): boolean => {
 }
 
 /**
- * A further entry of `levels` holds back the commands that a looser check admits. It doesn't help
- * with a stricter check. That would fail a handler on this server alone, when the handler returns
- * an older value in a result, an event or the command of a timer.
+ * Returns true if the edit adds a check or tightens a bound. A program may loosen a check if it
+ * adds an entry to `levels`, which holds back the newly valid commands. That doesn't help with a
+ * stricter check: a handler that returns an older value in a result, an event or a timer's command
+ * would then fail on this server alone.
  */
 const isStricter = (gone: Checks, added: Checks): boolean => gone.length === 0 || hasStricterBound(gone, added)
 
@@ -72,17 +78,23 @@ const changedPlace = (
   return undefined
 }
 
-/** Returns the first edit of a check that needs a new version, given the further `levels`. */
+/**
+ * Describes the first edited check that needs a new version of the machine. `furtherLevels` is the
+ * number of `levels` that this program has beyond those of the other one.
+ */
 export const editedCheck = (theirs: CheckPlaces, own: CheckPlaces, furtherLevels: number): string | undefined =>
   furtherLevels < 0 ? undefined : changedPlace(theirs, own, furtherLevels > 0 ? isStricter : undefined)
 
-/** Returns the checks that `to` lacks, unless they may belong to a part that it lacks too. */
+/**
+ * Returns the checks that `from` has and `to` lacks. If `to` also lacks a field or a command, it
+ * returns none, because the checks may belong to that.
+ */
 const lacked = (from: SchemaLayout, to: SchemaLayout): Checks =>
   between(from, to, "command").lost !== undefined
     ? []
     : onlyIn(from.checks, to.checks).filter((check) => !check.startsWith("conversion") && check !== behindWrapper)
 
-/** Servers before 0.7.0 announce only a list of checks, without their places. */
+/** Compares with a server before 0.7.0, which lists its checks without the fields they are on. */
 const changedList = (theirs: SchemaLayout, own: SchemaLayout): string | undefined => {
   const gone = lacked(theirs, own)
   const added = lacked(own, theirs)

@@ -34,11 +34,18 @@ const keepCommands =
 const levelsOf = ({ entries, snapshot: { level } }: Recovered): Levels.Levels =>
   Levels.appended(level === undefined ? [] : [level], entries)
 
-/** Returns the index from which only the leader's checks count (`LeaderTrust.ts`). */
+/**
+ * Returns the log index from which servers apply every command that the leader has accepted, even
+ * if their own checks refuse it (`LeaderTrust.ts`).
+ */
 export const leaderChecksFrom = (recovered: Recovered, ofTitan: (logged: number) => number): LogIndex =>
   levelsOf(recovered).find(({ level }) => hasFeature({ level: ofTitan(level) }, "leaderChecks"))?.index ?? Infinity
 
-/** A single server has been its own leader, so a refused command shows an edit of its checks. */
+/**
+ * Like `leaderChecksFrom`, except for a cluster that has only ever had this server. It has accepted
+ * every command itself, so one that it refuses now shows that the program's checks were edited, and
+ * the start must report that.
+ */
 const trustedFrom = (recovered: Recovered, ofTitan: (logged: number) => number): LogIndex => {
   const hasChanges = recovered.entries.some(({ payload }) => payload._tag === "Configuration")
   if (!hasChanges && Configuration.members(recovered.configuration).length === 1) return Infinity
@@ -284,7 +291,8 @@ export const open = Effect.fnUntraced(function*<A>(
   // Restores before anything is written, because on failure the notes must keep the schema of the
   // stored state.
   const restored = yield* refusing(restoring(machine, format, restore, lost))
-  // The restored state tells the version of the first commands, and their check may need it.
+  // These checks follow the restore, because only the restored state tells which version of the
+  // machine the first commands of the log belong to.
   yield* NeededVersions.check(machine, recovered)
   yield* NeededKeys.check(machine, recovered)
   const problem = yield* reader.checkStored(unappliedIn(recovered, known, machineNotes !== undefined, reader))

@@ -12,7 +12,10 @@ import type { StateMachine } from "../interface/MachineService.ts"
  */
 export const LostPart = Context.Reference<string | undefined>("titan/LostPart", { defaultValue: () => undefined })
 
-/** Titan's feature level in the snapshot that a machine restores. The node tells it afterwards. */
+/**
+ * Titan's feature level in the snapshot that a machine is restoring. The node reports the level
+ * only after the restore, which is too late for reading the snapshot.
+ */
 export const SnapshotLevel = Context.Reference<number>("titan/SnapshotLevel", { defaultValue: () => 0 })
 
 export const refused = (problem: string, advice: string): StorageError =>

@@ -1,9 +1,10 @@
 /**
  * Leaves out a new optional field whose value is `undefined`, as in `{ note: request.note }`.
- * SchemaBinary writes such a field, so a server that lacks it would get the command refused.
+ * SchemaBinary writes such a field, so the leader would refuse the command while any member lacks
+ * the field, although it carries no value.
  *
- * The bytes change before they reach the log. So all programs apply a command without the field,
- * and the guard of an earlier program finds nothing that it lacks.
+ * The field is removed before the command reaches the log. So all programs apply the same command,
+ * and an earlier program finds nothing in it that it doesn't know.
  */
 import { concat } from "../../../support/Bytes.ts"
 import { areSame } from "../encoding/SchemaNotes.ts"
@@ -12,8 +13,9 @@ import type { Codec } from "../encoding/ValueCodec.ts"
 import * as CommandLevels from "./CommandLevels.ts"
 
 /**
- * Returns the request without those fields that one of `readers` lacks, or `undefined` if it has
- * none. It keeps its key and its level. `codec` is that of the encoded side of the schema.
+ * Returns the request without the `undefined` fields that one of `readers` lacks, or `undefined` if
+ * it has none. The request keeps its idempotency key and its feature level. The codec must be that
+ * of the encoded side of the schema, so that no transformation runs.
  */
 export const leaveOut = (
   request: Uint8Array,
@@ -24,14 +26,15 @@ export const leaveOut = (
   try {
     const value = decode(content)
     const whole = encode(value)
-    // Decoding has skipped a field of a later program, which must not get lost here.
+    // The bytes are shorter if decoding has skipped a field of a later program. Encoding the value
+    // again would silently drop that field.
     if (whole.length < content.length) return undefined
     for (const parts of readers) parts.prune(value)
     const pruned = encode(value)
     if (areSame(pruned, whole)) return undefined
     return concat([request.subarray(0, request.length - content.length), pruned])
   } catch {
-    // A check may require the field.
+    // A check may require the removed field. The request then stays as it is.
     return undefined
   }
 }

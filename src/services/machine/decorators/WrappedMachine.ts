@@ -26,8 +26,9 @@ const admitting = <A>(gate: Gate, admit: Gate["admit"], apply: () => Effect.Effe
   })
 
 /**
- * Voids one of Titan's own entries that a client has packed into a command. A declaration, which
- * needs no level, changes nothing inside the machine.
+ * A client can hide one of Titan's own entries, such as a time entry, in a command that the wrapper
+ * unpacks. The leader doesn't see it there, so this replaces it with bytes that the machine
+ * refuses. A declaration of a schema may pass, because it changes nothing inside the machine.
  */
 const withoutOwnEntry = (committed: Committed): Committed =>
   (kindOf(committed.command)?.firstLevel ?? 0) > 0
@@ -49,7 +50,10 @@ class CheckedWrapper implements CommandChecks {
     this.#gate = gate
   }
 
-  /** Servers below this level pass a declaration to the wrapper, which may fail at it. */
+  /**
+   * Below this feature level, some servers would pass the declaration of a schema to the program's
+   * wrapper like a command, and the wrapper might throw.
+   */
   get takesDeclarations(): boolean {
     return hasFeature(this, "ownMachines")
   }
@@ -58,7 +62,10 @@ class CheckedWrapper implements CommandChecks {
     return Rehearsal.problem(this, reader, [...commands])
   }
 
-  /** The check runs at the gate, so nothing is left to do before `apply`. */
+  /**
+   * Only the inner machine sees the unpacked commands, so `check` runs at the entrance of its
+   * `apply` (`Gate`). Nothing is left to check before the wrapper's `apply`.
+   */
   guard(check: Check): Check {
     this.#check = check
     return () => {}
@@ -117,7 +124,10 @@ const marked = (format: Format): Format => ({
   command: { ...format.command, checks: [...format.command.checks, behindWrapper] }
 })
 
-/** Marks the layouts of all versions. Each keeps its identity, because leaders cache by it. */
+/**
+ * Marks the layouts of all versions as being behind a wrapper. It returns the same object for each
+ * call, because leaders cache their comparisons by it.
+ */
 const markedVersions = (versions: UpgradeHooks): UpgradeHooks => {
   const markedOnce = memoize(marked)
   return {

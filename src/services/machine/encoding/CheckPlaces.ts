@@ -1,7 +1,7 @@
 /**
- * Lists the checks of a schema by their places, so that two programs can compare them field by
- * field. A layout (`SchemaLayout.ts`) only has a list of all checks, in which the check of a new
- * field looks like a changed one.
+ * Lists the checks of a schema by their *places*, which are paths such as `command.amount`. Two
+ * programs can then compare their checks field by field. `SchemaLayout.ts` has only one list of all
+ * checks, in which the check of a new field looks like a changed one.
  */
 import * as SchemaAST from "effect/SchemaAST"
 import { listChecks, listTags, resolved } from "./SchemaLayout.ts"
@@ -9,14 +9,14 @@ import { listChecks, listTags, resolved } from "./SchemaLayout.ts"
 /** The sorted checks at each place, such as `command.items[…].cents`. */
 export type CheckPlaces = Readonly<Record<string, ReadonlyArray<string>>>
 
-/** Schemas that contain each other can have any number of places. The outer ones come first. */
+/** Schemas that contain each other can have a huge number of places. The deepest are left out. */
 const placesMax = 5000
 
 interface Place {
   readonly path: string
-  /** Both sides of a transformation have the same place. */
+  /** The schemas at this path. A transformation contributes both of its sides. */
   readonly schemas: ReadonlyArray<SchemaAST.AST>
-  /** The schemas around this place, at which a recursive schema ends. */
+  /** The schemas that enclose this place. A recursive schema stops when it meets one again. */
   readonly outer: ReadonlySet<SchemaAST.AST>
 }
 
@@ -26,7 +26,11 @@ const isLiteral = ({ _tag }: SchemaAST.AST): boolean => _tag === "Literal" || _t
 
 const isEmpty = ({ _tag }: SchemaAST.AST): boolean => _tag === "Null" || _tag === "Undefined"
 
-/** A union that has gained a member has moved its checks to another place. */
+/**
+ * True for a union of several types without checks of its own. Its checks are listed under its
+ * members. If it had only one member in an earlier program, they were listed at the union's own
+ * place, so comparing that place would report a change that isn't one.
+ */
 const isMixed = (ast: SchemaAST.AST): boolean =>
   ast._tag === "Union" && ast.checks === undefined && ast.types.filter((type) => !isEmpty(type)).length > 1
 
@@ -40,7 +44,7 @@ const membersOf = ({ types }: SchemaAST.Union): ReadonlyArray<Step> => {
   })
 }
 
-/** Returns the parts of a schema. A part with an empty step has the same place. */
+/** Returns the child schemas, each with the text that it adds to the path. That may be empty. */
 const stepsOf = (ast: SchemaAST.AST): ReadonlyArray<Step> => {
   switch (ast._tag) {
     case "Objects":
@@ -53,7 +57,7 @@ const stepsOf = (ast: SchemaAST.AST): ReadonlyArray<Step> => {
     case "Union":
       return membersOf(ast)
     case "Declaration":
-      // The only parameter of a class has its fields.
+      // A class has one type parameter, the struct of its fields, which adds nothing to the path.
       return ast.typeParameters.map((type, i, all) => [all.length === 1 ? "" : `<${i}>`, type])
     default:
       return []
@@ -79,7 +83,10 @@ const expand = ({ outer, path, schemas }: Place): readonly [ReadonlyArray<Schema
   ]
 }
 
-/** Leaves out places with literals, because the leader compares these by their layouts. */
+/**
+ * Returns the checks at each place. It leaves out places with literals, because the leader already
+ * refuses a literal that some member doesn't know (`Agreement.ts`).
+ */
 export const of = (roots: Readonly<Record<string, SchemaAST.AST>>): CheckPlaces => {
   const found: Record<string, ReadonlyArray<string>> = {}
   const places = Object.entries(roots).map(([path, ast]): Place => ({ path, schemas: [ast], outer: new Set() }))

@@ -28,10 +28,10 @@ export const Progress = Schema.Struct({
   /** The failed attempts at the next event, and the error of the last one. */
   failures: Schema.Int,
   error: Schema.String.check(Schema.isMaxLength(errorLengthMax)),
-  // The machine stores the fields below from `firstLevel.eventPositions` on.
-  /** It has also handled so many events of the entry `index`, which has more. */
+  // The machine stores the remaining fields only from the feature level `eventPositions` on.
+  /** Present while it is in the middle of an entry: it has handled `count` events of `index`. */
   within: Schema.optionalKey(Schema.Struct({ index: Schema.Int, count: Schema.Int })),
-  /** The index of its registration. Servers may lack earlier events, but no later ones. */
+  /** The index of its registration. Every server keeps the events after it, but maybe no others. */
   since: Schema.optionalKey(Schema.Int)
 })
 export type Progress = typeof Progress.Type

@@ -1,7 +1,7 @@
 /**
- * Finds the program's own filters in its commands, such as a test of a mail address. They decide
- * about new input only. If a result, an event or the state shares one, it may still repeat a value
- * that an earlier release of the filter has admitted.
+ * Finds the filters that a program has written for its commands, such as a test of a mail address.
+ * They should judge only new input. A result, an event or the state may use the same filter, and
+ * may still hold a value that it accepted before a release made it stricter.
  */
 import type * as Schema from "effect/Schema"
 import type * as SchemaAST from "effect/SchemaAST"
@@ -24,8 +24,9 @@ const ofParts = (parts: ReadonlyArray<SchemaAST.AST>): InputFilters =>
 export const of = (command: Schema.Constraint): InputFilters => ofParts(allParts(command.ast))
 
 /**
- * Returns the filters of texts, which handlers repeat. They compute numbers and objects, so a
- * filter of those may guard a result, as against a negative balance.
+ * Returns only the filters on strings, because a handler usually copies a string from its command.
+ * It computes numbers and objects, so a filter on those may be meant to refuse a result, such as a
+ * negative balance.
  */
 export const ofTexts = (command: Schema.Constraint): InputFilters =>
   ofParts(allParts(command.ast).filter(({ _tag }) => _tag === "String"))
@@ -33,7 +34,10 @@ export const ofTexts = (command: Schema.Constraint): InputFilters =>
 const filtersIn = (check: SchemaAST.Check<never>): ReadonlyArray<SchemaAST.Check<never>> =>
   check._tag === "FilterGroup" ? check.checks.flatMap(filtersIn) : [check]
 
-/** Includes Effect's checks. They can differ too, on a server that has joined or started alone. */
+/**
+ * Returns all filters, including Effect's own, such as `isMaxLength`. Servers compare those at
+ * their start, but a server that has joined or has started alone may still have other ones.
+ */
 export const withEffects = (command: Schema.Constraint): InputFilters =>
   new Set(allParts(command.ast).flatMap(({ checks = [] }) => checks.flatMap(filtersIn)))
 

@@ -36,13 +36,18 @@ const exceeding = (digitsMax: number): (root: unknown) => boolean => {
   return (root) => findWithin(root, isLong) !== undefined
 }
 
-/** All bytes of an encoded bigint but the last are at least this. So are those of Chinese text. */
+/**
+ * In an encoded bigint, every byte but the last is at least this. But so is every byte of Chinese
+ * text, so a long run of such bytes alone proves nothing.
+ */
 const high = 0x80
 
 /**
- * Returns a copy in which ASCII interrupts each long run of high bytes, or `undefined` if there is
- * none. The copy decodes quickly. A text or a byte array stays one, whereas a bigint ends early.
- * The last `step` bytes of a run stay, because a valid number or the next length may be there.
+ * Returns a copy that is quick to decode, or `undefined` if the bytes can't hold a huge bigint.
+ *
+ * The copy has ASCII letters in each long run of bytes from `high` up. If the run was text or a
+ * byte array, it still decodes as one. If it was a bigint, the number now ends early. The last
+ * `step` bytes of a run are unchanged, because they may hold a valid number or the next length.
  */
 const interrupted = (bytes: Uint8Array, step: number): Uint8Array | undefined => {
   let copy: Uint8Array | undefined
@@ -65,11 +70,11 @@ const interrupted = (bytes: Uint8Array, step: number): Uint8Array | undefined =>
 export interface Limit {
   /** Returns the reason why a client must not send the value, if there is one. */
   readonly ofValue: (value: unknown) => string | undefined
-  /** Does the same for a server, which must not decode the bytes before. */
+  /** The same check for a server. Call it before decoding, since decoding is what would stall. */
   readonly ofBytes: (bytes: Uint8Array) => string | undefined
 }
 
-/** Returns `undefined` for a schema without such numbers, whose requests so pay nothing. */
+/** Returns `undefined` for a schema without bigints and decimals, whose requests need no check. */
 export const limitOf = <T>(
   schema: Schema.Codec<T, unknown>,
   decode: Codec<T>["decode"],
@@ -87,12 +92,13 @@ export const limitOf = <T>(
   return {
     ofValue: (value) => isLong(value) ? problem : undefined,
     ofBytes: (bytes) => {
-      // A byte holds between two and three digits.
+      // A byte holds fewer than three digits, so a short request can't have a bigint that is too
+      // long.
       if (!hasDecimals && 3 * bytes.length < digitsMax) return undefined
       const copy = interrupted(bytes, digitsMax / 2)
       const trial = copy && Result.try(() => isLong(decodeCopy(copy)))
       if (trial?._tag === "Failure") return `does not fit the server's schema, or ${problem}`
-      // Other checks answer for bytes that the schema refuses.
+      // Bytes that don't decode pass here, because the ordinary check of the schema refuses them.
       return trial?.success || Result.getOrUndefined(Result.try(() => isLong(decode(bytes)))) ? problem : undefined
     }
   }

@@ -81,7 +81,7 @@ export const nameIn = (bytes: Uint8Array): string => {
 /** Returns the place at which the machine's own request begins. */
 export const nameEnd = (bytes: Uint8Array): number => 2 + (bytes[1] ?? 0)
 
-/** Allocates more memory than a short command has, so call it only when needed. */
+/** Returns the request without the machine's name. This allocates, so call it only when needed. */
 export const requestIn = (bytes: Uint8Array): Uint8Array => ShortBytes.from(bytes, nameEnd(bytes))
 
 /** Returns a request's machine, or `undefined` for the store, an opening or an unknown name. */

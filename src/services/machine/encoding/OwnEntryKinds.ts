@@ -10,11 +10,11 @@ export interface Kind {
   readonly isMarked: (command: Uint8Array) => boolean
   /** Below this feature level, a machine gets the marked bytes as an ordinary command. */
   readonly firstLevel: number
-  /** The leader refuses its own entries from every client, and the others without that role. */
+  /** No client may send a "leader" entry. An "admin" entry needs a token with that role. */
   readonly writer: "leader" | "admin"
   /** The entries concern only machines with this hook (`NodeHooks.ts`). */
   readonly hook: "clocks" | "versions"
-  /** True if later commands may have another schema. The other kinds are bookkeeping. */
+  /** True if the commands after such an entry may have another schema than those before it. */
   readonly changesSchema: boolean
 }
 
@@ -47,7 +47,8 @@ const kinds: Readonly<Record<string, Kind>> = {
     hook: "versions",
     changesSchema: false
   },
-  // A mere writer could otherwise make a consumer skip events, or block the machine with a new one.
+  // This needs an admin. With the right to write, any client could make a consumer skip events, or
+  // register one that never runs, whose backlog would then block the machine's commands.
   consumer: {
     isMarked: ConsumerEntries.isMarked,
     firstLevel: firstLevel.consumers,

@@ -93,7 +93,10 @@ export const withoutReason: Uint8Array = unreadableBecause(
     + "upgrade all servers before you send new kinds of requests"
 )
 
-/** The client adds this, because servers send `withoutReason`, and clients recognize its bytes. */
+/**
+ * The client appends this advice itself. It can't be a part of `withoutReason`, because servers
+ * send that reply and clients recognize it by its exact bytes.
+ */
 const aloneAdvice = ". The client of a Machine needs layerClient({ alone: true }) exactly if it runs without the store"
 
 const failed = 2
@@ -128,7 +131,10 @@ export const keyReused: Uint8Array = Uint8Array.of(keyReusedMark)
 
 export const isKeyReused = (reply: Uint8Array): boolean => reply[0] === keyReusedMark
 
-/** Only a leader gives it, because it depends on the versions in its program. */
+/**
+ * The reply if the key is stored, but the leader can't tell whether the payload is the same.
+ * `apply` never gives it, because it depends on which versions the leader's program has.
+ */
 export const keyKnown: Uint8Array = Uint8Array.of(keyReusedMark, 1)
 
 const keyReusedText = "a command with this key and another payload has run already; "

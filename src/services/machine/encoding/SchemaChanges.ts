@@ -21,7 +21,10 @@ type Sequence = Extract<Node, { readonly _tag: "Array" }>
 const isScalar = (node: Node): node is Extract<Node, { readonly _tag: "Leaf" | "Literals" }> =>
   node._tag === "Leaf" || node._tag === "Literals"
 
-/** Explains a member that remains with fewer tags. */
+/**
+ * Returns advice for a union member that seems to be gone, because one of its literal fields has
+ * gained a second literal and so no longer counts as a tag.
+ */
 const literalAdvice = (key: string, { members }: Union): string =>
   members.some((member) => member.key.split(", ").every((tag) => key.split(", ").includes(tag)))
     ? "; a field with one literal is stored as a part of the tag, "
@@ -34,7 +37,7 @@ class Comparison {
   refused: string | undefined
   /** A required field that the writer lacks, outside of any union. */
   missing: string | undefined
-  /** The same anywhere. */
+  /** Describes a required field that the writer lacks, even one within a member of a union. */
   missingAnywhere: string | undefined
   /** A `SortedMap` in the place of another collection, or the reverse. It is also misread. */
   reordered: string | undefined
@@ -186,7 +189,7 @@ export const reordering = (from: SchemaLayout, to: SchemaLayout): string | undef
   return comparison.reordered
 }
 
-/** Returns the nodes for the results of a `Machine`, by procedure (`Procedures.ts`). */
+/** Maps each procedure of a `Machine` to the layout node of its result (`Procedures.ts`). */
 const resultsIn = ({ nodes }: SchemaLayout): ReadonlyMap<string, number> =>
   new Map((nodes[0]?._tag === "Union" ? nodes[0].members : []).flatMap(({ key, node }) => {
     const member = nodes[node]
@@ -195,7 +198,7 @@ const resultsIn = ({ nodes }: SchemaLayout): ReadonlyMap<string, number> =>
     return tag !== undefined && value?.name === "value" ? [[tag, value.node] as const] : []
   }))
 
-/** Returns the procedures of one `Machine` whose results another one doesn't have. */
+/** Returns the procedures that have a result in the layout `from`, but none in `to`. */
 export const unknownProcedures = (from: SchemaLayout, to: SchemaLayout): ReadonlySet<string> => {
   const read = resultsIn(to)
   return new Set([...resultsIn(from).keys()].filter((tag) => read.size > 0 && !read.has(tag)))
@@ -211,10 +214,14 @@ export const obstaclesByProcedure = (from: SchemaLayout, to: SchemaLayout): Read
   }))
 }
 
-/** True if a node of the reader has every part of a node of the writer. Checks don't count. */
+/**
+ * Returns true if the reader knows every field, member and literal of the writer. It ignores
+ * checks. `read` and `written` choose the nodes to compare; 0 is the whole schema.
+ */
 export const covers = (reader: SchemaLayout, writer: SchemaLayout, read = 0, written = 0): boolean => {
   const comparison = new Comparison(writer, reader)
-  // An inner node may be a field. The comparison of the whole layouts shows if it isn't.
+  // Treat an inner node as a field of a struct, where a whole number may become any number. If it
+  // isn't a field, the comparison of the whole layouts finds that difference.
   comparison.compare(written, read, "", written > 0)
   return areNone(comparison)
 }

@@ -46,8 +46,9 @@ export const SchemaLayout = Schema.Struct({ nodes: Schema.Array(Node), checks: S
 export type SchemaLayout = typeof SchemaLayout.Type
 
 /**
- * Stands among the checks of a wrapped machine, whose leaders can't check commands. So the log
- * records it, and a server without the wrapper runs the checks itself (`LeaderTrust.ts`).
+ * A pseudo-check in the layout of a machine whose program has replaced `apply`. Its leader can't
+ * check commands, and this records that in the log. A server without the wrapper then runs the
+ * checks itself, instead of trusting the leader (`LeaderTrust.ts`).
  */
 export const behindWrapper = "behind a wrapper"
 
@@ -314,7 +315,7 @@ export const describe = (schema: Schema.Constraint): SchemaLayout => {
   return { nodes: describer.nodes, checks: allChecks(schema.ast) }
 }
 
-/** Returns false if a member of a union has a tag that an encoded value lacks. */
+/** Returns false if `member` is a struct with a literal field that `value` doesn't match. */
 export const hasTagsOf = (
   nodes: ReadonlyArray<Node>,
   member: Node | undefined,

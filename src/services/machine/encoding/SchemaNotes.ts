@@ -95,7 +95,7 @@ export const commandIn = ({ payload }: Entry): Uint8Array | undefined => "bytes"
 
 /** Returns the schemas that the entry at `index` may have been written with. */
 export const writersAt = (writers: ReadonlyArray<Writer>, index: LogIndex, running = 1): ReadonlyArray<Writer> => {
-  // The usual case runs before every `apply`, and needs no copy.
+  // This runs before every `apply`, so avoid new arrays in the usual case of a single writer.
   const only = writers.length === 1 ? writers[0] : undefined
   if (only !== undefined && only.from <= index && (only.version ?? 1) === running) return writers
   const until = writers.filter(({ from, version = 1 }) => from <= index && version === running)

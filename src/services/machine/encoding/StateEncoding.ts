@@ -1,15 +1,21 @@
 /** Describes the ways to write a state. `state/LevelRules.ts` chooses among them. */
 import type { InputFilters } from "./InputFilters.ts"
 
-/** Without any flag, the state becomes a tree in its own order, and must fit its schema. */
+/**
+ * The options for writing a state. Without any, the state must fit its schema, and is written as a
+ * tree (`state/Tree.ts`) that keeps the order of its keys.
+ */
 export interface Encoding {
-  /** Writes no tree, and loses the order (`legacy/WholeState.ts`). No other flag then counts. */
+  /**
+   * Encodes the state in one piece, not as a tree (`legacy/WholeState.ts`). This loses the order of
+   * keys, and ignores all other options.
+   */
   readonly isWhole?: true
-  /** Takes parts that their schema refuses (`state/ExactState.ts`). */
+  /** Also writes values that their schema refuses, instead of failing (`state/ExactState.ts`). */
   readonly keepsUnfit?: true
   /** Keeps the values that their schema would round (`state/PreciseValues.ts`). */
   readonly isPrecise?: true
-  /** Writes a bigint in an untyped instance as text, instead of failing. */
+  /** Writes a bigint as text, instead of failing, in a class instance that has no schema. */
   readonly isLenient?: true
   /** Marks the fields that have their defaults (`state/Defaults.ts`). */
   readonly marksDefaults?: true | undefined
@@ -20,21 +26,30 @@ export interface Encoding {
    * `keepsUnfit` and `isPrecise` don't count; see `ExactState.sorter`.
    */
   readonly sorts?: "ExceptJsonText" | "All"
-  /** A value that fails only these filters counts as fit, so that all programs hash it alike. */
+  /**
+   * These filters don't count when a value is tested against its schema. A release may edit them,
+   * and servers with the old and the new filter must still compute the same hash.
+   */
   readonly excused?: InputFilters | undefined
 }
 
-/** The function `state` of an upgrade gets a copy through `old`. The others write its result. */
+/**
+ * The encodings for a switch of versions. `old` makes the copy that the program's function `state`
+ * gets. `next` writes the result of that function, and `hash` writes it for the comparison.
+ */
 export type ConversionEncodings = Readonly<Record<"old" | "next" | "hash", Encoding>>
 
 /** The encoding for each purpose. */
 export interface Encodings {
   readonly snapshot: Encoding
-  /** For the first hash. A follower that differs only here takes the leader's snapshot. */
+  /**
+   * For the first, cheap hash of a comparison. A follower that differs only in this hash, for
+   * example in the order of keys, takes the leader's snapshot and raises no alarm.
+   */
   readonly comparison: Encoding
   /**
-   * For the copy that is sorted for the hashes that raise an alarm. It is never precise, because
-   * a healthy server may have values that an earlier snapshot has rounded.
+   * For the sorted copy whose hash raises an alarm if it differs. It never has `isPrecise`: a
+   * healthy server may have restored rounded values from an earlier snapshot.
    */
   readonly hashedCopy: Encoding
   /** For the initial state in the log. */

@@ -14,8 +14,8 @@ const lazy = <T>(schema: Schema.Codec<T, unknown>): Codec<T> => {
 }
 
 /**
- * Has the bytes of `Schema.Int` only up to 48 bits, the size of an index. With any check in a
- * message, Effect's parser would visit and copy all of its events.
+ * A log index. This isn't `Schema.Int`, because with any check in a message, Effect's parser would
+ * visit and copy all of its events. Both give the same bytes up to 48 bits, which an index fits.
  */
 const Index = Schema.Number
 

@@ -1,4 +1,7 @@
-/** Finds the part of a value that a program with another layout would ignore or refuse. */
+/**
+ * Finds the field, union member or literal in a value that another program doesn't know, and would
+ * ignore or refuse. `from` is the writer's layout (`SchemaLayout.ts`), and `to` the reader's.
+ */
 import * as Option from "effect/Option"
 import * as Predicate from "effect/Predicate"
 import * as Redacted from "effect/Redacted"
@@ -8,7 +11,7 @@ import { describeType, hasTagsOf, literalText, type Node, type SchemaLayout } fr
 
 type Of<Tag> = Extract<Node, { readonly _tag: Tag }>
 
-/** The path from a value to its unknown part. It is empty for the value itself. */
+/** The path from a value to its unknown part: "" for the value itself, `undefined` for none. */
 type Path = string | undefined
 
 const below = (step: string, path: Path): Path => path === undefined ? undefined : step + path
@@ -49,7 +52,7 @@ const mayBe = ({ nodes }: SchemaLayout, member: Node, value: unknown): boolean =
   if (value === null || typeof value !== "object") return primitives[type] === (value === null ? "null" : typeof value)
   if (Array.isArray(value)) return member._tag === "Array"
   if (isPlain(value)) return member._tag === "Struct" && hasTagsOf(nodes, member, value)
-  // Any other class may be encoded as anything.
+  // An instance of an unknown class may be encoded as any type, so it may be this member.
   return (natives.find(([, is]) => is(value))?.[0] ?? type) === type
 }
 
@@ -59,20 +62,23 @@ export class UnknownParts {
   readonly #covered = new Map<number, boolean>()
   #isPruning = false
 
-  /** The caller must rule out that `to` misreads the values of `from`. */
+  /** Check first that `to` doesn't misread the values of `from`, since this doesn't detect that. */
   constructor(from: SchemaLayout, to: SchemaLayout) {
     this.#from = from
     this.#to = to
   }
 
-  /** Takes the encoded side of a command. A changed part that can't be entered is unknown. */
+  /**
+   * Returns the path of the first unknown part in the encoded side of a command. If the layouts
+   * differ in a value that this can't look into, that whole value counts as unknown.
+   */
   find(command: unknown): string | undefined {
     return below("command", this.#walk(0, 0, command))
   }
 
   /**
-   * Deletes the optional fields of a decoded command that are `undefined` and that `to` lacks. The
-   * others stay, because a handler may clear a value for them.
+   * Deletes the optional fields of a decoded command that are `undefined` and that `to` lacks. An
+   * `undefined` field that `to` knows stays, because a handler may take it as "clear this value".
    */
   prune(command: unknown): void {
     this.#isPruning = true

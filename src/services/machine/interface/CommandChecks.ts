@@ -1,27 +1,31 @@
 /**
- * The way in which a node checks the commands of a machine with schemas. It reads them directly,
- * unless `WrappedMachine.adopted` has found that the program replaces `apply`.
+ * Describes how a node checks the commands of a machine with schemas. Usually it decodes the bytes
+ * in the log (`direct`). If the program has wrapped `apply`, the wrapper may change the bytes
+ * first, so `WrappedMachine.ts` checks what reaches the inner machine.
  */
 import * as Effect from "effect/Effect"
 import type { SchemaLayout } from "../encoding/SchemaLayout.ts"
 import type { Writer } from "../encoding/SchemaNotes.ts"
 import type { Committed } from "./Requests.ts"
 
-/** The entrance of the inner `apply`. */
+/** Lets the node intercept the commands that a program's wrapper passes to the inner `apply`. */
 export interface Gate {
-  /** True until a node has found the machine, or the machine has warned that none has. */
+  /**
+   * True until a node has found the machine inside its wrapper. If `apply` runs before that, it
+   * warns once that the wrapper hides the machine, and clears this.
+   */
   isHidden: boolean
-  /** Returns the commands to apply instead. */
+  /** The node sets this to check the commands. It returns those that the machine must apply. */
   admit: ((commands: ReadonlyArray<Committed>) => Effect.Effect<ReadonlyArray<Committed>>) | undefined
 }
 
-/** Reads the commands that only this program's checks refuse (`LeaderTrust.ts`). */
+/** Reads commands that the leader has accepted but this program refuses (`LeaderTrust.ts`). */
 export interface LenientReading {
   /** Returns true if the machine would apply such a command now. */
   readonly isInForce: () => boolean
   /** Tells the machine whether the leader of the next commands has checked them. */
   readonly onLeader: (isChecking: boolean) => void
-  /** Like `Format.reread`. Always returns `undefined` for a wrapped machine. */
+  /** Like `Format.reread`, but ignores checks. Returns `undefined` for a wrapped machine. */
   readonly reread: (command: Uint8Array) => Uint8Array | undefined
 }
 
@@ -29,7 +33,10 @@ export interface LenientReading {
 export interface Stored {
   readonly committed: Committed
   readonly writers: ReadonlyArray<Writer>
-  /** True if the command follows the feature level from which only its leader's checks count. */
+  /**
+   * True if the command is to be applied even if this program's checks refuse it, because the log
+   * has reached the feature level `leaderChecks` before it.
+   */
   readonly isTrusted?: boolean
 }
 
@@ -46,13 +53,19 @@ export type Check = (commands: ReadonlyArray<Committed>) => void
 export interface CommandChecks {
   /** True if the machine decodes the bytes that the client has sent, so a leader can check them. */
   readonly seesClientBytes: boolean
-  /** True if the declaration of a schema is harmless on every server. */
+  /** True if a leader may append a declaration of its schema without harming any server. */
   readonly takesDeclarations: boolean
   /** Returns the reason why this program must not apply the commands, if there is one. */
   checkStored(reader: CommandReader, commands: Iterable<Stored>): Effect.Effect<string | undefined>
-  /** Has `check` see the bytes that the machine decodes. Call the result before each `apply`. */
+  /**
+   * Installs `check` where it sees the bytes that the machine decodes. Call the returned function
+   * before each `apply`.
+   */
   guard(check: Check): Check
-  /** Returns true if a value is proven to be converted. Is absent if nothing converts commands. */
+  /**
+   * Returns true if a wrapper has provably converted `value` from the earlier layout to the present
+   * one. Is absent for a machine without a wrapper.
+   */
   readonly isConverted?: (value: Uint8Array, earlier: SchemaLayout, present: SchemaLayout) => boolean
 }
 

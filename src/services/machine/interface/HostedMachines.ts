@@ -1,4 +1,7 @@
-/** Lists the machines of a node. A machine that runs alone is a list of one. */
+/**
+ * Lists the machines of a node. That is the store with the machines beside it, or a single machine
+ * that *runs alone*: without the store and without a name.
+ */
 import { constFalse, constTrue, identity } from "effect/Function"
 import * as Log from "../../../domain/Log.ts"
 import type { NodeState } from "../../../domain/NodeState.ts"
@@ -42,7 +45,8 @@ export const unappliedLayout = (
   { decode }: Declarations,
   { lastApplied, log }: NodeState
 ): SchemaLayout | undefined => {
-  // The log of a new cluster begins at a huge index, before the machine has applied anything.
+  // Stop at the start of the log too. In a new cluster it begins at a huge index while
+  // `lastApplied` is still 0, and the loop would count all the way down.
   for (let index = log.lastIndex; index > Math.max(lastApplied, log.prev.index); index--) {
     const entry = Log.entryAt(log, index)
     const command = entry && commandIn(entry)

@@ -15,7 +15,10 @@ export interface LocalConsumer {
   readonly changed: Latch.Latch
   /** True from the start of its deliveries on this leader until their end, or a drop. */
   isRunning: boolean
-  /** True once it was dropped while it ran here. A drop that a server only replays may be old. */
+  /**
+   * True if it was dropped while it ran here. Other drops don't count, because a server that
+   * replays its log may meet one from long ago.
+   */
   wasDropped: boolean
   /** The reason why the leader doesn't run it, for the status. */
   waitsBecause: string | undefined
@@ -23,7 +26,9 @@ export interface LocalConsumer {
 
 export class LocalConsumers {
   readonly all = new Set<LocalConsumer>()
-  /** Lets an idle leader register the consumer. */
+  /**
+   * Called when a consumer is added. It wakes an idle leader, which then registers the consumer.
+   */
   onAdded: (() => void) | undefined
 
   /** Keeps the consumer until the scope closes. */

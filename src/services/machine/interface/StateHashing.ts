@@ -3,11 +3,14 @@ import type * as Effect from "effect/Effect"
 import type * as Stream from "effect/Stream"
 import { unnamed } from "../../status/StateComparison.ts"
 
-/** A copy of the values that are present, which can be compared with those of another schema. */
+/**
+ * A copy of a state that has only the values that are set. Two servers can compare it even if one
+ * of their schemas has further optional fields.
+ */
 export interface PresentValues {
   /** Decides which other schemas are comparable; see `state/StateOutline.ts`. */
   readonly outline: Readonly<Record<string, string>>
-  /** Dies if the bytes would depend on the schema after all. */
+  /** The bytes to hash. The stream dies at a value whose bytes would depend on the schema. */
   readonly content: Stream.Stream<Uint8Array>
 }
 

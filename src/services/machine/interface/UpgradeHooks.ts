@@ -13,7 +13,10 @@ export interface UpgradeHooks {
   readonly newest: number
   /** The first version that doesn't state its number. */
   readonly unnumbered?: number | undefined
-  /** The last version that can't tell which of its commands the previous one knows. */
+  /**
+   * The latest version that lacks `isKnown` although the previous one's schema accepts any command.
+   * Nothing then tells which new commands the previous version may apply.
+   */
   readonly withoutIsKnown?: number | undefined
   /** Returns the version of the applied state. A log begins at 1, even if the program lacks it. */
   readonly running: () => number
@@ -28,7 +31,10 @@ export interface UpgradeHooks {
   readonly trialBytes: () => number
   /** Returns true if this process has applied a command. The machine then refuses `beginning`. */
   readonly hasCommands: () => boolean
-  /** Counts the drops of consumers in this process. A backlog may have made a trial fail. */
+  /**
+   * Counts the consumers that were dropped while this process ran. A consumer's backlog can make
+   * `tryNext` fail, so another try is worthwhile when this changes.
+   */
   readonly consumerDrops: () => number
   /** Releases the result of `tryNext`. */
   readonly discard: () => void

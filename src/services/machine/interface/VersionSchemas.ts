@@ -12,7 +12,7 @@ export interface VersionSchema {
   readonly version: number
   readonly schemas: Readonly<Record<"command" | "result" | "query" | "answer", AnySchema>> & {
     readonly event?: AnySchema | undefined
-    /** Only the machines of `make` have it. */
+    /** The schema of the state. Only the machines of `StateMachine.make` have one. */
     readonly state?: AnySchema | undefined
   }
   readonly codecs: { readonly command: Codec<unknown> }
@@ -39,7 +39,10 @@ export interface Matched {
 
 export interface ServedSchemas extends VersionSchemas {
   readonly running: () => number
-  /** Returns a command of the running version with its stored key, unless it needs no change. */
+  /**
+   * Rewrites a repeated command so that it matches its stored idempotency key (`KeyMatching.ts`).
+   * Returns `undefined` if the command needs no change.
+   */
   readonly matchKey?: ((command: Uint8Array, isConverted: boolean) => Matched | undefined) | undefined
 }
 

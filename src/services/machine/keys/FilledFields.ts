@@ -1,4 +1,8 @@
-/** Notes the fields of a payload that defaults have filled, which its fingerprint leaves out. */
+/**
+ * Notes which fields of a payload were filled by defaults, and not by the caller. A default such as
+ * a generated id differs in each call. The fingerprint of the payload leaves these fields out
+ * (`Fingerprints.ts`), or a repeated call would fail as a reused key.
+ */
 import type * as Effect from "effect/Effect"
 import * as Equal from "effect/Equal"
 import * as Exit from "effect/Exit"
@@ -8,10 +12,12 @@ import type * as SchemaAST from "effect/SchemaAST"
 /** The paths of the fields, such as `/items/0/id`. */
 export type Filled = ReadonlyArray<string>
 
-/** A field of the payload would not do, because checks such as `isMaxProperties` would count it. */
+/**
+ * The notes stay outside of the payloads, where checks such as `isMaxProperties` can't see them.
+ */
 const notes = new WeakMap<object, Filled>()
 
-/** Ignores the default of a tag, which never differs. */
+/** Returns a field's default. It ignores that of a literal such as `_tag`, which never varies. */
 export const defaultOf = (ast: SchemaAST.AST): Effect.Effect<unknown, unknown> | undefined =>
   ast._tag === "Literal" ? undefined : ast.context?.constructorDefault
 
@@ -23,7 +29,8 @@ const contradicts = ({ name, type }: SchemaAST.PropertySignature, made: object):
 
 const partsOf = (ast: SchemaAST.AST, made: object): ReadonlyArray<readonly [PropertyKey, SchemaAST.AST]> => {
   if (ast._tag === "Objects") {
-    // Another member of a union may give the same field another default.
+    // Skip a member of a union that the value doesn't belong to. It may have another default for a
+    // field of the same name.
     if (ast.propertySignatures.some((field) => contradicts(field, made))) return []
     return [
       ...ast.propertySignatures.map(({ name, type }) => [name, type] as const),
@@ -37,7 +44,7 @@ const partsOf = (ast: SchemaAST.AST, made: object): ReadonlyArray<readonly [Prop
   })
 }
 
-/** A field that has a default. */
+/** A field that has a default, with its path and its value in one payload. */
 export interface Field {
   readonly name: string
   readonly path: string
@@ -46,8 +53,9 @@ export interface Field {
 }
 
 /**
- * Returns the fields with a default that `made` has, but not `given`, from which it was
- * constructed. Without `given`, it returns all of them. It ends at a transformation.
+ * Returns the fields that defaults have filled: those in the constructor's result `made` that its
+ * argument `given` lacks. Without `given`, it returns all fields with a default. It doesn't look
+ * inside a transformation.
  */
 export const fieldsOf = (ast: SchemaAST.AST, made: unknown, given?: unknown, at = ""): ReadonlyArray<Field> => {
   if (given === made || typeof made !== "object" || made === null || ast.encoding !== undefined) return []
@@ -63,15 +71,18 @@ export const fieldsOf = (ast: SchemaAST.AST, made: unknown, given?: unknown, at 
   })
 }
 
-/** Compares a payload with the result of its constructor. */
+/** Returns the paths of the fields that the constructor has added to `given`. */
 export const find = (ast: SchemaAST.AST, given: unknown, made: unknown): Filled =>
   fieldsOf(ast, made, given).map(({ path }) => path)
 
-/** True if the default is a constant, such as `Effect.succeed("EUR")`, and the value is another. */
+/**
+ * Returns true if the default is a constant, such as `Effect.succeed("EUR")`, and the field has a
+ * different value. The caller must then have supplied it.
+ */
 export const departs = ({ byDefault, value }: Field): boolean =>
   Exit.isExit(byDefault) && Exit.isSuccess(byDefault) && !Equal.equals(byDefault.value, value)
 
-/** Returns the same payload. */
+/** Remembers the filled fields of a payload, and returns the payload. */
 export const noted = <A extends object | void>(payload: A, filled: Filled | undefined): A => {
   if (typeof payload === "object" && filled !== undefined && filled.length > 0) notes.set(payload, filled)
   return payload
@@ -79,16 +90,17 @@ export const noted = <A extends object | void>(payload: A, filled: Filled | unde
 
 export const filledIn = (value: unknown): Filled | undefined => Predicate.isObject(value) ? notes.get(value) : undefined
 
-/** Returns the request of a constructed payload, which can't choose another procedure. */
+/** Adds the procedure's tag to a payload. It comes last, so a payload's own `_tag` can't win. */
 export const tagged = (payload: object | void, _tag: string): { readonly _tag: string } =>
   noted({ ...payload, _tag }, filledIn(payload))
 
-/** The field in which a payload has the paths on its way from a browser. */
+/** The extra field in which an RPC client, such as a browser, sends the paths of filled fields. */
 export const listName = "~filled"
 
 /**
- * Turns that field into a note. Anybody can write the list, so it counts only for values that a
- * default can have given. Otherwise a payment of another amount would pass as a repetition.
+ * Removes the field `listName` from a received payload, and remembers its paths. Any caller can
+ * write that list, so a path counts only if a default can have produced its value. Otherwise a
+ * payment of another amount could pass as a repetition.
  */
 export const received = (ast: SchemaAST.AST, payload: { readonly [listName]?: Filled } | undefined): object => {
   const { [listName]: list, ...fields } = payload ?? {}

@@ -1,7 +1,9 @@
 /**
- * Hashes the payload of a keyed command, so that a repetition can be told from a reused key. The
- * hash leaves out what a caller can't repeat: the defaults, such as a generated id, and the order
- * of a `Map` or `Set`. Stored keys depend on these bytes.
+ * Computes the *fingerprint* of a command with an idempotency key: a hash of its payload. The same
+ * key with the same fingerprint is a repetition, and with another one it is a reused key.
+ *
+ * The hash leaves out what a caller can't repeat: the defaults, such as a generated id, and the
+ * order of a `Map` or `Set`. Fingerprints are stored, so their computation must never change.
  */
 import * as Arr from "effect/Array"
 import * as Effect from "effect/Effect"
@@ -20,11 +22,11 @@ import { defaultOf, type Field, fieldsOf, filledIn } from "./FilledFields.ts"
 
 let hashing: Pick<typeof Crypto, "hash"> | undefined
 
-/** Returns text, because a digest in memory of its own takes twice as long. */
+/** Returns the SHA-256 as Latin-1 text, which takes half as long as allocating a buffer for it. */
 export const hashOf = (data: string | Uint8Array): string =>
   (hashing ??= process.getBuiltinModule("node:crypto")).hash("sha256", data, "binary")
 
-/** Each further name doubles the hashes that a leader computes for a reused key. */
+/** `possible` tries every subset of so many field names, so each further one doubles its work. */
 const namesMax = 4
 
 type Fields = Readonly<Record<PropertyKey, unknown>>
@@ -32,7 +34,7 @@ type Fields = Readonly<Record<PropertyKey, unknown>>
 const isPlain = (value: unknown): value is Fields =>
   Predicate.isObject(value) && Object.getPrototypeOf(value) === Object.prototype
 
-/** The schema orders the fields of a command itself, so one with only such values is normalized. */
+/** A command with only such fields needs no `normalized`, since the schema orders its fields. */
 const isScalar = (value: unknown): boolean => value !== undefined && typeof value !== "object"
 
 /** True if a command may have a default to leave out, or a `Map` or `Set` to sort. */
@@ -54,7 +56,10 @@ const normalized = (value: unknown): unknown => {
 const sortedBy = <A>(items: Iterable<A>, keyOf: (item: A) => unknown): ReadonlyArray<A> =>
   Arr.sortWith(items, (item) => Formatter.format(keyOf(item)), Order.String)
 
-/** Also sorts each `Map` and `Set`, and leaves out fields. The result may lack required ones. */
+/**
+ * Like `normalized`, but also sorts each `Map` and `Set`, and leaves out the `omitted` paths. The
+ * result may lack required fields, so encode it with the `loosened` schema.
+ */
 const reduced = (value: unknown, omitted: ReadonlySet<string>, path = ""): unknown => {
   if (Array.isArray(value)) return value.map((item, i) => reduced(item, omitted, `${path}/${i}`))
   if (value instanceof Set) return new Set(sortedBy(Array.from(value, sorted), (item) => item))
@@ -72,8 +77,8 @@ const hasItsDefault = ({ byDefault, value }: Field): boolean => {
 }
 
 /**
- * Makes the fields with a default optional, which changes no bytes of the others. It ends at a
- * transformation, whose function needs the whole value.
+ * Makes the fields with a default optional, so that a command can be encoded without them. The
+ * other fields keep their bytes. It leaves transformations alone, since they need the whole value.
  */
 const loosened = (ast: SchemaAST.AST): SchemaAST.AST => {
   if (ast.encoding !== undefined) return ast
@@ -114,13 +119,16 @@ export class Fingerprints<C> {
     this.#codec = codec
   }
 
-  /** Returns the hash with all defaults, and in the caller's order. Clients of 0.6.0 send it. */
+  /**
+   * Returns the fingerprint that clients of 0.6.0 send. It includes the defaults, and doesn't sort
+   * a `Map` or `Set`.
+   */
   whole(command: C, bytes: Uint8Array): string {
     if (Object.values(command as object).every(isScalar)) return hashOf(CommandLevels.read(bytes).content)
     try {
       return hashOf(CommandLevels.read(this.#codec.encode(normalized(command) as C)).content)
     } catch {
-      // The schema requires a field that is `undefined`.
+      // Encoding fails if the schema requires an `undefined` field that `normalized` has removed.
       return hashOf(CommandLevels.read(bytes).content)
     }
   }
@@ -142,8 +150,8 @@ export class Fingerprints<C> {
   }
 
   /**
-   * Returns the hashes that another caller may have sent for the same command. That one may have
-   * left out a field whose value is its default, or its program may not have had the field yet.
+   * Yields the fingerprints that an earlier call may have stored for the same command. Its caller
+   * may have left out a field whose value is the default, or may not have had the field yet.
    */
   *possible(command: C, bytes: Uint8Array): Generator<string> {
     yield this.whole(command, bytes)

@@ -1,4 +1,7 @@
-/** Finds timers that bypass a key. They can't use one, because `apply` must compute no key. */
+/**
+ * Finds timers whose command belongs to a procedure with an idempotency key. Such a command runs
+ * without its key, because `apply` never computes keys, so the program should be told.
+ */
 import * as Predicate from "effect/Predicate"
 import type { Applied } from "../encoding/TypedForms.ts"
 import { tagOf } from "./KeyedCommands.ts"
@@ -10,7 +13,7 @@ const problemOf = (tag: string): string =>
   + `with the same primaryKey both run. Give the timer a procedure without a primaryKey, and let both handlers `
   + "check in the state whether the work is done"
 
-/** Never throws, so that it can follow the last step of a command that may fail. */
+/** Must never throw, because it runs when the command has already changed the timers. */
 export const problemsOf = <C>(changes: Changes<C>, keyedTags: ReadonlySet<string>): ReadonlyArray<string> => {
   const timers: ReadonlyArray<unknown> = changes instanceof Map ? [...changes.values()] : Object.values(changes ?? {})
   return timers.flatMap((timer) => {

@@ -1,4 +1,7 @@
-/** The earlier rows of the table in `state/LevelRules.ts`. They never change. */
+/**
+ * The encodings of earlier feature levels (`state/LevelRules.ts`). Never change them, because
+ * servers must compute the same bytes when they replay an old log.
+ */
 import { type ConversionEncodings, type Encodings, ordered, sorted, whole } from "../encoding/StateEncoding.ts"
 
 const conversion: ConversionEncodings = { old: { keepsUnfit: true }, next: ordered, hash: sorted }

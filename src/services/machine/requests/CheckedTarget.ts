@@ -47,8 +47,8 @@ const withoutEnvelopes = <E1, E2, E3, E4>(
 export const unchecked: Connect = (target, machine) => withoutEnvelopes(bound(target), target, machine)
 
 /**
- * Requests share their memory. A program's own function may keep one, or send its whole `buffer`
- * to a worker, so it gets a copy.
+ * Titan's requests lie in a shared buffer. A function that the program has supplied may keep a
+ * request, or transfer its whole `buffer` to a worker, so such a function gets a copy.
  */
 const withOwnMemory = <A>(send: (request: Uint8Array, options?: object) => A, self: object): typeof send =>
   Envelope.isPassing(send) ? send : (request, ...options) => send.call(self, request.slice(), ...options)

@@ -22,7 +22,10 @@ export interface LayoutCheck {
   /** The server's version. */
   readonly version: number
   readonly request: Check
-  /** Returns the form of a command that passes `request`, if there is one. */
+  /**
+   * Returns the command if it passes `request`, or else a copy without the `undefined` fields that
+   * the server lacks. Returns `undefined` if that doesn't help.
+   */
   readonly fitting: (command: Uint8Array) => Uint8Array | undefined
   /** Checks an encoded result, answer or event. Absent if the client reads all of them. */
   readonly reply: Check | undefined
@@ -114,13 +117,17 @@ const meansTheSame = (
   }
 }
 
-/** A server would ignore a field that it lacks, while other servers or later programs count it. */
+/**
+ * Returns a check for commands that use a field which the leader lacks. The leader would ignore the
+ * field, while servers with a later program would act on it.
+ */
 const additionCheck = ({ from, maker, schema, to }: Direction): Check | undefined => {
   if (SchemaChanges.between(from, to, "command").lost === undefined) return undefined
   const { decode } = maker.encodedCodec(schema)
   const parts = new UnknownParts(from, to)
   return (bytes) => {
-    // The leader decides by the level, and names the members that lack it.
+    // Let a command with a feature level pass. The leader judges it by that level, and its refusal
+    // names the members to upgrade.
     const { content, level } = CommandLevels.read(bytes)
     const part = level > 0 ? undefined : parts.find(decode(content))
     return part && `the leader does not know ${part}`
@@ -128,20 +135,25 @@ const additionCheck = ({ from, maker, schema, to }: Direction): Check | undefine
 }
 
 /**
- * The server's form of `additionCheck`, which clients of 0.5.0 lack. Their envelopes repeat the
- * server's fingerprint, so only the command shows that their schema is another.
+ * Does on the server what `additionCheck` does on the client, because clients of 0.5.0 lack that
+ * check. Their envelopes only repeat the server's fingerprint, so nothing but the command itself
+ * shows that their schema has a further field.
  */
 export const unknownFieldCheck = ({ maker, schemas }: Layouts.VersionSchema): Check | undefined => {
   if (!describe(schemas.command).nodes.some(({ _tag }) => _tag === "Struct")) return undefined
   const isSkipping = maker.skipsField(schemas.command)
-  // A command with a mark begins with 0. Its level decides, or its client has made this check.
+  // A command that begins with 0 has a feature level, by which the leader judges it, or an
+  // idempotency key, which only clients with their own check send.
   return (bytes) =>
     bytes[0] !== 0 && isSkipping(bytes)
       ? "the leader does not know a field of this command. Give the client and the servers the same schemas"
       : undefined
 }
 
-/** The result is not known before the command is applied, so each possible one counts. */
+/**
+ * Returns a check that refuses a command if the client might be unable to read its result. It runs
+ * before the command is applied, so it must consider every result that the procedure can have.
+ */
 const resultCheck = ({ codecs }: Layouts.VersionSchema, { from, name, to }: Direction): Check => {
   const ofAll = SchemaChanges.obstacle(from, to, name)
   const byProcedure = SchemaChanges.obstaclesByProcedure(from, to)
@@ -214,7 +226,8 @@ export const make = (
   }
   return {
     version: layouts.version,
-    // A query reaches no log, so it is enough that the server skips such a field.
+    // A query never reaches the log. So it may be sent unchanged if its only unknown fields are
+    // `undefined`, since the server just skips them.
     request: kind === "command" ? problemOf : (bytes) => {
       const problem = problemOf(bytes)
       return problem === undefined || shortened(bytes) !== undefined ? undefined : problem

@@ -77,8 +77,8 @@ const keyKnown = <A>(): Effect.Effect<A, OutcomeUnknown> =>
   ))
 
 /**
- * Says why a leader that has found the machine can't read a command. The client does that, because
- * a leader can't name a mark that its program doesn't know.
+ * Adds a likely reason to the reply of a leader that can't read a command: its feature level or its
+ * idempotency key. Only the client can tell, because an older leader doesn't know these marks.
  */
 const explained = (command: Uint8Array, reply: Uint8Array): Uint8Array => {
   const isOfEarlierTitan = areSame(reply, Reply.withoutReason)
@@ -98,7 +98,10 @@ const explained = (command: Uint8Array, reply: Uint8Array): Uint8Array => {
 /** Decodes a reply that has passed the checks. */
 export type OnReply<A> = (reply: Uint8Array) => Effect.Effect<A, Reply.Malformed>
 
-/** The server's version may have a looser check than the client's, which no layout shows. */
+/**
+ * Decoding can fail although the layouts match, because the server may have a looser check than the
+ * client. The command has run by then, so the error must not say "not applied".
+ */
 const readResult = <A>(reply: Uint8Array, onReply: OnReply<A>): Effect.Effect<A, Reply.Malformed | OutcomeUnknown> => {
   try {
     return onReply(reply)
@@ -142,7 +145,10 @@ export class LayoutNegotiation {
     return this.#latest[kind] ??= this.#comparisons(kind).oldest
   }
 
-  /** Another program or version may have written the first reply to a key. */
+  /**
+   * Decodes the stored reply to a repeated key. An earlier version may have written it, so this
+   * first checks that the client can read that version's replies.
+   */
   #repeated<A>(
     running: Known,
     { reply, version }: Reply.Repeated,
@@ -191,7 +197,8 @@ export class LayoutNegotiation {
           ? expected.version > 1 && actual.version === 1
           : actual !== expected || attempt === 1
         if (mayWork && attempt < attemptsMax) return this.propose(command, send, onReply, attempt + 1)
-        // Only a leader that has found the machine tells its layouts.
+        // A leader sends its layouts only if it has found the machine. Without them, the cause may
+        // be a wrong name, and `explained` would mislead.
         return onReply(noticed === undefined ? reply : explained(command, reply))
       }
     )

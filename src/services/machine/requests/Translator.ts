@@ -113,7 +113,11 @@ export class Translator {
     return this.#offers[kind][place] ??= offerOf(this.#versionSchemas, kind, running, reader)
   }
 
-  /** A program without versions may itself convert the requests of other clients. */
+  /**
+   * Returns true if a request passes without a comparison of layouts. That holds for a request
+   * without an envelope while the oldest version runs. It also holds at version 1 if the program
+   * has a wrapper, which may itself convert the requests of other clients.
+   */
   #isUnchecked(kind: Layouts.Kind, running: Layouts.VersionSchema, client: number | undefined): boolean {
     return client === undefined
       ? running === this.#oldest
@@ -148,7 +152,7 @@ export class Translator {
   command(bytes: Uint8Array, head: Uint8Array = bytes): Translated {
     const translated = this.#converted(bytes, head, this.#running)
     const { matchKey } = this.#versionSchemas
-    // Only a wrapper knows what a packed command contains.
+    // With a wrapper, the leader can't decode the command, and so can't compute its key.
     if (matchKey === undefined || translated.refusal !== undefined || !this.#seesClientBytes.command) return translated
     const matched = matchKey(translated.command, translated.isConverted === true)
     return matched === undefined ? translated : joined(matched, translated)
@@ -164,7 +168,8 @@ export class Translator {
       ? undefined
       : reader.limits?.command?.ofBytes(CommandLevels.read(sent).content)
     if (isUnchecked && tooLong === undefined) return { command: sent }
-    // The check of roles decodes even a refused command.
+    // Replace a command with too long a number. The check of roles decodes even a refused command,
+    // and would stall on it.
     const command = tooLong === undefined ? sent : voided
     const offer = this.#offer("command", running, reader)
     if (client !== undefined && !Envelope.hasFingerprint(head, offer.fingerprint)) {
@@ -183,7 +188,8 @@ export class Translator {
       const what = `the servers no longer have version ${client} of the state machine`
       return { command, refusal: refuse(`${what}, so give the client the definition of version ${running.version}`) }
     }
-    // A client of a later version has checked that its conversion restores what the server skips.
+    // Search for unknown fields only if the client hasn't. A client of a later version has checked
+    // that its conversion restores the fields which this server skips.
     const isChecked = Envelope.hasCheckedFields(head) || (client ?? 1) > running.version
     const unknown = isChecked ? undefined : offer.unknownField?.(command)
     if (unknown !== undefined) return { command, refusal: refuse(unknown) }

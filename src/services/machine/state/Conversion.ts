@@ -35,7 +35,7 @@ export class Refusal {
 
 export const expected = (what: string): Refusal => new Refusal(() => `Expected ${what}`)
 
-/** The facts that a run collects about its value. */
+/** The facts that a `Run` collects about the state or the tree that it converts. */
 interface Findings {
   /** Grows when the schema does not know a property of the state or of the stored tree. */
   dropped: number
@@ -48,15 +48,15 @@ interface Findings {
   /** True once a part has failed only the `excused` filters. */
   hasExcused?: boolean
   /**
-   * True once a struct was an instance or had a hidden field, or a key was not at the place of its
-   * hash. A copy may then differ, although the value fits its schema.
+   * True once the state has something that a copy would not reproduce, although it fits the schema:
+   * a class instance or a hidden field in a struct, or a key stored under a wrong hash.
    */
   isIrregular?: boolean
   /** True once a time needs format 4 (`Times.ts`). */
   hasIrregularTimes?: boolean
   /** True once the tree is known to have format 5 (`PreciseValues.ts`). */
   hasPreciseValues?: boolean
-  /** Describes the losses so far. It stays empty without `notesLosses`. */
+  /** Describes the values that a restore would change. It stays empty without `notesLosses`. */
   inexact: ReadonlyArray<string>
 }
 

@@ -146,7 +146,8 @@ class HashOrder {
 
   add(hash: number, place: number, run: Run): void {
     if (place > 0 && hash === this.#hash) return void this.collisions.set(this.#first, place)
-    // `HashMap.modifyHash` can store a key under any hash.
+    // The hashes are out of order only if a key is stored under another hash than its own, which
+    // `HashMap.modifyHash` allows.
     if (place > 0 && !precedes(this.#hash, hash)) run.isIrregular = true
     this.#hash = hash
     this.#first = place
@@ -160,7 +161,8 @@ const collection = (compiler: Compiler, ast: SchemaAST.Declaration, type: string
   const from = compiler.isStored && !compiler.isWriting ? list : kind
   const to = compiler.isStored && compiler.isWriting ? list : kind
   const keyOf = compiler.isStored && compiler.isSorted ? kind.keyOf : undefined
-  // Keys without a stable hash count as one collision, so that all of them are sorted.
+  // If the keys have other hashes in each process, give them all the hash 0. They then count as one
+  // collision, and are all sorted, so every server writes the same order.
   const hashOf: (key: unknown) => number = keyOf && UnstableKeys.ofCollection(ast).length > 0 ? () => 0 : Hash.hash
   return inSlices(function*(value, run) {
     if (!from.is(value)) return expected(type)

@@ -1,16 +1,17 @@
 /**
- * Gives the rules of a machine of `make` at each feature level. The level is in the log, so all
- * servers follow the same rules. A change needs a new level, and the old row moves to `legacy/`.
+ * Says how a machine of `StateMachine.make` behaves at each feature level. The level is in the log,
+ * so all servers follow the same rules. To change a rule, add a level, and move the old encodings
+ * to `legacy/`.
  */
 import { firstLevel } from "../../../support/Features.ts"
 import type { Encodings } from "../encoding/StateEncoding.ts"
 import { beforeExactStates, beforeOwnMachines, beforePreciseValues } from "../legacy/EarlierEncodings.ts"
 
 export interface Rules {
-  /** Time entries count, and snapshots have timers and events. */
+  /** The machine acts on time entries, and its snapshots have timers and events. */
   readonly hasTimersAndEvents: boolean
   readonly comparesStates: boolean
-  /** Version entries count. Otherwise they are ordinary commands. */
+  /** The machine acts on version entries. Without this, it takes them for ordinary commands. */
   readonly hasVersions: boolean
   readonly checksReplays: boolean
   readonly hasKeys: boolean

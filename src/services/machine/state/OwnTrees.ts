@@ -1,7 +1,8 @@
 /**
- * Recognizes the values that are their own tree: primitives, and structs of them, that fit their
- * schema exactly. Most of a large state is such values, and a task for each costs more than its
- * bytes do. The conversions handle all other values, and word the refusals.
+ * Recognizes the values that need no conversion to become a tree (`Tree.ts`): primitives, and
+ * structs of them, that fit their schema exactly. Most of a large state is such values, and
+ * converting each would cost more than writing its bytes. All other values go through the usual
+ * conversion, which also reports the errors.
  */
 import * as SchemaAST from "effect/SchemaAST"
 import { findFieldId } from "../encoding/SchemaLayout.ts"
@@ -10,7 +11,7 @@ import type { Properties } from "./Tree.ts"
 
 type Test = (value: unknown, run: Run) => boolean
 
-/** See the keys in `Structs.ts`. */
+/** Returns true if a tree stores the field under its plain name (`Structs.ts`). */
 export const isOwnKey = ({ name, type }: SchemaAST.PropertySignature): boolean =>
   typeof name === "string" && !name.startsWith("\0") && findFieldId(name, type) === findFieldId(name, SchemaAST.unknown)
 
@@ -49,7 +50,7 @@ const unchecked = (ast: SchemaAST.AST): Test | undefined => {
     case "Null":
       return (value) => value === null
     case "Undefined":
-      // Sorted encodings omit such a field.
+      // Leave `undefined` to the conversion, because sorted encodings omit such a field.
       return () => false
     case "Objects":
       return struct(ast)

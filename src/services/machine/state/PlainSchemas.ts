@@ -1,6 +1,7 @@
 /**
- * Recognizes the schemas that read a value back as it was written, if it fits them and is regular
- * (`Run.isIrregular`). No transformation or constructor runs, and no union is ambiguous.
+ * Recognizes the schemas that read a value back exactly as it was written, because they have no
+ * transformation, no constructor and no ambiguous union. That holds only for a value that fits the
+ * schema, and that doesn't set `Run.isIrregular`.
  */
 import * as SchemaAST from "effect/SchemaAST"
 import { allParts } from "../encoding/SchemaLayout.ts"
@@ -31,7 +32,8 @@ const isPlainPart = (ast: SchemaAST.AST): boolean => {
       return tags.length <= 1 || (!tags.includes(undefined) && new Set(tags).size === tags.length)
     }
     case "Declaration":
-      // The copy of an object may have another hash, and so another place.
+      // Require primitive keys. The copy of an object may have another hash, which would change the
+      // order of the collection.
       if (["HashMap", "HashSet"].includes(typeOf(ast))) return ast.typeParameters.slice(0, 1).every(isPrimitive)
       return isContainer(ast) || ["Date", "Uint8Array"].includes(typeOf(ast))
     default:

@@ -34,10 +34,16 @@ import { Box, jsonType, KeyLists, type TreeSize } from "./Tree.ts"
 import { TreeReader } from "./TreeReader.ts"
 import * as TreeWriter from "./TreeWriter.ts"
 
-/** Learns whether a state that was written or read as a tree fits its schema, and its size. */
+/**
+ * Is called after a state was written or read as a tree. It gets the tree's size, and the part of
+ * the state that doesn't fit its schema, if there is one.
+ */
 export type Observer = (found: UnfitState | undefined, size: TreeSize) => Effect.Effect<void>
 
-/** Without an encoding, the state is written whole. `encode` and `decode` take one turn. */
+/**
+ * Writes and reads a machine's state. `encode` and `decode` are synchronous, while `write` and
+ * `read` work in slices. Without an `encoding`, the state is written in one piece, not as a tree.
+ */
 export interface StateContent<S> {
   readonly encode: (state: S, encoding?: Encoding) => Uint8Array
   readonly decode: (bytes: Uint8Array) => S
@@ -49,8 +55,10 @@ export interface StateContent<S> {
     excused?: InputFilters
   ) => Effect.Effect<S, E>
   /**
-   * Writes the state's copy through `encoding` as `unordered`. A restarted server has only what
-   * a snapshot keeps, which must not raise an alarm. `observe` runs at least if a part is unfit.
+   * Writes the bytes by which servers compare their states: it copies the state through `encoding`,
+   * and writes the copy sorted. A restarted server has only what a snapshot keeps, so without the
+   * copy it could differ from a healthy one. `observe` is certain to run only if a part of the
+   * state doesn't fit its schema.
    */
   readonly writeSortedCopy: (state: S, encoding: Encoding, observe?: Observer) => Stream.Stream<Uint8Array>
 }
@@ -232,7 +240,10 @@ const inPieces = (bytes: Uint8Array): ReadonlyArray<Uint8Array> =>
 
 const readInPart = (lost: string): Error => new Error(`it would be read only in part: ${lost}`)
 
-/** Makes the copy only if it may differ, because that takes most of the time and the memory. */
+/**
+ * Implements `writeSortedCopy`. It skips the copy if that would equal the state, because copying
+ * takes most of the time and the memory.
+ */
 function* sortedCopy<S>(
   schema: Schema.Constraint,
   { read, write }: StateContent<S>,
@@ -291,7 +302,8 @@ export const make = <S>(schema: Schema.Codec<S, unknown>): StateContent<S> => {
           const run: Run = { ...begin(lists), hasPreciseValues: isPrecise, excused: filters }
           return Effect.map(SlicedWork.run(stateOf(schema, tree, reader, run)), (state) => ({ run, state }))
         }
-        // The filters come first, because they may choose between the members of a union.
+        // Read with all filters first, because they may choose between the members of a union. Only
+        // if that fails, read again without the excused ones.
         const again = (cause: unknown) => excused?.size ? reading(excused) : Effect.die(cause)
         const { run, state } = yield* explained(Effect.catchDefect(reading(), again))
         if (lost !== undefined && run.lost > 0) throw readInPart(lost)

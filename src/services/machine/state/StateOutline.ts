@@ -1,10 +1,11 @@
 /**
- * Decides whether two schemas give equal states the same sorted tree (`ExactState.sorter`), so that
- * servers can be compared while one of them has an addition.
+ * Decides whether two schemas give equal states the same sorted tree (`ExactState.sorter`). If so,
+ * servers can compare their states although one program has added a field.
  *
- * An outline has a form for each place in the schema. A form leaves out the parts that a tree has
- * only if a handler has put them there: optional fields, and primitive or tagged members of unions.
- * So two schemas are comparable if the places that both have are of the same form.
+ * An *outline* maps each *place* of a schema, such as `state.orders`, to its *form*: a text that
+ * describes how values are written there. A form leaves out what appears in a tree only if a
+ * handler has put it there: optional fields, and primitive or tagged members of unions. Two schemas
+ * are comparable if every place that both have has the same form.
  */
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
@@ -17,7 +18,7 @@ import { isClass } from "./RawValues.ts"
 /** Maps a short hash of each place to a short hash of its form. */
 export type StateOutline = Readonly<Record<string, string>>
 
-/** A schema that uses its constants in many places could have millions. */
+/** A schema that reuses its sub-schemas at many levels could have millions of places. */
 const placesMax = 4000
 
 const primitives = new Set<string>(["String", "Number", "Boolean", "BigInt", "Literal", "Enum", "Null", "Undefined"])
@@ -25,7 +26,7 @@ const primitives = new Set<string>(["String", "Number", "Boolean", "BigInt", "Li
 const shortHash = (text: string): string =>
   process.getBuiltinModule("node:crypto").createHash("sha256").update(text).digest("base64url").slice(0, 8)
 
-/** Changes with every part of a schema, on both sides of its transformations. */
+/** Returns a form that changes with any edit of the schema, on either side of a transformation. */
 const wholeForm = (ast: SchemaAST.AST): string =>
   JSON.stringify([
     describe(Schema.make(ast)),
@@ -39,7 +40,10 @@ const membersOf = (ast: SchemaAST.AST): ReadonlyArray<SchemaAST.AST> => {
   return ast._tag === "Union" ? ast.types.flatMap(membersOf) : [ast]
 }
 
-/** False if a constructor or a snapshot may give the field a value that no handler has set. */
+/**
+ * Returns true for an optional field that is absent unless a handler sets it. It is false if a
+ * constructor or the decoding of a snapshot may fill the field.
+ */
 const staysAbsent = (field: SchemaAST.PropertySignature): boolean => {
   const { type } = field
   if (!SchemaAST.isOptional(type) || type.context?.constructorDefault !== undefined || !isOwnKey(field)) return false
@@ -54,7 +58,7 @@ const fieldsOf = (ast: SchemaAST.AST): SchemaAST.AST => isClass(ast) ? partsOf(a
 
 class Outliner {
   readonly forms = new Map<string, string>()
-  /** The enclosing parts with their places, to which a recursive schema returns. */
+  /** Maps the enclosing schemas to their places, so that a recursive schema can refer back. */
   readonly #open = new Map<SchemaAST.AST, string>()
 
   add(place: string, ast: SchemaAST.AST): void {
@@ -86,14 +90,16 @@ class Outliner {
     const parts = partsOf(ast)
     for (const [i, part] of parts.entries()) this.add(`${place}[${i}]`, part)
     if (ast._tag === "Arrays") return JSON.stringify([ast.elements.map(SchemaAST.isOptional), ast.rest.length])
-    // The hashes of the keys decide the order, and even an `undefined` field changes them.
+    // The keys of a hash collection must have exactly the same schema. Their hashes decide the
+    // order, and even an added field that is `undefined` changes a hash.
     return typeOf(ast).startsWith("Hash") ? parts.slice(0, 1).map(wholeForm).join() : ""
   }
 
   #structForm(place: string, { indexSignatures, propertySignatures }: SchemaAST.Objects): string {
     for (const { name, type } of propertySignatures) this.add(`${place}.${JSON.stringify(String(name))}`, type)
     for (const [i, { type }] of indexSignatures.entries()) this.add(`${place}[${i}]`, type)
-    // A record stores a declared field under another key than an undeclared one.
+    // In a struct with an index signature, optional fields count too. A tree stores a declared
+    // field under another key than the same field if only the index signature covers it.
     const fixed = propertySignatures.filter((field) => indexSignatures.length > 0 || !staysAbsent(field))
     return JSON.stringify([
       fixed.map((field) => [String(field.name), isOwnKey(field) || wholeForm(new SchemaAST.Objects([field], []))])
@@ -103,7 +109,10 @@ class Outliner {
   }
 }
 
-/** Outlines of another `context` are never comparable. Returns `undefined` for a huge schema. */
+/**
+ * Returns the outline of a schema, or `undefined` if the schema is huge. Two outlines are
+ * comparable only if they were made with the same `context`.
+ */
 export const of = (schema: Schema.Constraint, context: string): StateOutline | undefined => {
   const outliner = new Outliner()
   outliner.add("state", schema.ast)

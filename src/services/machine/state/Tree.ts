@@ -52,7 +52,7 @@ export class KeyLists {
   }
 }
 
-/** The estimated heap for a tree. It shares its texts with its state. */
+/** The estimated memory of a tree. Its texts are counted apart, because the state shares them. */
 export type TreeSize = Record<"objectBytes" | "textBytes", number>
 
 /** Returns the entry of a stack that a cycle repeats sooner or later (Brent's algorithm). */

@@ -42,11 +42,11 @@ class Writer {
   readonly #isSorted: boolean
   readonly #isLenient: boolean
   readonly #open: Array<Open> = []
-  /** Has one record for each depth, which all values at that depth use in turn. */
+  /** One reusable `Open` for each depth, so that entering a value allocates nothing. */
   readonly #records: Array<Open> = []
   readonly #names = new Map<string, number>()
   readonly #orders = new Map<string | undefined, Record<"keys" | "sorted", ReadonlyArray<string>>>()
-  /** The keys of the record that has just begun. */
+  /** The keys of the object that has just begun, if they still have to be sorted in slices. */
   #unsorted: ReadonlyArray<string> | undefined
   /** All pieces use this array, because growing a new one would allocate three times its size. */
   readonly #tokens: Array<Token> = []
@@ -178,7 +178,9 @@ class Writer {
     return piece
   }
 
-  /** Most objects have the keys of a recent one with the same first key. */
+  /**
+   * Sorts keys, with a cache by the first key, because most objects of a state have the same keys.
+   */
   #sorted(keys: ReadonlyArray<string>): ReadonlyArray<string> {
     const known = this.#orders.get(keys[0])
     if (known !== undefined && areSame(known.keys, keys)) return known.sorted

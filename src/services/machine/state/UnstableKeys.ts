@@ -1,6 +1,7 @@
 /**
- * Finds the hash collections that have another order in each process. Effect's hash of an instance
- * includes those of its methods, which are random, unless the class has a hash of its own.
+ * Finds each `HashMap` and `HashSet` whose order differs between processes, so that servers could
+ * compute different results from it. That happens if its keys are instances of a class without a
+ * hash of its own: Effect then includes the hashes of the methods, which are random.
  */
 import * as Data from "effect/Data"
 import { memoize } from "effect/Function"
@@ -21,7 +22,7 @@ const withoutHash =
 
 const cryptoKeys = /^effect\/crypto\/(\w+Key)$/
 
-/** `Schema.Defect` decodes to errors. It has no name, so its transformation identifies it. */
+/** Recognizes `Schema.Defect`, which decodes to errors. Only its transformation identifies it. */
 const isDefect = ({ _tag, encoding }: SchemaAST.AST): boolean =>
   _tag === "Unknown" && encoding !== undefined &&
   [false, true].some((includeStack) =>
@@ -30,11 +31,14 @@ const isDefect = ({ _tag, encoding }: SchemaAST.AST): boolean =>
     )
   )
 
-/** Effect's network types have hashes of their own, but their schemas have only a name. */
+/** Effect's network types have stable hashes. Their schemas can be recognized only by name. */
 const networkTypes =
   /^((Ip|Ipv[46]|Inet|Mac|Socket|UnixPath)(Address|Interface|Network)(V[46])?|Dns\w+Record|HostPort)(FromString)?$/
 
-/** A schema shows its class only to `instanceof`, so the base classes listen during one test. */
+/**
+ * Finds the class that a schema tests for. A schema doesn't expose it, so this runs the test once,
+ * and intercepts `instanceof` on the base classes meanwhile.
+ */
 const findClass = (ast: SchemaAST.AST): Function | undefined => {
   const is = Schema.is(Schema.make(SchemaAST.toType(ast)))
   const asked: Array<Function> = []
@@ -85,10 +89,10 @@ export const hasCollection = ({ ast }: Schema.Constraint): boolean =>
 
 export const areIn = ({ ast }: Schema.Constraint): boolean => allParts(ast).some((one) => ofCollection(one).length > 0)
 
-/** The order in queries, answers and events reaches no state and no checksum. */
+/** Queries, answers and events don't count, since their order changes no state and no checksum. */
 const places = ["state", "command", "result"] as const
 
-/** Describes the worst such collection of a machine. */
+/** Describes a collection with unstable keys in a machine's schemas, preferring a certain one. */
 export const find = (schemas: Readonly<Record<typeof places[number], Schema.Constraint>>): UnstableKey | undefined => {
   const all = places.flatMap((place) =>
     allParts(schemas[place].ast).flatMap(ofCollection).map(({ isCertain, text }) => ({

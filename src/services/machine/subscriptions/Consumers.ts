@@ -24,7 +24,10 @@ export class Consumers {
   readonly local = new LocalConsumers()
   readonly #history: EventHistory
   #all = new Map<string, Progress>()
-  /** A program may still have a dropped consumer, which must not begin with the oldest event. */
+  /**
+   * Maps each dropped consumer to the index of its drop. A program may still have the consumer and
+   * register it again, and it must not then begin with the oldest event.
+   */
   #dropped = new Map<string, LogIndex>()
   /** The number of drops that this process has applied. */
   drops = 0
@@ -53,7 +56,10 @@ export class Consumers {
     return this.#history.ids.idOf(index, place)
   }
 
-  /** The leader asks after each turn. */
+  /**
+   * Returns this program's consumers that aren't registered. The leader calls this after each turn
+   * of its loop, so the usual case allocates nothing.
+   */
   listUnknown(): ReadonlyArray<LocalConsumer> {
     let unknown: Array<LocalConsumer> | undefined
     for (const one of this.local.all) if (!this.#all.has(one.name)) (unknown ??= []).push(one)
@@ -64,7 +70,7 @@ export class Consumers {
     this.#history.holdAfter(Math.min(...Array.from(this.#all.values(), ({ position }) => position)))
   }
 
-  /** The reply depends on no event, because servers may keep different ones. */
+  /** The reply must not depend on the kept events, because those may differ between servers. */
   apply(entry: ConsumerEntries.ConsumerEntry, hasEventPositions: boolean): Uint8Array {
     const { name } = entry
     const { index } = this.#history
@@ -130,7 +136,7 @@ export class Consumers {
     return [stored.encode({ format, all: [...this.#all], dropped: [...this.#dropped] })]
   }
 
-  /** Must precede the restore of the history, which needs the positions. */
+  /** Call this before the history is restored, which needs the positions to keep their events. */
   restore([piece]: ReadonlyArray<Uint8Array>): void {
     const { all = [], dropped = [] } = piece === undefined ? {} : stored.decode(piece)
     this.#all = new Map(all)

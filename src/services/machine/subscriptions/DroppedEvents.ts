@@ -1,4 +1,4 @@
-/** Lets a program state that a switch may drop events. */
+/** Lets a program state that the switch to its next version may drop the stored events. */
 
 /** Registered, because a program may load two copies of this module. */
 const key = Symbol.for("titan/DroppedEvents")

@@ -1,21 +1,26 @@
 /**
- * Remembers the term and the first index of each entry with events, from which their ids are made.
+ * Makes the ids of events from the term and the original index of their entry. Receivers use the
+ * ids to drop repetitions.
  *
- * An index alone would not do. After `titan recover`, an entry that was never committed can have
- * the index of one that the lost servers have delivered. And a recovery gives the last entries
- * other indices, so a repetition would look new. A term and an index name one entry for ever.
+ * An index alone would not do. After `titan recover`, a new entry can get the index of one whose
+ * events the lost servers have delivered, and its events would look like repetitions. A recovery
+ * also gives the last entries other indices, so a real repetition would look new. A term and an
+ * index together name one entry for ever.
  */
 import * as Schema from "effect/Schema"
 import type { LogIndex, Term } from "../../../domain/Entry.ts"
 import type { Renumbering } from "../../../domain/Numbering.ts"
 
-/** The entries from the index `from` on have this term. Recoveries have added `shift` to them. */
+/**
+ * The entries from the index `from` on have this term. Recoveries have raised their indices by
+ * `shift`.
+ */
 const Span = Schema.Struct({ from: Schema.Int, term: Schema.Int, shift: Schema.Int })
 type Span = typeof Span.Type
 
 export const Stored = Schema.Struct({ format: Schema.Literal(1), spans: Schema.Array(Span) })
 
-/** Snapshots of earlier levels have no terms, so all servers use 0 for the events of their time. */
+/** Snapshots of earlier feature levels store no terms, so all servers use 0 for their events. */
 const beforeIds: Span = { from: 0, term: 0, shift: 0 }
 
 export class EventIds {

@@ -73,7 +73,8 @@ const ownAnswers = ({ history, inTurn }: Parts, request: WatchRequest, query: Se
     return query(asked)
   }
   const next = Effect.suspend(() => Effect.andThen(history.passed(watch.position), inTurn(look)))
-  // A decorated query can take so long that it sees a later state.
+  // If the program has wrapped `query`, it can take so long that further commands are applied
+  // meanwhile. Its answer may then belong to a later index than `watch.position`.
   const isInexact = (): boolean => request.isExact && history.index !== watch.position
   return answers(watch, Effect.map(next, (reply) => isInexact() ? undefined : reply))
 }
@@ -95,7 +96,8 @@ const sharedAnswers = ({ changed, history, inTurn, shared }: Parts, request: Wat
       position: request.from - 1,
       sent: undefined
     }
-    // The first answer waits for no pause between sweeps.
+    // Ask for the first answer at once. Later ones come from the sweeps that all watches share
+    // (`WatchSweeps.ts`), and a new subscriber should not wait for the next of these.
     const first = Effect.andThen(history.passed(watch.position), inTurn(() => watch.ask(request.from)))
     const later = Effect.flatMap(
       changed(watch),
@@ -105,7 +107,10 @@ const sharedAnswers = ({ changed, history, inTurn, shared }: Parts, request: Wat
   }))
 }
 
-/** A program's decorator of `query` is not prompt, and may answer each caller differently. */
+/**
+ * Watches of the same query usually share one answer. They don't if the program has wrapped
+ * `query`, because its function may answer each caller differently.
+ */
 const watched = (
   parts: Parts,
   request: WatchRequest,

@@ -93,7 +93,7 @@ export interface Run {
   readonly outcome: { readonly result: unknown } | { readonly error: string }
 }
 
-/** The parts that all versions of a machine share. */
+/** The objects that all versions of a machine share, and that outlive a switch between them. */
 export interface Shared {
   readonly history: EventHistory
   readonly consumers: Consumers
@@ -117,7 +117,7 @@ export class CommandRunner<S, C, R> {
   #loggedWarnings = 0
   state: S
   rules: Rules = rulesAt(0)
-  /** Present once the rules check replays. */
+  /** A checksum of the results. Present from the feature level at which replays are checked. */
   results: ResultSum | undefined
   readonly unfit = new UnfitReport()
   /** The size of the state when it was last written or read. */
@@ -129,7 +129,7 @@ export class CommandRunner<S, C, R> {
   /** The checks that a test has turned on. */
   audit: Audit<S, R> | undefined
   observe: ((state: S, change: Change) => void) | undefined
-  /** A replay collects the runs here. */
+  /** A replay sets this to an array, to which each run of a handler is then added. */
   runs: Array<Run> | undefined
 
   constructor(parts: Parts<S, C, R>) {
@@ -158,9 +158,12 @@ export class CommandRunner<S, C, R> {
     return { version: this.#parts.version, isTimer: bytes !== at.command, bytes, state: this.state, ...run }
   }
 
-  /** Decodes a command that the schema has refused, if a leader or a handler has accepted it. */
+  /**
+   * Decodes a command although the schema's checks refuse it, if the leader has accepted it or a
+   * handler has set it as a timer (`LeaderTrust.ts`).
+   */
   #trusted(bytes: Uint8Array, at: Committed): { readonly value: C } | undefined {
-    // Other bytes are the node's own entries, or no encoded value at all.
+    // Bytes that are no SchemaBinary value are Titan's own entries, or a client's garbage.
     if (!isFramed(CommandLevels.read(bytes).content)) return undefined
     const { lenient, trust } = this.#parts
     const isTrusted = bytes === at.command ? trust.trustsCommands : trust.isInForce
@@ -170,7 +173,7 @@ export class CommandRunner<S, C, R> {
     return command
   }
 
-  /** `bytes` are those of the entry, or else of a timer that it fires. */
+  /** Runs one command. `bytes` is the command of the entry `at`, or of a timer that it fires. */
   #execute(bytes: Uint8Array, at: Committed, failures: Array<Failure>): Uint8Array {
     const { apply, codecs, history, keyedTags, lenient, timers, trust, usesTime } = this.#parts
     const { index, term } = at
@@ -231,7 +234,10 @@ export class CommandRunner<S, C, R> {
     return reply
   }
 
-  /** Applies an entry that begins with the byte 0. Below its level, no machine can read it. */
+  /**
+   * Applies a keyed command or one of Titan's own entries, which all begin with the byte 0. Below
+   * the feature level that introduced its kind, such an entry gets the reply "unreadable".
+   */
   #applyMarked(committed: Committed, failures: Array<Failure>): Uint8Array {
     const { command } = committed
     const { consumers, keys, version } = this.#parts

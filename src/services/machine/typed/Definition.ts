@@ -1,4 +1,7 @@
-/** Adds the state and the rules to a contract, and joins such versions into chains. */
+/**
+ * Defines one version of a machine for servers: its contract (`Contract.ts`), its state and its
+ * handlers. A *chain* is a list of consecutive versions, as `upgrade` joins them.
+ */
 import * as Arr from "effect/Array"
 import type * as Schema from "effect/Schema"
 import * as SchemaChanges from "../encoding/SchemaChanges.ts"

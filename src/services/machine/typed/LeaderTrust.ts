@@ -16,7 +16,7 @@ import { commandCodec, type Contract } from "./Contract.ts"
 
 /** The codecs of a server for one version. */
 export interface Lenient<C = unknown, R = unknown, A = unknown> {
-  /** Ignores all checks. */
+  /** The codec for commands that the leader has accepted. It ignores the schema's checks. */
   readonly trusted: Codec<C>
   readonly timer: Codec<C>
   readonly result: Codec<R>
@@ -32,16 +32,25 @@ export const excusedWarning =
 
 export class LeaderTrust {
   #level = 0
-  /** True if a wrapper may change commands, so that no leader has seen the bytes that arrive. */
+  /**
+   * True if the program has wrapped `apply`. The wrapper may change a command, so the bytes that
+   * arrive here may not be those that the leader has checked.
+   */
   isWrapped = false
   /** False while the commands come from a leader with such a wrapper, which checks nothing. */
   hasCheckingLeader = true
-  /** True while a command runs that the checks refuse. Its outcome may repeat any of its values. */
+  /**
+   * True while a command runs that this program's checks refuse. Its result, events and timers may
+   * then repeat any of its values, so no filter of the command's schema may fail them.
+   */
   isTrusting = false
   /** True once a value has passed although a check refuses it. */
   hasExcused = false
 
-  /** Servers of earlier releases run their own checks, and a replay of their time must too. */
+  /**
+   * True from the feature level `leaderChecks` on. Below it, each server runs its own checks, as
+   * earlier releases do, and a replay of those entries must give the same results.
+   */
   get isInForce(): boolean {
     return hasFeature({ level: this.#level }, "leaderChecks")
   }

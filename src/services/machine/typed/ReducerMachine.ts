@@ -63,7 +63,8 @@ const initialOf = <S, C, R>(
       const tree = content.encode(held.state, ordered)
       // Servers before 0.5.0 could not read that in the log.
       if (hasIrregularTimes(tree)) return undefined
-      // The start has checked only the size of the whole encoding.
+      // The tree may exceed the limit, because the start has checked only the size of the state
+      // when it is encoded in one piece. Fall back to that encoding then.
       return tree.length <= initialBytesMax ? tree : content.encode(held.state)
     } catch {
       return undefined
@@ -93,7 +94,10 @@ const sortedTimers = <C>(
 const hashFormat = ({ command, state }: Readonly<Record<"command" | "state", Schema.Constraint>>): number =>
   isJsonText(state) ? 3 : hasOptionalParts(state) || hasOptionalParts(command) ? 2 : 1
 
-/** Another program's checks may accept an unfit part, which then has other bytes. */
+/**
+ * Fails the hash of a state that doesn't fit its schema. Another program's checks may accept the
+ * same value and write other bytes for it, which would raise a false alarm.
+ */
 const refuseUnfit: Observer = (found) => found === undefined ? Effect.void : Effect.die(found.problem)
 
 function* schedule(timers: ReadonlyArray<Timer>): Generator<Uint8Array> {
@@ -103,8 +107,10 @@ function* schedule(timers: ReadonlyArray<Timer>): Generator<Uint8Array> {
 }
 
 /**
- * Leaves out the time and the commands of timers, which depend on `usesTime` and on the schema of
- * commands. Raise the number when the bytes of an equal state, or the outline, change.
+ * Captures the state for a comparison with servers whose schemas differ (`StateOutline.ts`). It
+ * leaves out the machine's time and the commands of timers, which depend on `usesTime` and on the
+ * schema of commands. Raise the number in the outline's context whenever an equal state gets other
+ * bytes, or a schema another outline.
  */
 const presentValuesOf = <S, C, R, Q, A>(
   { content, schemas, version }: Definition<S, C, R, Q, A>,
@@ -149,7 +155,11 @@ const hashingOf = <S, C, R, Q, A>(
   )
 })
 
-/** Compares no order, and nothing with the hashes of 0.5.0, which had the order of one process. */
+/**
+ * Hashes only the sorted state, for a machine with a hash collection whose order differs between
+ * processes. Its own `version` keeps it from being compared with the hashes of 0.5.0, which
+ * depended on that order.
+ */
 const withoutOrder = (
   hashing: Version["hashing"],
   { isCertain, text }: UnstableKeys.UnstableKey

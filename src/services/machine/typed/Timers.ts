@@ -10,7 +10,7 @@ import type { Applied, TimerChanges } from "../encoding/TypedForms.ts"
 import { type Codec, codec, textProblem } from "../encoding/ValueCodec.ts"
 import { firedTimersMax, timerBytesMax, timersMax } from "../Limits.ts"
 
-/** Has no check, because Effect's parser would then copy every timer of a snapshot. */
+/** `atMs` has no check such as `Int`, with which Effect's parser would copy every stored timer. */
 const Timer = Schema.Struct({ name: Schema.String, atMs: Schema.Number, command: Schema.Uint8Array })
 export type Timer = typeof Timer.Type
 
@@ -173,7 +173,7 @@ export class Timers<C> implements Part {
     }
   }
 
-  /** For a hash, `encode` gives each command other bytes. */
+  /** Returns the timers for a snapshot. For a hash, pass `encode` to encode their commands anew. */
   capture(encode?: (command: C) => Uint8Array): Iterable<Uint8Array> {
     const { timeMs } = this
     const timers = encode ? recoded(this.all(), (bytes) => encode(this.#codec.decode(bytes))) : this.all()

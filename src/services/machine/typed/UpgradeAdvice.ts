@@ -1,4 +1,7 @@
-/** Names the way to declare a change, because each kind of machine accepts only its own. */
+/**
+ * Supplies the names for error messages that advise a new version. `Machine`, `StateMachine` and
+ * `titan-raft/promise` each have their own `upgrade`, and the advice must name the right one.
+ */
 import type { VersionSchema } from "../interface/VersionSchemas.ts"
 import * as KeyedCommands from "../keys/KeyedCommands.ts"
 import { isJsonText } from "../state/StateContent.ts"
@@ -7,7 +10,10 @@ type Version = Pick<VersionSchema, "schemas">
 
 const isMachine = ({ schemas }: Version): boolean => KeyedCommands.rule in schemas
 
-/** Returns the call that joins this version and the next. A machine with its own state has none. */
+/**
+ * Returns the call that adds a version to this machine, or `undefined` if the machine manages its
+ * own state and so can't have versions.
+ */
 export const callFor = (version: Version | undefined): string | undefined => {
   if (version?.schemas.state === undefined) return undefined
   if (isMachine(version)) return "Machine.upgrade(previous, next)"

@@ -43,7 +43,10 @@ const clockOf = (running: RunningVersion, usesTime: boolean): MachineClock => ({
 const idleTimers = "the state machine has waiting timers, which never fire without usesTime. "
   + "Give it usesTime: true again, and keep that until all timers have fired or are cancelled"
 
-/** A released program may have such timers, so it must still start. */
+/**
+ * Warns after a restore that finds timers which will never fire. It only warns, because programs of
+ * earlier releases may have such timers, and must still start.
+ */
 const warningOfTimers = (running: RunningVersion): Service["restore"] => (content) =>
   Effect.tap(running.restore(content), () => {
     const timers = running.current.timers.size
@@ -55,7 +58,8 @@ const purityOf = (running: RunningVersion): NonNullable<NodeHooks["purity"]> => 
     !isJsonText(schemas.state) && hasOwnCode(schemas.command)
   )
   return {
-    // An upgrade may be the cure for earlier versions.
+    // Only the newest version counts, because upgrading to it may be how the program gets rid of an
+    // unstable key.
     unstableKey: Arr.lastNonEmpty(running.all).unstableKey,
     ...(mayBeImpure && {
       findRefusingClock: (command, version) => {
@@ -66,7 +70,10 @@ const purityOf = (running: RunningVersion): NonNullable<NodeHooks["purity"]> => 
   }
 }
 
-/** Keeps a sound machine from switching to a version that a new machine could not start with. */
+/**
+ * Extends the test run of the next version. It fails if the switch would bring in a hash collection
+ * whose order differs between processes (`UnstableKeys.ts`), as the start of a new machine would.
+ */
 const tryNextOf = (running: RunningVersion): UpgradeHooks["tryNext"] =>
   Effect.suspend(() => {
     const key = running.find(running.number + 1)?.unstableKey
@@ -98,7 +105,11 @@ const versionsOf = (running: RunningVersion): UpgradeHooks => ({
 
 const isKnownKey = ({ keys }: RunningVersion, command: Uint8Array): boolean => isKeyed(command) && keys.has(command)
 
-/** A consumer makes room, and the caller of a known key must learn that its command has run. */
+/**
+ * Returns true for the commands that pass although the machine is full. A consumer's position lets
+ * the machine drop events. A repeated key stores nothing, and its caller must learn the first
+ * reply.
+ */
 const needsNoRoom = ({ keys }: RunningVersion, command: Uint8Array): boolean =>
   isKeyed(command) ? keys.has(command) : ConsumerEntries.isMarked(command)
 
@@ -111,7 +122,7 @@ const admissionOf = (running: RunningVersion, hasEvents: boolean): Admission => 
         kindOf(request)?.writer === "admin" ? "admin" : running.current.admission.roleFor?.(kind, request)
     }),
     ...(has("shrinks") && {
-      // A new key is growth.
+      // A keyed command never counts as shrinking, because its key and its reply are stored.
       shrinks: (command) => !isKeyed(command) && running.current.admission.shrinks?.(command) === true
     }),
     ...(has("isFullFor") && {
@@ -121,11 +132,12 @@ const admissionOf = (running: RunningVersion, hasEvents: boolean): Admission => 
 }
 
 const memoryOf = (running: RunningVersion): NonNullable<NodeHooks["stateInHeap"]> => ({
-  // A plain object is its own tree.
+  // The state of a plain machine is written as it is, so a snapshot needs no converted copy.
   copyBytes: () => isJsonText(running.current.definition.schemas.state) ? 0 : running.current.held.size.objectBytes,
   bufferBytes: () => running.keys.bytes,
   drop: () => {
-    // The snapshot of a machine that has not begun has no state to restore.
+    // Keep the initial state of a machine whose log has not reached its first version. Its snapshot
+    // has no state, so the restore would not bring one back.
     if (running.number !== running.current.definition.version) return
     running.current.release()
     running.keys.clear()

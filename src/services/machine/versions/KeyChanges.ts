@@ -20,8 +20,9 @@ const shortHashOf = (text: string): Buffer => Buffer.from(hashOf(text), "latin1"
 const isEmpty = ({ _tag }: SchemaAST.AST): boolean => _tag === "Null" || _tag === "Undefined"
 
 /**
- * Returns a value that depends only on the names and kinds of fields, so that a new check or
- * literal leaves it alone. The log has hashes of the resulting keys, so it must never change.
+ * Builds a sample value for a schema. It depends only on the names and kinds of fields, so a new
+ * check or literal doesn't change it. The log stores hashes of the keys of these samples, so the
+ * result for a schema must never change.
  */
 const sampleOf = (given: SchemaAST.AST, path: string, depth: number): unknown => {
   const ast = resolved(given)
@@ -41,7 +42,8 @@ const sampleOf = (given: SchemaAST.AST, path: string, depth: number): unknown =>
     case "Union":
       return inner(ast.types.find((type) => !isEmpty(type)))
     default:
-      // The only parameter of a class has its fields. The text shows `trim` and a change of case.
+      // A class has its fields in its only type parameter. Anything else becomes text, with spaces
+      // and capitals, so that adding `trim` or `toLowerCase` to a `primaryKey` changes the key.
       return ast._tag === "Declaration" && ast.typeParameters[0]?._tag === "Objects"
         ? inner(ast.typeParameters[0])
         : ` Sample${path} `
@@ -53,17 +55,20 @@ const tagIn = (ast: SchemaAST.AST): unknown => {
   return type?._tag === "Literal" ? type.literal : undefined
 }
 
-/** Returns a command of each procedure with a key. */
+/** Returns one sample command for each procedure that has a `primaryKey`. */
 const samplesOf = ({ schemas: { command: { ast }, [rule]: keys } }: Contract): ReadonlyArray<object> =>
   (ast._tag === "Union" ? ast.types : [ast]).flatMap((member) => {
     const _tag = tagIn(member)
     return typeof _tag === "string" && keys?.tags.has(_tag) ? [{ ...sampleOf(member, "", 0) as object, _tag }] : []
   })
 
-/** Is the mark of a `primaryKey` that takes no sample, or may give it another key tomorrow. */
+/**
+ * A *mark* is the hash of the key of a procedure's sample command. This value stands in for it if
+ * the `primaryKey` throws on the sample, or depends on a clock or random numbers.
+ */
 const unknown = ""
 
-/** Returns `undefined` for a command without a key. */
+/** Returns the mark for a sample command, or `undefined` if the command has no key. */
 const markOf = ({ schemas }: Contract, command: unknown): string | undefined => {
   const keyOf = (): string | undefined => schemas[rule]?.keyOf?.(command as never)
   try {
@@ -85,7 +90,10 @@ export const recordOf = (contract: Contract): KeyRecord | undefined =>
     )
   }
 
-/** A procedure that shares the keys of another one has its mark. */
+/**
+ * Returns true if `next` still computes the keys of the procedure `tag`. Any procedure with the
+ * same mark will do, because a renamed one can keep the keys of its former name.
+ */
 const isKept = (tag: string, mark: string, next: Contract): boolean => {
   const marks = recordOf(next)?.marks ?? {}
   if (mark !== unknown) return Object.values(marks).includes(mark)
@@ -110,7 +118,8 @@ export const switchProblem = (previous: Contract, next: Contract): string | unde
   const lost = samplesOf(previous).flatMap((sample) => {
     const tag = tagOf(sample)
     const before = markOf(previous, sample) ?? unknown
-    // A conversion may refuse a sample, or this procedure.
+    // The conversion may throw, because of the sample's made-up values, or because the next version
+    // has removed this procedure.
     const after = Result.getOrElse(Result.try(() => markOf(next, convert(sample))), () => unknown)
     const isCompared = before !== unknown && after !== unknown && after !== undefined
     return (isCompared ? before === after : isKept(tag, before, next)) ? [] : [tag]
@@ -119,7 +128,7 @@ export const switchProblem = (previous: Contract, next: Contract): string | unde
   return tags.length === 0 ? undefined : `version ${next.version} ${harmOf(tags)}. ${cureFor(tags)}`
 }
 
-/** Compares a program's own version with the record of the stored keys. */
+/** Describes the stored keys that this program's version would no longer find, if there are any. */
 export const lossSince = ({ marks }: KeyRecord, own: Contract): ReturnType<Delivery["lossOf"]> => {
   const tags = notDropped(own, Object.entries(marks).flatMap(([tag, mark]) => isKept(tag, mark, own) ? [] : [tag]))
   return tags.length === 0 ? undefined : { harm: harmOf(tags), cure: cureFor(tags) }

@@ -1,6 +1,7 @@
 /**
- * Lets the leader find the stored key of a repetition that comes from another program than the
- * first call. It rewrites the command before the log, so `apply` computes no key.
+ * Lets the leader recognize a repeated command although the first call came from another release of
+ * the client, which computed another key or fingerprint. The leader rewrites the command to match
+ * the stored key before it appends it, so `apply` never has to compute a key.
  */
 import * as Equal from "effect/Equal"
 import * as Result from "effect/Result"
@@ -16,14 +17,17 @@ import type { Contract, Versions } from "../typed/Contract.ts"
 
 const attempt = <A>(work: () => A): A | undefined => Result.getOrUndefined(Result.try(work))
 
-/** A command as one version has it. */
+/** One command, expressed in the schema of one version. */
 interface Form {
   readonly contract: Contract
   readonly value: unknown
   readonly bytes: Uint8Array
 }
 
-/** A client without the key may be of 0.5.0, which knows no reply that is marked as repeated. */
+/**
+ * Removes the mark "repeated" from a reply. It serves a client that has sent no key, which may be
+ * of 0.5.0 and could not read the mark.
+ */
 const unmarking = (version: number) => (reply: Uint8Array): Uint8Array => {
   const repeated = Reply.repeatedIn(reply)
   return repeated?.version === version ? repeated.reply : reply
@@ -31,7 +35,10 @@ const unmarking = (version: number) => (reply: Uint8Array): Uint8Array => {
 
 const incomparable = (reply: Uint8Array): Uint8Array => Reply.isKeyReused(reply) ? Reply.keyKnown : reply
 
-/** Returns the hash of the tag of a command without marks (`plain/Parts.ts`). */
+/**
+ * Identifies a command's procedure without decoding it, by the hash of its tag (`plain/Parts.ts`).
+ * Returns `undefined` for a command with a prefix for a level or a key.
+ */
 const procedureIn = (command: Uint8Array): number | undefined => {
   let at = 0
   while ((command[at] ?? 0) >= 0x80) at++
@@ -42,13 +49,15 @@ const procedureIn = (command: Uint8Array): number | undefined => {
 }
 
 export class KeyMatching {
-  /** The procedures that have had a new key while this server led. */
+  /** The procedures for which this server, as the leader, has seen a key that wasn't stored yet. */
   readonly used: Set<string> = new Set()
   readonly #chain: Versions
   readonly #convert: VersionSchemas["convert"]
   readonly #keys: KeyTable
   readonly #fingerprints = new Map<Contract, Fingerprints<unknown>>()
-  /** The latest version in which each procedure has had no key. Its commands need no decoding. */
+  /**
+   * Remembers the procedures that have no key in a version, so that `match` need not decode them.
+   */
   readonly #withoutKey = new Map<number | undefined, Contract>()
 
   constructor(chain: Versions, convert: VersionSchemas["convert"], keys: KeyTable) {
@@ -76,11 +85,14 @@ export class KeyMatching {
     })
   }
 
-  /** False if the first call may have had a form of this payload that nothing leads back to. */
+  /**
+   * Returns true if another fingerprint proves another payload. It doesn't if the first call used
+   * another procedure, or an earlier version whose command can't be worked out from this one.
+   */
   #isComparable({ reply, version }: Kept, forms: ReadonlyArray<Form>, running: Form): boolean {
     const first = this.#chain.find((one) => one.version === version)
     const tag = first && attempt(() => tagOf(first.codecs.result.decode(reply.subarray(1))))
-    // Two procedures may share their keys.
+    // Two procedures may share their keys, so the stored reply may belong to the other one.
     if (tag?.replace(/\.Failed$/, "") !== tagOf(running.value)) return false
     return forms.some(({ contract }) => contract === first) ||
       this.#chain.every((later) =>
@@ -90,7 +102,8 @@ export class KeyMatching {
 
   /** Gives a command the stored fingerprint, if the first call had the same payload. */
   #compared(command: Uint8Array, kept: Kept, running: Form): Matched {
-    // An earlier form may lack a field. A first call that left it out has got its default instead.
+    // An earlier version may lack a field, which a first call in that version has then got by
+    // default. So that version can't match if this command sets the field to another value.
     const fits = ({ contract, value }: Form): boolean =>
       contract.version >= kept.version ||
       !fieldsOf(running.contract.schemas.command.ast, running.value, value).some(departs)
@@ -109,7 +122,10 @@ export class KeyMatching {
     return kept === undefined ? { command } : this.#compared(command, kept, running)
   }
 
-  /** Takes a command of the running version. Returns `undefined` if it needs no change. */
+  /**
+   * Returns the command with the key and the fingerprint under which the table knows it, or
+   * `undefined` if it needs no change. The command must be one of the running version.
+   */
   match(contract: Contract, command: Uint8Array, isConverted: boolean): Matched | undefined {
     const { isSupplied, keepSeconds = 0, keyOf } = contract.schemas[rule] ?? {}
     const procedure = procedureIn(command)
@@ -122,11 +138,14 @@ export class KeyMatching {
     try {
       value = contract.codecs.command.decode(command)
       key = keyOf(value as never)
-      // A conversion or a default may give all calls of an older client the same key. Only the
+      // The client has sent no key, so add one only if it comes from the client's own values. A
+      // conversion or a default may give all calls of an older client the same key, and only the
       // first of them would then run.
       if (!isKeyed && key !== undefined && (isConverted || isSupplied?.(value as never) !== true)) return undefined
     } catch {
-      // The admission refuses an invalid command. A client without the key may have an empty one.
+      // Leave the command as it is. If it doesn't decode, the leader's later check refuses it. If
+      // `primaryKey` throws, an older client may have sent an empty field, and the command runs
+      // without a key.
       return undefined
     }
     if (key === undefined) {
@@ -139,8 +158,8 @@ export class KeyMatching {
     const id = hashOf(key)
     if (isKeyed) {
       if (KeyEntries.hasId(command, id)) return undefined
-      // The client's `primaryKey` is another one. Its own id stays unless the leader's is stored,
-      // because it may rightly tell more calls apart.
+      // The client has another `primaryKey` function than the leader. Use the leader's key only if
+      // it is stored already. Otherwise keep the client's, which may rightly tell more calls apart.
       const rekeyed = KeyEntries.withHash(command, "id", id)
       return this.#keys.has(rekeyed) ? this.#withFingerprint(rekeyed, running) : undefined
     }

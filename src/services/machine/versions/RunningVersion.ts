@@ -29,7 +29,7 @@ const notBegun = 0
 
 const isSwitch = ({ command }: Committed): boolean => VersionEntries.isMarked(command)
 
-/** Below its feature level, a version entry is an ordinary command. */
+/** A version entry counts too, because below its feature level it is an ordinary command. */
 const isOfClient = ({ command }: Committed): boolean =>
   kindOf(command) === undefined || VersionEntries.isMarked(command)
 
@@ -115,7 +115,8 @@ export class RunningVersion {
       return yield* Effect.fail(`this program has no upgrade from version ${this.number}`)
     }
     this.discard()
-    // Only the trial protects keys, so that a switch in the log always replays.
+    // Check the keys only in this test run, and not in the switch itself. Once a switch is in the
+    // log, every server must be able to apply it.
     const lostKeys = this.keys.size === 0 ? undefined : KeyChanges.switchProblem(from.definition, next)
     if (lostKeys !== undefined) return yield* Effect.fail(lostKeys)
     const timers = yield* VersionConversion.timers(from.definition, next, from.timers.all())
@@ -218,7 +219,8 @@ export class RunningVersion {
 
   readonly snapshot: Service["snapshot"] = Effect.sync(() => {
     const { definition: { content }, held, timers } = this.current
-    // Without keys and consumers, the bytes are those of earlier levels.
+    // Leave out empty parts, so that a machine without keys and consumers writes the same snapshot
+    // as at earlier feature levels.
     const parts = [
       timers,
       this.history,

@@ -46,7 +46,11 @@ const keepsState = ({ schemas: old }: Definition, { conversions, schemas }: Defi
   conversions?.state === undefined
   && (old.state === schemas.state || [old.state, schemas.state].every(StateContent.isJsonText))
 
-/** The function's argument and its result. Nothing can stop the function halfway. */
+/**
+ * Returns the number of further copies of the state that a conversion holds: the argument of the
+ * program's function, and its result. The memory must be free beforehand, because nothing can stop
+ * that function halfway.
+ */
 export const copies = (previous: Definition, next: Definition): number => keepsState(previous, next) ? 0 : 2
 
 /** Returns the new state as a snapshot restores it, without any field of the old schema. */
@@ -92,11 +96,14 @@ export const timers = (
 ): Effect.Effect<ReadonlyArray<Timer>, string> =>
   explained("the waiting timers cannot be converted", SlicedWork.run(convertingTimers(previous, next, old)))
 
-/** Precedes the cause, because the status cuts a long problem short. */
+/** This advice comes before the cause in the message, because the status truncates long ones. */
 const unconvertedEvents = "the switch would drop events (give upgrade a function event that converts them, "
   + "or drop them with event: dropEvents, from Machine, StateMachine or titan-raft/promise)"
 
-/** Only the trial protects events, so that a switch in the log always replays. */
+/**
+ * Fails if the switch would lose events. Only the test run before a switch checks that, because
+ * every server must be able to apply a switch that is in the log.
+ */
 export const tryEvents = (
   { conversions, schemas }: Definition,
   history: EventHistory,
@@ -107,7 +114,10 @@ export const tryEvents = (
     SlicedWork.run(history.tryConvert(schemas.event, conversions?.event, events))
   )
 
-/** Sorts the state, because healthy servers may differ in order and in `undefined` fields. */
+/**
+ * Hashes the converted state, so that servers can check that they agree. It sorts the state first,
+ * because healthy servers may differ in the order of keys and in `undefined` fields.
+ */
 export const hashOf = (
   previous: Definition,
   next: Definition,

@@ -14,7 +14,7 @@ import { bytesMax, fromSigned, type Reader, toSigned, type Writer } from "./Curs
 import * as Parts from "./Parts.ts"
 import { absent, type Check, type Coder, declined, type Part } from "./Parts.ts"
 
-/** An `item` must find its own end, and take at least one byte. */
+/** Arrays put no length before an item, so `item` must find its own end and use at least a byte. */
 export const array = (item: Coder, passes: Check): Part =>
   Parts.sized(Parts.kinds.array, (writer, value) => {
     if (!Array.isArray(value) || value.length > bytesMax) return false
@@ -59,7 +59,7 @@ interface NumberForm {
   readonly read: (reader: Reader) => number
 }
 
-/** All numbers of an array have the first form that fits them all. */
+/** The ways to write an array of numbers. An array uses the first one that fits all its numbers. */
 const numberForms = new Map<number, NumberForm>([[1, {
   fits: (value) => Number.isInteger(value) && Math.abs(value) < 2 ** 48,
   write: (writer, value) => writer.signed(value),
@@ -100,18 +100,21 @@ export const numbers = (itemPasses: Check, passes: Check): Part => {
   })
 }
 
-/** Refers to earlier rows. No plain schema is recursive, so it serves one array at a time. */
+/**
+ * A coder that remembers earlier rows of an array, so call `reset` before each array. One instance
+ * is enough, because no plain schema is recursive, and so its arrays never nest in themselves.
+ */
 export interface RowCoder extends Coder {
   readonly reset: () => void
 }
 
-/** Effect stops looking for repeats in a field that begins with more different texts. */
+/** Effect stops looking for repeated texts in a field if it begins with more different ones. */
 const differentTextsMax = 64
 
-/** Bounds the time of the search for a repeat. */
+/** Limits the texts that are remembered, because the search for a repeat is linear. */
 const textsMax = 256
 
-/** Returns the cell for the texts of one field. */
+/** Returns the coder for a text field of rows. It writes a repeated text as a back reference. */
 export const repeatedText = (text: Part): RowCoder => {
   const cell = withLength(text, 2)
   let texts: Array<unknown> = []
@@ -138,10 +141,10 @@ export const repeatedText = (text: Part): RowCoder => {
   }
 }
 
-/** A set of fields has one bit for each. Wider rows have another form. */
+/** A row notes its present fields in one bit each. Effect has another format for wider rows. */
 export const fieldsMax = 30
 
-/** `fields` are in encoded order, and have their cells as parts. */
+/** Returns the coder for the structs in an array. `fields` must be in their encoded order. */
 export const row = (fields: ReadonlyArray<Parts.Field<RowCoder>>, keys: ReadonlyArray<string>): RowCoder => {
   const places = fields.map(({ name }) => keys.indexOf(name))
   const values: Array<unknown> = keys.map(() => absent)

@@ -1,6 +1,7 @@
 /**
- * Writes and reads instances of `Schema.Class` as their structs. Constructors run only after all
- * bytes are accepted, because Effect would run them again for declined bytes.
+ * Writes and reads instances of `Schema.Class` as structs of their fields. Constructors run only
+ * after all bytes are read. If the plain codec gave up halfway, Effect would decode the value
+ * again, and the constructors would run twice.
  */
 import * as Schema from "effect/Schema"
 import * as SchemaAST from "effect/SchemaAST"
@@ -25,7 +26,7 @@ export const classOf = (ast: SchemaAST.AST): Class | undefined => {
   return { struct: to, isInstance: isConstructed, make: transformation.decode.transform }
 }
 
-/** Holds the place of an instance in a decoded value. */
+/** Stands in for an instance in a decoded value, until its constructor may run. */
 class Pending {
   readonly of: Class
   readonly fields: object
@@ -45,7 +46,7 @@ export const instance = (of: Class, { read, write }: Coder): Coder => ({
   }
 })
 
-/** The keys are in the order of the schema, so constructors run in Effect's order. */
+/** Replaces each `Pending` with its instance, in the order in which Effect would construct them. */
 const built = (value: object): unknown => {
   if (value instanceof Pending) {
     if (built(value.fields) === declined) return declined

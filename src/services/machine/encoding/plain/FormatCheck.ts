@@ -46,13 +46,16 @@ const samples: ReadonlyArray<unknown> = [
   null
 ]
 
-/** The last two are on either side of the point where Effect stops looking for repeats. */
+/**
+ * Arrays with repeated texts. The last two have 64 and 65 different texts, because Effect stops
+ * looking for repeats between these numbers.
+ */
 const rowSamples = (): ReadonlyArray<unknown> => [
   [{ text: "a", texts: ["a", "b"] }, { text: "a" }, { text: "b", texts: ["b"] }],
   ...[64, 65].map((period) => [{ text: "", texts: Array.from({ length: 66 }, (_, i) => String(i % period)) }])
 ]
 
-/** Shows classes and the order of keys, and tells `undefined` from an absent field. */
+/** Prints a value for a comparison that also notices classes, key order and `undefined` fields. */
 const shown = (value: unknown): string =>
   JSON.stringify(value, (_, one) => {
     if (one === undefined) return "undefined"

@@ -124,7 +124,10 @@ const writeFraction = (writer: Writer, value: number): number => {
   return forms.decimal
 }
 
-/** An integer beyond 48 bits is a float in a bare `Number`. Checks may give it other bytes. */
+/**
+ * `isBare` is true for a `Number` without checks, which writes an integer beyond 48 bits as a
+ * float. With checks, Effect may choose other bytes, so such a value is declined.
+ */
 export const number = (passes: Check, isBare = false): Part => {
   const isLarge = (value: number): boolean => isBare && Number.isInteger(value) && Math.abs(value) >= 2 ** 48
   const integer = (value: number): unknown => Number.isInteger(value) && passes(value) ? value : declined
@@ -155,7 +158,7 @@ export const number = (passes: Check, isBare = false): Part => {
   }
 }
 
-/** The range of `Date`. */
+/** Returns true for the milliseconds that a `Date` can hold. */
 const isTime = (ms: number): boolean => Number.isInteger(ms) && Math.abs(ms) <= 8.64e15
 
 const time = (msOf: (value: unknown) => number, make: (ms: number) => unknown): Part =>
@@ -207,7 +210,7 @@ const writeFields = (writer: Writer, fields: ReadonlyArray<Field>, value: unknow
   for (let i = 0; i < fields.length; i++) {
     const { head, isOptional, name, part } = fields[i] as Field
     if (!Object.hasOwn(value, name)) {
-      // Only Effect knows when an inherited field counts.
+      // Decline an inherited field, because Effect has its own rules for those.
       if (isOptional && !(name in value)) continue
       return false
     }
@@ -234,7 +237,7 @@ export const objectOf = (keys: ReadonlyArray<string>, values: ReadonlyArray<unkn
     const key = keys[i] as string
     const value = values[i]
     if (value === absent) continue
-    // V8 stores a fixed name faster, and the replies of procedures have these two.
+    // V8 stores a property faster if its name is a constant. Every reply of a procedure has these.
     if (key === "_tag") object["_tag"] = value
     else if (key === "value") object["value"] = value
     else object[key] = value

@@ -79,10 +79,10 @@ const isPlainUnion = (ast: SchemaAST.Union): boolean => {
   // `Void` accepts the values of the other members too.
   if ((ast.options?.mode ?? "anyOf") !== "anyOf" || members.some(({ _tag }) => _tag === "Void")) return false
   if (!ast.types.every(isPlain)) return false
-  // A tuple with a literal takes some values of an array.
+  // Leave a union of several arrays to Effect, because one value may fit more than one of them.
   if (members.filter(({ _tag }) => _tag === "Arrays").length > 1) return false
   const structs = members.filter(findStruct).map(tagsOf)
-  // A struct may accept an instance.
+  // An instance such as a `Date` may also fit a struct, so the member would be ambiguous.
   if (structs.length > 0 && members.some((one) => one._tag === "Declaration" && !classOf(one))) return false
   const [first = []] = structs
   if (first.length === 0) return structs.length <= 1
@@ -90,7 +90,7 @@ const isPlainUnion = (ast: SchemaAST.Union): boolean => {
     && new Set(structs.map(([tag]) => tag?.literal)).size === structs.length
 }
 
-/** The fields of a plain struct may have any schema. */
+/** Looks only at the top of a schema: a struct counts as plain whatever its fields are. */
 const isPlain = (ast: AST): boolean => {
   if (Reflect.get(ast, "encodingChecks") !== undefined) return false
   if (ast.encoding !== undefined) {
@@ -152,7 +152,7 @@ const withClass = (ast: AST, struct: Parts.Coder): Parts.Coder => {
 const hasPlainFields = (ast: AST): boolean => propertiesOf(ast).every(({ type }) => isPlain(type))
 
 const structOf = (ast: AST, compiler: Compiler, tag?: Parts.Tag): Parts.Part => {
-  // Only this struct goes to Effect, and not the other members of its union.
+  // Decline only the values of this struct. The other members of its union stay fast.
   if (!hasPlainFields(ast)) return Parts.declining
   const fields = fieldsOf(ast, 8, (type) => partOf(type, compiler)).filter(({ name }) => name !== tag?.name)
   const keys = keysOf(ast, tag === undefined ? fields : [...fields, tag], compiler)
@@ -205,12 +205,13 @@ const checkIdsOf = (ast: AST): ReadonlyArray<string> =>
 
 const lengthCheck = /^effect\/schema\/is(Min|Max|Between)Length$/
 
-/** Another array sends only the values that contain it to Effect, not all members of its union. */
+/** Declines an unsupported array only in the values that contain it, not in the whole schema. */
 const arrayOf = (ast: SchemaAST.Arrays, compiler: Compiler): Parts.Part => {
   const item = itemOf(ast)
-  // A union treats a literal at a fixed index as a tag.
+  // In a union, Effect treats a literal at a fixed index as a tag, and writes other bytes.
   if (item === undefined || ast.elements[0]?._tag === "Literal") return Parts.declining
-  // Other checks would see unknown fields, and instances that are not yet constructed.
+  // Allow only checks of the length on an array of structs. Any other check could look at the
+  // items, which here lack their unknown fields and are not yet constructed.
   if (allWithin(item).some(findStruct) && !checkIdsOf(ast).every((id) => lengthCheck.test(id))) return Parts.declining
   const check = checkOf(ast)
   const lengthMin = ast.elements.length
@@ -253,9 +254,11 @@ const isRecursive = (root: AST): boolean =>
 export const compile = (root: AST): Parts.Part | undefined => {
   const all = allWithin(root)
   if (!isPlain(root) || all.some(hasOptions)) return undefined
-  // With any check or transformation, Effect's parser builds all objects again.
+  // With any check or transformation, Effect's parser builds all objects again. Their keys then
+  // have the order of the schema, instead of the order of the bytes.
   const isRebuilt = all.some(({ checks, encoding }) => (checks ?? encoding) !== undefined)
-  // Otherwise that depends on the parts that only Effect knows.
+  // A part that isn't plain may make Effect rebuild the objects too. The order of keys would then
+  // be unknown, so leave such a schema to Effect.
   if (!all.every(isPlain) && (!isRebuilt || isRecursive(root))) return undefined
   return partOf(root, { order: isRebuilt ? "Schema" : "Bytes", known: new Map() })
 }
