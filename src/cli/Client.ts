@@ -340,7 +340,7 @@ export const read = (
 
 /**
  * Prints one line: JSON with `--json`, otherwise `text`. `JSON.stringify` leaves some control
- * characters, and their escapes mean the same in JSON.
+ * characters unescaped, so `visible` escapes them, which doesn't change the JSON's meaning.
  */
 export const print = (given: Flags, value: unknown, text: string): Effect.Effect<void> =>
   Console.log(given.json ? visible(JSON.stringify(value)) : text)

@@ -174,7 +174,8 @@ const ignoreSignal = (): void => {}
  * event loop.
  */
 const ended = (args: ReadonlyArray<string>, exitCode: number, onExit: (exitCode: number) => void): void => {
-  // With code 0 the process may wait for the reader of its output, and a signal must end that.
+  // After a success, the process may still wait for a slow reader of its output. Stop ignoring
+  // signals, so that Ctrl-C can end that wait.
   if (exitCode === 0) process.off("SIGINT", ignoreSignal).off("SIGTERM", ignoreSignal)
   setImmediate(() => {
     const problem = exitCode === 0 ? OutputErrors.lost() : undefined
@@ -203,7 +204,8 @@ export const main = (
     Effect.provideService(Stopping, stopping),
     Effect.provideService(OnServing, onServing)
   )
-  // `runMain` removes its listeners before the teardown, so a signal would replace the exit code.
+  // `runMain` removes its own listeners before the teardown. Without these, a signal during the
+  // teardown would kill the process, and the command's exit code would be lost.
   process.on("SIGINT", ignoreSignal).on("SIGTERM", ignoreSignal)
   NodeRuntime.runMain(inFewTurns(running), {
     disableErrorReporting: true,

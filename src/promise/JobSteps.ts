@@ -156,10 +156,16 @@ export const stepsOf = (attempt: Attempt): Steps & { readonly patched: (name: st
   const call = <A>(effect: Effect.Effect<A, unknown>, kind: "step" | "wait" = "wait"): Promise<A> =>
     (host ??= new StepHost(attempt)).call(effect, kind)
   const isStopped = (): boolean => attempt.controller.signal.aborted || host?.hasRefused === true
-  /** An error after a stop is no outcome of the step, so the history must not keep it. */
+  /**
+   * Interrupts a step once the run is stopped. An error after that is probably caused by the stop,
+   * and the job's history must not record it as the step's outcome.
+   */
   const unlessStopped = <A>(work: () => Promise<A>): Effect.Effect<A, unknown> =>
     isStopped() ? Effect.interrupt : Effect.catchIf(fromProgram(work), isStopped, () => Effect.interrupt)
-  /** The work may have seen the signal or caught a refusal, and returned a substitute. */
+  /**
+   * Throws instead of returning a result if the run was cut off. The work may have noticed the
+   * abort signal or caught a refusal, and returned a substitute, which must not be recorded.
+   */
   const unlessCut = <A>(result: A): A => {
     if (mayBeCut()) throw readReason()
     if (host?.hasRefused === true) throw new Error("the run has ended before its step")

@@ -70,7 +70,7 @@ export class StepHost implements Host {
   /** Bounds a loop that catches each refusal and calls its step again. */
   #refusalsLeft = stepsMax
   #refusal: DOMException | undefined
-  /** True once the ended run has refused a call, which must not decide how a step ends. */
+  /** True once a call was refused because the run has ended. No step's outcome is recorded then. */
   hasRefused = false
   readonly signal: AbortSignal
   readonly settle: Effect.Effect<void> = settle
@@ -105,8 +105,9 @@ export class StepHost implements Host {
   }
 
   /**
-   * Rejects a step of a run that has ended or is cut off, so that a limiter gets its slot back.
-   * Running steps first get their time to store their outcomes. One of them may await this step.
+   * Rejects a step of a run that has ended or is cut off. If its promise never settled, a
+   * concurrency limiter in the program would lose a slot. Running steps first get time to store
+   * their outcomes, but not for ever, because one of them may be awaiting this step.
    */
   #refuse(reject: (error: unknown) => void): Effect.Effect<void> {
     if (this.#refusalsLeft-- <= 0) return Effect.void

@@ -51,7 +51,10 @@ export interface Settings extends Pick<Options.Options, "token"> {
   readonly name: Name
 }
 
-/** The token serves while this server is no voter, and with a leader of an earlier version. */
+/**
+ * Requires a token if the cluster has tokens and other servers. The program needs it while this
+ * server is no voter, and under a leader of an earlier version.
+ */
 const checkToken = ({ cluster, values: { tokens } }: Startup.Checked, token: Settings["token"]) => {
   const hasOthers = cluster.begins._tag === "Join" || cluster.urls.size > 1
   return tokens !== undefined && token === undefined && hasOthers

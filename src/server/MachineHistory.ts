@@ -68,7 +68,7 @@ export type Outcome<P extends Procedure> = P extends unknown ?
  * @since 0.6.0
  */
 export interface Change<S> {
-  /** The timers of one entry share it. */
+  /** The log index of the entry. All timers that one entry fires have the same index. */
   readonly index: LogIndex
   /** The version whose handlers ran. */
   readonly version: number
@@ -91,11 +91,13 @@ export interface Change<S> {
  */
 export interface Command<S, C extends Procedure, E = unknown> extends Change<S> {
   readonly _tag: "Command" | "Timer"
-  /** Is converted to the newest version, unless `convert` throws. */
+  /** The command, converted to the newest version unless `convert` throws. */
   readonly command: Request<C>
-  /** Has the form of `version`. Is `undefined` if the handler threw; see `exception`. */
+  /**
+   * The result, as `version` defines it. It is `undefined` if the handler threw; see `exception`.
+   */
   readonly result: Outcome<C> | undefined
-  /** Have the form of `version`. */
+  /** The events, as `version` defines them. They are not converted. */
   readonly events: ReadonlyArray<E>
   readonly exception?: string
   /**
@@ -134,13 +136,14 @@ export interface Switch<S> extends Change<S> {
  */
 export interface Compared<S, C extends Procedure, E = unknown> extends Command<S, C, E> {
   /**
-   * The log has no results, so the earlier version computes this again; see `isResultVerified`. Is
-   * `undefined` if the handler threw, or the cluster fired no such timer.
+   * The result under the version that the cluster ran. The log has no results, so the replay
+   * computes it again; see `isResultVerified`. It is `undefined` if the handler threw, or the
+   * cluster fired no such timer.
    */
   readonly recorded: Outcome<C> | undefined
-  /** Have the form of the version that the cluster ran. */
+  /** The events under the version that the cluster ran. They are not converted. */
   readonly recordedEvents: ReadonlyArray<unknown>
-  /** Compares the results and the events, but not the states. */
+  /** True if the results or the events differ. The states are not compared. */
   readonly isChanged: boolean
 }
 
@@ -182,7 +185,7 @@ const sourceOf = ({ archive, directory = "", ...range }: Options) => {
 
 const startsMax = 10
 
-/** Leaves out the advice for a server. */
+/** Turns an error into a `HistoryError`, without its advice on how to repair a server. */
 const explained = (
   error: ArchiveError | CommandUnreadable | HistoryError | StorageError,
   isAlone: boolean,
@@ -198,7 +201,9 @@ const explained = (
   return "reason" in error && error.reason === "NotRestorable" ? notKept(error.message) : unreadable(error.message)
 }
 
-/** A machine that can't go on dies, because that stops a server. */
+/**
+ * A machine reports that it can't go on as a defect, which stops a server. A replay fails instead.
+ */
 const isRefusal = (defect: unknown): defect is CommandUnreadable | HistoryError | StorageError =>
   [CommandUnreadable, HistoryError, StorageError].some((kind) => defect instanceof kind)
 

@@ -175,8 +175,8 @@ export const inWords = ({ mayFail, quorum, voters }: FaultTolerance): string =>
   `${counted(voters.length, "voter")} (${voters.join(" ")}): ${quorum} must be up, ${mayFail} may fail`
 
 /**
- * Returns a further sentence if a change has left another number of voters than the leader keeps,
- * and otherwise "".
+ * Returns a warning sentence if a change has left more or fewer voters than `--keep-voters` asks
+ * for, and otherwise "".
  */
 export const keepingNote = (configuration: Configuration, keptVoters: KeptVoters | undefined): string => {
   if (keptVoters === undefined || configuration.voters.length === keptVoters.count) return ""

@@ -84,8 +84,8 @@ const table = (status: ServerStatus, followers: ReadonlyArray<ServerStatus>): st
   ].join("\n")
 
 /**
- * Returns the statuses of the followers that answer quickly, because a server of an earlier version
- * doesn't tell its leader of refusals.
+ * Returns the statuses of the followers that answer within a second. They must be asked directly,
+ * because a follower of an earlier version doesn't tell its leader that a peer refuses it.
  */
 const askFollowers = Effect.fnUntraced(function*(flags: Client.Flags, leader: ServerStatus) {
   const urls = leader.members.flatMap(({ id, role, url }) =>
@@ -164,7 +164,7 @@ const isWaitingSpare = (leader: ServerStatus, id: string): boolean => {
   return sparesIn(leader).includes(id) && ready.includes(id) && !isWanted
 }
 
-/** Returns the sentences about the future of a server that was added and has not caught up. */
+/** Says what will happen to a server that was added and has not caught up yet. */
 const describeFuture = (leader: ServerStatus, id: string, learner: boolean): string => {
   const { keptVoters } = leader
   const removal = keptVoters === undefined

@@ -18,7 +18,7 @@ export interface Survey extends ClusterAnswers {
 const allAnswers = (endpoints: ReadonlyArray<EndpointStatus>): ReadonlyArray<ServerStatus> =>
   endpoints.flatMap((endpoint) => endpoint._tag === "Up" ? [endpoint.status] : [])
 
-/** A removed server doesn't answer for a member, even if that has its id. */
+/** Leaves out removed servers, because a new member may have taken over the id of one. */
 const answers = (endpoints: ReadonlyArray<EndpointStatus>): ReadonlyArray<ServerStatus> =>
   allAnswers(endpoints).filter((status) => !isRemoved(status))
 
@@ -41,7 +41,8 @@ const urlOrigin = (url: string): string => URL.parse(url)?.origin ?? url
 const notYetAsked = (endpoints: ReadonlyArray<EndpointStatus>): ReadonlyArray<string> => {
   const asked = new Set(endpoints.map(({ url }) => urlOrigin(url)))
   const known = new Set(answers(endpoints).map(({ id }) => id))
-  // The former members of a removed server lead to the present ones.
+  // If only removed servers have answered, ask the members that they remember. Those can name the
+  // present ones.
   const members = known.size > 0 ? membersIn(endpoints) : decidingStatus(allAnswers(endpoints))?.members ?? []
   return members.flatMap(({ id, url }) => url === null || known.has(id) || asked.has(urlOrigin(url)) ? [] : [url])
 }

@@ -1,4 +1,7 @@
-/** Warns of a new cluster whose revisions a later restore or recovery may not pass by itself. */
+/**
+ * Warns if a restored or recovered cluster begins ahead of the clock (`Succession.ts`). If it is
+ * replaced again soon, from older data, revisions and fencing tokens could go backwards.
+ */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type { LogIndex } from "../../domain/Entry.ts"
@@ -10,8 +13,8 @@ import * as StandardError from "../text/StandardError.ts"
 const skewMsMax = 60_000
 
 /**
- * `index` is the beginning of the cluster, which is made at `timeMs`. A time in the future, such as
- * a local time that was given as UTC, puts the cluster ahead of the clock too.
+ * `index` is the new cluster's first index, and `timeMs` the time given for its creation. A time in
+ * the future, such as a local time that was given as UTC, also causes the warning.
  */
 export const warn = Effect.fnUntraced(function*(index: LogIndex, timeMs: number) {
   const untilMs = Succession.aheadUntilMs(index, Math.min(timeMs, (yield* Clock.currentTimeMillis) + skewMsMax))

@@ -94,7 +94,8 @@ const commandFor = (
     `titan snapshot restore ${source.arguments}`,
     ...(restoredAtMs === undefined ? [] : [`--restored-at ${timeText(restoredAtMs)}`]),
     `--id ${id} --data-dir DIR ${peers}`,
-    // The default depends on the version of Titan, and on an archive's histories, which may change.
+    // Spell out the number unless it is the fixed default. Another version of Titan, or a changed
+    // archive, could make the other servers compute another one.
     ...(source.kind === "file" && Option.isNone(skipRevisions) && skippedIndices === RestoreFiles.skippedIndicesDefault
       ? []
       : [`--skip-revisions ${skippedIndices}`])
@@ -104,7 +105,7 @@ interface Target extends Omit<RestoreFiles.Options, "levelMin" | "skippedIndices
   readonly skipRevisions: Option.Option<number>
 }
 
-/** Returns the number of revisions to skip. `used` has the histories of the source's archive. */
+/** Returns the number of revisions to skip. `used` lists those that the archive shows as used. */
 const chooseSkip = (
   { head, log, snapshot }: RestoreFiles.Source,
   { restoredAtMs, skipRevisions }: Target,

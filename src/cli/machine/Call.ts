@@ -35,7 +35,10 @@ const readText = Effect.fnUntraced(function*({ file, payload }: Flags) {
     ?? (yield* usageError(`${InputFile.describeFile(name)} is not text in UTF-8 or UTF-16`))
 })
 
-/** Returns the text unchanged. The parser's own message would quote values, which may be secret. */
+/**
+ * Returns the payload's text if it is valid JSON. An error names only the position, because the
+ * parser's own message would quote values, which may be secret.
+ */
 const readPayload = Effect.fnUntraced(function*(flags: Flags) {
   const text = yield* readText(flags)
   const parsed = JsonText.parse(text)
@@ -64,7 +67,7 @@ const unconfirmed = (reason: string): CommandFailed =>
 const isReply = ({ isTyped, json, status }: MachineRequests.Answer): boolean =>
   json !== undefined && (status === 200 || isTyped)
 
-/** Lets the caller try again only if the command has not been applied. */
+/** Sends a command. It lets the caller try another server only if the command was not applied. */
 const sendCommand = Effect.fnUntraced(function*(server: MachineRequests.Server, path: string, payload: string) {
   const answer = yield* Effect.mapError(
     MachineRequests.send(server, path, payload),
@@ -82,7 +85,8 @@ const call = Effect.fnUntraced(function*(flags: Flags) {
   const path = yield* MachineRequests.pathOf(machine, procedure)
   const payload = yield* readPayload(flags)
   let isQuery = false
-  // The list tells whether a call is safe to repeat, and shows that the server is alive.
+  // Fetch the list of machines first. It tells whether the procedure is a query, which is safe to
+  // repeat, and it detects a dead server before a command's outcome can become unknown.
   const ask = Effect.fnUntraced(function*(
     server: MachineRequests.Server
   ): Effect.fn.Return<MachineRequests.Answer, CommandFailed | FailedAttempt> {

@@ -1,4 +1,4 @@
-/** `titan machine drop-consumer [MACHINE] CONSUMER`: gives up the events of a consumer. */
+/** `titan machine drop-consumer [MACHINE] CONSUMER`: removes a consumer and its backlog. */
 import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"

@@ -24,13 +24,16 @@ export interface Server extends Security {
 
 export interface Answer {
   readonly status: number
-  /** True for the procedure's own failure. */
+  /** True if the answer is an error that the procedure declares, and not one of Titan's. */
   readonly isTyped: boolean
   /** Is `undefined` for a body that is not JSON. */
   readonly json: unknown
 }
 
-/** Returns the path of a machine or a procedure. A URL would resolve the names `.` and `..`. */
+/**
+ * Returns the path of a machine or a procedure. It refuses the names `.` and `..`, because a URL
+ * would resolve them to another path.
+ */
 export const pathOf = (...names: ReadonlyArray<string>): Effect.Effect<string, CommandFailed> => {
   const invalid = names.find((name) => /^\.{0,2}$/.test(name))
   return invalid === undefined
@@ -66,7 +69,7 @@ export const send = (
 export const toAttempt = (why: Explanation): FailedAttempt =>
   new FailedAttempt({ reason: why.reason, isPassing: !isRefusal(why) })
 
-/** Asks the servers in turn. Ends with code 1 if waiting can't help with any of them. */
+/** Asks the servers in turn. Exits with code 1 if each has failed for a reason that won't pass. */
 export const askAny = <A>(
   flags: Flags,
   ask: (server: Server) => Effect.Effect<A, CommandFailed | FailedAttempt>
@@ -85,7 +88,10 @@ export const askAny = <A>(
 
 const exitCodes: Readonly<Record<number, number>> = { 400: usage, 404: notMet, 500: failed }
 
-/** Converts an error of Titan after which nothing has changed. Another server may do better. */
+/**
+ * Converts an error answer for a request that has changed nothing. A `FailedAttempt` makes the
+ * caller try the next server.
+ */
 export const refusalOf = ({ json, status }: Answer): CommandFailed | FailedAttempt => {
   const { _tag: tag, message = tag } = Object(json)
   const isPassing = status === 307 || (status >= 502 && status <= 504)
@@ -96,7 +102,7 @@ export const refusalOf = ({ json, status }: Answer): CommandFailed | FailedAttem
     : new CommandFailed({ exitCode: exitCodes[status] ?? rowOf(tag)?.exitCode ?? failed, message: reason, tag })
 }
 
-/** A server describes its machines without asking others, so a slow one is left for the next. */
+/** A server describes its machines without asking others. If it takes longer, try the next one. */
 const describeMsMax = 2000
 
 export const get = Effect.fnUntraced(function*<A>(server: Server, path: string, schema: Schema.Codec<A>) {

@@ -17,10 +17,10 @@ const options = [
   // Requests under way survive one collection, so V8 would create later ones among the old objects,
   // which are expensive to free.
   ["--no-allocation-site-pretenuring", "--allocation-site-pretenuring"],
-  // V8 optimizes a function only after about 500 calls, which can take a quiet server minutes.
-  // The threshold of its last and slowest compiler stays. With --invocation-count-for-turbofan=500,
-  // three servers at 200 commands a second took 378 instead of 380 ms of processor time per second
-  // over ten minutes, and their start took 8 % more.
+  // By default, V8 optimizes a function only after about 500 calls, which can take a quiet server
+  // minutes. So lower the threshold of Maglev, its quick optimizer. That of TurboFan stays: with
+  // --invocation-count-for-turbofan=500, three servers at 200 commands a second took 378 instead of
+  // 380 ms of processor time per second over ten minutes, and their start took 8 % more.
   ["--invocation-count-for-maglev=50", "--invocation-count-for-maglev=400"],
   ["--minimum-invocations-after-ic-update=50", "--minimum-invocations-after-ic-update=500"]
 ] as const

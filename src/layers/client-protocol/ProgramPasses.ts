@@ -1,10 +1,10 @@
 /**
- * Gives the program of a voter all rights at the other servers, as it has at its own. Otherwise its
- * rights would depend on which server leads (`decisions/rights.md`).
+ * Gives the program that runs inside a voter all rights at the other servers, as it has at its own.
+ * Otherwise its rights would depend on which server leads (`decisions/rights.md`).
  *
- * The program sends a random pass when it opens a connection. The receiver asks the voter, at the
- * URL to which it would also send the log, whether the pass is from its process. A pass is valid
- * for one connection to one server, so a copy of it is useless.
+ * The program sends a *pass*, a random id, when it opens a connection. The receiver then asks that
+ * voter whether the pass is from its process, at the URL to which it would also send the log. A
+ * pass is valid for one connection to one server, so a copy of it is useless.
  */
 import * as Effect from "effect/Effect"
 import * as HttpRouter from "effect/http/HttpRouter"
@@ -26,7 +26,9 @@ interface Issued {
   readonly from: string
   /** The URL that got the pass. */
   readonly to: string
-  /** The receiver's name for the connection, with which it may ask again. */
+  /**
+   * The receiver's id for the connection, set by its first question. Only that one may ask again.
+   */
   connection?: string
 }
 
@@ -36,10 +38,12 @@ const issued = new Map<string, Issued>()
 /** A connection waits this long for the confirmation, and then begins with its token's rights. */
 const confirmMs = 1000
 
-/** Later questions delay no connection, so they allow for a slow link. */
+/**
+ * The timeout of later attempts. It can allow for a slow link, since no connection waits for it.
+ */
 const confirmAgainMs = 10_000
 
-/** The most questions in flight to one voter. Each needs a connection. */
+/** The most requests to confirm a pass that may be in flight to one voter at once. */
 const questionsMax = 4
 
 const watchMs = 1000
@@ -75,7 +79,8 @@ export const route = (node: Service, urlOf: UrlOf) =>
         if (found?.from !== id) return HttpServerResponse.jsonUnsafe({ isOwnPass: false })
         const receiver = named(asker, [...members(configuration), leaderId])
         const url = receiver === undefined ? undefined : urlOf(receiver)
-        // A denial is final, and this server may soon learn of a new member.
+        // Answer "try later" instead of "no". The asker may be a new member that this server
+        // doesn't know yet, and it would not ask again after a denial.
         if (url === undefined) return HttpServerResponse.empty({ status: 503 })
         const isOwnPass = URL.parse(url)?.origin === new URL(found.to).origin &&
           (found.connection ??= connection) === connection
@@ -100,7 +105,8 @@ export const makeCheck = (
   urlOf: UrlOf,
   requests: Pick<MemberRequests, "getJson">
 ) => {
-  // Anybody can send a pass, so callers without a token have turns of their own.
+  // Anybody can send a pass. So callers without a token get a semaphore of their own, and can't
+  // delay the confirmations for callers with one.
   const turns = new Map<string, Semaphore.Semaphore>()
   const turnsFor = (key: string): Semaphore.Semaphore => {
     if (!turns.has(key)) turns.set(key, Semaphore.makeUnsafe(questionsMax))
@@ -137,7 +143,8 @@ export const makeCheck = (
         isAnswered ? Effect.never : Effect.flatMap(asking, () => ofVoter ? Effect.void : Effect.never)
       )
     )
-    // The connection must end with these rights, because a subscription is checked only once.
+    // End the connection once its server is no voter any more. A subscription's rights are checked
+    // only at its start, so it would otherwise keep them.
     const asVoter = Effect.map(
       Effect.repeat(Effect.delay(voter, watchMs), { until: (id): boolean => id === undefined }),
       () => void (ofVoter = undefined)

@@ -124,7 +124,10 @@ const tooLong = (bytesMax: number = jsonBytesMax): string => `body: at most ${by
 
 export type Json = { readonly value: unknown } | { readonly problem: string } | "NoLength"
 
-/** A content type without a length shows that a body was lost. `curl -X POST` sends neither. */
+/**
+ * Returns true if the request has a content type. If its body is empty nevertheless, the body was
+ * lost on the way. `curl -X POST` without data sends no content type.
+ */
 export const announcesBody = (request: HttpServerRequest.HttpServerRequest): boolean =>
   request.headers["content-type"] !== undefined
 

@@ -153,7 +153,7 @@ const make = Effect.fnUntraced(function*(options: Options, connect: PeerConnecti
   const reconfigure: Transport["Service"]["reconfigure"] = Effect.fnUntraced(function*(next, committed, stayed, empty) {
     yield* state.reconfigure(next, committed ?? next, stayed, empty)
     onAddresses()
-    // A refusal may have depended on the former members.
+    // Call the peers that have refused this server again, since the new members may change that.
     for (const peer of state.refusedBy) outboxes.get(peer)?.retryNow.openUnsafe()
     // Calls every member now, even if there is nothing to send, so that the servers know each
     // other's disks. Otherwise they could not notice later that one was lost.

@@ -16,7 +16,7 @@ const hiddenCause = "a limited token can't see the cause"
 const withoutCause = <A extends { readonly problem?: string }>(report: A): A =>
   report.problem === undefined ? report : { ...report, problem: hiddenCause }
 
-/** The error of a handler names the addresses of its receiver, and perhaps their secrets. */
+/** Hides the errors of consumers from a limited token. They may quote URLs and their secrets. */
 const withoutErrors = (machine: OwnMachine): OwnMachine => {
   const consumers = machine.consumers?.map((one) => one.error === undefined ? one : { ...one, error: hiddenCause })
   return consumers === undefined ? machine : { ...machine, consumers }

@@ -72,7 +72,8 @@ class Connection implements Kysely.DatabaseConnection {
 
   async begin({ accessMode }: Kysely.TransactionSettings): Promise<void> {
     if (this.open !== undefined) throw new Error("this connection has an open transaction; use a savepoint within it")
-    // Kysely runs the callback in the calling function, so no await may precede `begin`.
+    // `enterKey` marks the rest of the caller's async function, in which Kysely runs the callback.
+    // That works only synchronously, so no `await` may come before `begin`.
     const options: BeginOptions = { deferred: accessMode === "read only", [enterKey]: true }
     this.open = this.lent === undefined
       ? await this.config.database.begin(options)

@@ -24,9 +24,12 @@ interface Entered {
   readonly leave: () => void
 }
 
-/** Encloses the rest of the calling async function, for a driver that never sees the callback. */
+/**
+ * Marks the rest of the calling async function as being inside a transaction. It serves drivers
+ * such as Kysely's, which begin a transaction without getting its callback.
+ */
 export const enter = (node: string = process.versions.node): Entered | undefined => {
-  // An earlier `enterWith` also encloses unrelated promises of the same tick.
+  // Before Node 24, `enterWith` would also mark unrelated promises of the same tick.
   if (Number.parseInt(node) < 24) return undefined
   const outers = (enclosing.getStore() ?? []).filter(({ state }) => state() !== "Over")
   let hasLeft = false

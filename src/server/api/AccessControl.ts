@@ -48,7 +48,7 @@ const routes: ReadonlyArray<Route> = [
   // The client of a libSQL stream sends the token with each statement.
   [["POST"], /^\/v1\/sql\/(?:(?:[^/]+\/)?v[23]\/pipeline|[^/]+\/v3\/cursor)$/, "read", "part"],
   [reading, /^\/v1\/sql\/[^/]+\/v[23]$/, "read", "part"],
-  // The node of `guardedNodes` requires the role of each procedure.
+  // These need only "read" here. `guardedNodes` then checks the role of the called procedure.
   [reading, /^\/v1\/machines(?:\/[^/]+)?$/, "read", "part"],
   [["POST"], /^\/v1\/machines\/[^/]+\/[^/]+$/, "read", "part"],
   // These paths are invalid, or belong to a program's own routes.
@@ -149,7 +149,10 @@ export const nodes = (tokens: Tokens.Tokens | undefined): Effect.Effect<(request
     return grant !== undefined && grant.rights === undefined ? node : guarded(node, grant)
   })
 
-/** Like `nodes`, but also checks tokens without limits, because a machine may need any role. */
+/**
+ * Like `nodes`, but checks the role of every token, and not only of limited ones. A procedure may
+ * require any role, so the route alone can't decide.
+ */
 export const guardedNodes = (
   tokens: Tokens.Tokens | undefined
 ): Effect.Effect<(request: Request) => Node, never, RaftNode> =>

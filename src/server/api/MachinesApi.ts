@@ -10,7 +10,7 @@ import { writes } from "./store/KeysApi.ts"
 
 export const machinesPath = "/v1/machines"
 
-/** Marks a procedure's own failure, whose tag and status may equal those of Titan's errors. */
+/** This header marks a procedure's declared error, whose tag and status may equal Titan's own. */
 export const failureHeader = "titan-failure"
 
 /** The status of a typed failure that names none. */

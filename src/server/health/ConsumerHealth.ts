@@ -44,7 +44,10 @@ const findingsOf = (id: string, machine: string | undefined, consumer: ConsumerS
   return findings
 }
 
-/** Another server may have a new consumer that the leader's program lacks. */
+/**
+ * Finds the consumers that can't run. That includes a new one which another server's program has,
+ * but not yet the leader's.
+ */
 const waits = (answers: ClusterAnswers, { id, ownMachines = [] }: ServerStatus): ReadonlyArray<Finding> =>
   ownMachines.flatMap(({ consumers = [], machine, waitingConsumers = [] }) => {
     const isKnown = (name: string): boolean => [...consumers, ...waitingConsumers].some((one) => one.name === name)

@@ -1,4 +1,7 @@
-/** Finds the members that refuse each other, and how many failures the cluster loses by that. */
+/**
+ * Finds the pairs of members that refuse each other's connections, and computes how many further
+ * failures the cluster can still tolerate.
+ */
 import { isPassingRefusal } from "../../services/errors/ReleasedTexts.ts"
 
 interface Peer {
@@ -31,9 +34,9 @@ export const findPairs = (witnesses: ReadonlyArray<Witness>, ids: ReadonlyArray<
 }
 
 /**
- * Returns how many of `spare` failures remain. Only voters that all accept each other are sure to
- * elect a leader: a third server that reaches both sides may lack entries. So one server of each
- * pair counts as failed.
+ * Returns how many failures the cluster still tolerates, if it would tolerate `spare` without these
+ * pairs. One server of each pair counts as failed, because only voters that all accept each other
+ * are sure to elect a leader. A third server that reaches both sides may lack entries.
  */
 export const spareDespite = (pairs: ReadonlyArray<Pair>, spare: number): number => {
   const [first] = pairs

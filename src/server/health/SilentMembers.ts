@@ -41,7 +41,10 @@ export const describeFate = (leader: ServerStatus, { id, leftMs, spare }: Silent
     : finding("replacementDue", [id], { fate: "removed", when, next: "" })
 }
 
-/** The leader counts a silence from one election timeout on, which a busy member can exceed. */
+/**
+ * Finds the silent members that also seem down. The leader lists a member as silent after one
+ * election timeout, which a member that is merely busy can exceed.
+ */
 export const silentMembers = (answers: ClusterAnswers): ReadonlyArray<Finding> => {
   const { leader, servers } = answers
   if (leader === undefined) return []
@@ -61,6 +64,6 @@ const keepingAdvice: Partial<Record<Name, string>> = {
 export const withKeepingAdvice = ({ leader }: ClusterAnswers, found: Finding): Finding =>
   leader?.keptVoters === undefined ? found : { ...found, advice: keepingAdvice[found.name] ?? found.advice }
 
-/** Servers before 0.7.0 keep no voters either. */
+/** Returns a server's flags. One before 0.7.0 counts as having no `--keep-voters`. */
 export const describeKeptVoters = ({ keptVoters }: ServerStatus): string =>
   keptVoters === undefined ? "no --keep-voters" : keepingFlags(keptVoters).join(" ")

@@ -9,7 +9,10 @@ import { levelMax } from "../../support/Features.ts"
 
 const noStore = Effect.succeed(Reply.unreadable)
 
-/** Stands in for the store and its machines. It adds the names of those that open to `names`. */
+/**
+ * Returns a stand-in for the store and its machines, which runs only the machine `name`. It adds
+ * the name of every machine that the log creates to `names`.
+ */
 export const besideStore = (name: string, machine: Service, names: Set<string>): Service => {
   const part = new NamedMachine(name, machine)
   return {

@@ -26,7 +26,10 @@ interface Applied {
   readonly runs: ReadonlyArray<Run>
 }
 
-/** The search for modified states may encode so many bytes at first, and more for each entry. */
+/**
+ * The budget for detecting a handler that modifies its old state, which means encoding that state
+ * twice. It begins with so many bytes, and grows with each entry.
+ */
 const watchBytesFirst = 4 << 20
 const watchBytesPerEntry = 8
 
@@ -36,7 +39,7 @@ const modified = (index: number, run: Run): HistoryError =>
       + "states. Return a changed copy instead. That needs no new version, if the outcome stays the same"
   )
 
-/** A machine that tells the runs of its handlers. */
+/** A machine that records each run of its handlers. */
 class Traced {
   readonly running: RunningVersion
   readonly service: Service
@@ -56,7 +59,10 @@ class Traced {
     )
   }
 
-  /** Applies an entry whose states the reader gets. Large states are examined less often. */
+  /**
+   * Applies an entry whose states the caller of the replay will see, and fails if a handler has
+   * modified the old state. A large state uses up the budget, and so is checked less often.
+   */
   applyShown(entry: Committed): Effect.Effect<Applied> {
     if ((this.#watchBytes += watchBytesPerEntry) < 0) return this.apply(entry)
     const { definition: { content }, held: { state } } = this.running.current
@@ -87,7 +93,7 @@ const skipped = (run: Run, state: unknown, error: string): Run => ({
 export interface Options {
   readonly chain: Chain
   readonly steps: Steps
-  /** Earlier entries only bring the state up to date. */
+  /** The first index that yields steps. Earlier entries only bring the state up to date. */
   readonly from: number
   readonly upgrade: boolean
 }
@@ -159,7 +165,8 @@ export class Recorder {
     const { running, service } = tried
     yield* service.restore(yield* this.#recorded.service.snapshot)
     service.nodeHooks?.onTitanLevel?.(levelMax, index)
-    // The recorded machine drops repetitions, and nothing here would let events go.
+    // This copy needs no keys, because the recorded machine already drops repetitions. It must have
+    // no consumers, because their positions would never advance, and it would keep all events.
     running.keys.clear()
     running.consumers.restore([])
     for (let next = running.number + 1; next <= version; next++) {

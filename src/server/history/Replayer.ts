@@ -1,6 +1,7 @@
 /**
- * Replays a source for one machine. A second copy of the machine runs ahead to the next record of
- * the servers, so that a reader who stops early has got no step that this record contradicts.
+ * Replays a backup or a data directory for one machine. A second copy of the machine runs ahead to
+ * the next snapshot or checksum of the servers, and compares itself with that. So a reader who
+ * stops early never gets a step that the servers' data contradicts.
  */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
@@ -42,7 +43,8 @@ const restored = Effect.fnUntraced(function*(options: Options, content: Content)
   const machine: Service = isAlone
     ? Replay.guarded(service, Number.MAX_SAFE_INTEGER)
     : besideStore(name, service, names)
-  // The checksum comes last, and a restore may stop early or fail at damaged bytes.
+  // Read the snapshot once to verify its checksum, which comes last. The restore may stop before
+  // it, or fail at damaged bytes with a misleading error.
   yield* Stream.runDrain(content)
   const { level, needsReplay, sessions } = yield* restoreContent(machine, content)
   if (needsReplay) {
@@ -64,7 +66,7 @@ function* tasksOf(entries: ReadonlyArray<Entry>, checks: Array<Check>): Generato
   }
 }
 
-/** A machine logs its failed commands as a server would, but the steps have them. */
+/** Silences the machine's log of failed commands, because the steps already report them. */
 const quietly = Effect.provideService(References.MinimumLogLevel, "None")
 
 const tasksIn = ({ checks, entries }: Source) => {
@@ -102,8 +104,9 @@ const isDifference = (cause: Cause.Cause<Failure>): boolean =>
   cause.reasons.some((one) => Cause.isFailReason(one) && one.error.reason === "Differs")
 
 /**
- * Returns a function that runs the second copy as far as a task needs. A damaged object or a
- * missing version contradicts no earlier step, so that failure waits until the reader gets there.
+ * Returns a function that runs the second copy far enough to verify an index. If that copy meets
+ * damaged data or a missing version, the earlier steps are still valid. So the failure is held back
+ * until the reader gets there.
  */
 const verifiedFor = Effect.fnUntraced(function*(source: Source, options: Options) {
   const pull = yield* Stream.toPull(Stream.unwrap(verifying(source, options)))
@@ -124,7 +127,10 @@ const verifiedFor = Effect.fnUntraced(function*(source: Source, options: Options
   })
 })
 
-/** Both copies run the same handlers, but only this one gives its states to the reader. */
+/**
+ * Fails if the reader has modified a step's state or command. Both copies run the same handlers,
+ * but only the first hands out its objects, so a difference between them shows that.
+ */
 const checkUnchanged = Effect.fnUntraced(function*(hashing: StateHashing, { state }: Verified, { index }: Check) {
   if (state?.index !== index || Checksums.findDifferent(state.checksums, yield* statesOf(hashing)).length === 0) return
   const message = `up to entry ${index}, the steps have led to another state than the servers had. `
@@ -168,7 +174,8 @@ export const run = Effect.fnUntraced(function*(
       )
     )
   })
-  // An empty stream would look like a history without the fault that its reader seeks.
+  // Fail if there was no step. An empty stream would wrongly suggest that the history lacks
+  // whatever the reader is looking for.
   const checkFound = Effect.suspend(() => {
     if (hasSteps) return Effect.void
     if (names.has(options.name)) return Effect.fail(notKept(`${range} have no command of the machine ${options.name}`))

@@ -19,7 +19,7 @@ import { withFrames } from "../../services/procedures/ShortTraces.ts"
 import * as SlicedWork from "../../services/scheduling/SlicedWork.ts"
 import { unreadable } from "./HistoryError.ts"
 
-/** `MachineHistory.ts` declares the fields. */
+/** The fields that all steps share. `MachineHistory.ts` declares the others. */
 export interface AnyStep {
   readonly _tag: string
   readonly index: LogIndex
@@ -34,7 +34,7 @@ type Decode = (error: unknown) => unknown
 
 /** Returns the decoders of the declared errors, by version and tag. */
 function* decodersOf(machine: Previous<never> | undefined): Generator<[string, Decode]> {
-  // A previous version may have its handlers.
+  // The previous version may be an implementation, which holds its definition in this field.
   const definition: Previous<never> | undefined = Object(machine).definition ?? machine
   const options = definition?.["~versions"]?.options
   if (options === undefined) return
@@ -46,7 +46,9 @@ function* decodersOf(machine: Previous<never> | undefined): Generator<[string, D
 
 type ConvertEvent = (old: Uint8Array) => Uint8Array
 
-/** Returns, by version, the function that gives an event of the version before it its encoding. */
+/**
+ * Returns, for each later version, the function that converts an event of the version before it.
+ */
 const eventConvertersOf = (chain: Chain): ReadonlyArray<readonly [number, ConvertEvent | undefined]> =>
   Arr.zipWith(chain, chain.slice(1), (from, { conversions, schemas, version }) => [
     version,
@@ -60,7 +62,7 @@ export class Steps {
   readonly #errors: ReadonlyMap<string, Decode>
   readonly #events: ReadonlyMap<number, Encoding>
   readonly #eventConverters: ReturnType<typeof eventConvertersOf>
-  /** Most states are read twice: after one command, and before the next. */
+  /** Caches the latest converted state, which is read after one command and before the next. */
   #latest: Versioned & { readonly converted: unknown } | undefined
 
   constructor(chain: Chain, definition: Previous<never>) {
@@ -77,7 +79,8 @@ export class Steps {
     return Result.try({
       try: () => {
         const converted = this.#schemas.convert(bytes, version, this.#newest.version)
-        // A conversion may copy the bytes, although the newest version has a stricter check.
+        // Decode the result, because the conversion may copy bytes that a stricter check now
+        // refuses.
         this.#newest.codecs.command.decode(converted)
         return converted
       },
@@ -116,7 +119,10 @@ export class Steps {
     return Object.defineProperties(step, { before: lazy(before), state: lazy(state) })
   }
 
-  /** Decodes a declared error, whose encoded form may show a `Redacted` value. */
+  /**
+   * Returns a step's result, with a declared error decoded. The encoded form would reveal
+   * `Redacted` values, so an error that doesn't decode is redacted as a whole.
+   */
   resultOf({ outcome, version }: Run): unknown {
     if (!("result" in outcome)) return undefined
     const { _tag, error } = Object(outcome.result)

@@ -40,7 +40,7 @@ export class Verified {
   upTo: LogIndex = 0
   /** The checksum of the state at `index`, which the servers had too. */
   state: { readonly index: LogIndex; readonly checksums: Checksums.Checksums } | undefined
-  /** The cluster has dropped sessions or answers that the replay still has. */
+  /** True if the cluster has dropped sessions or their answers that the replay still has. */
   lacksSessions = false
   resultsAfter = Infinity
   readonly results = new Set<LogIndex>()
@@ -58,13 +58,16 @@ export class Verified {
   }
 }
 
-/** A compatible schema, or another order of a `HashMap`, may give an equal value other bytes. */
+/**
+ * Compares two encoded values. Equal values can have different bytes, after a compatible change of
+ * the schema or with another order in a `HashMap`.
+ */
 const areEqual = (codec: Codec<unknown> | undefined, a: Uint8Array, b: Uint8Array): boolean =>
   areSame(a, b) ||
   (codec !== undefined &&
     Result.getOrElse(Result.try(() => Equal.equals(codec.decode(a), codec.decode(b))), () => false))
 
-/** The text of an exception depends on the version of Node. */
+/** Compares two replies. It ignores the text of an exception, which depends on Node's version. */
 const isSameReply = (codec: Codec<unknown>, a: Uint8Array, b: Uint8Array): boolean =>
   a[0] === b[0] && (a[0] !== Reply.understood || areEqual(codec, a.subarray(1), b.subarray(1)))
 
@@ -82,7 +85,10 @@ interface Kept extends Pick<RunningVersion, "history" | "keys"> {
   readonly states: Checksums.Checksums
   readonly sessions: string
   readonly answers: ReadonlyMap<string, Uint8Array>
-  /** By session and number, or by key. If a key expires and returns, the later run counts. */
+  /**
+   * Whether each kept reply equals the replayed one, by session and number, or by idempotency key.
+   * If a key expires and is used again, the later command counts.
+   */
   readonly compared: Map<string, { readonly index: LogIndex; readonly isSame: boolean }>
 }
 
@@ -92,7 +98,10 @@ export class Verifier {
   #verified = new Verified()
   #kept: Kept | undefined
   #numbers = new Map<LogIndex, Sequenced>()
-  /** Checksums of results and kept events cover only the entries after a switch or a low level. */
+  /**
+   * Results and events are comparable only after this index. It rises with each switch of versions,
+   * and while the feature level is too low for the servers to record them.
+   */
   #comparableAfter: LogIndex
   #version: number
 
@@ -182,7 +191,7 @@ export class Verifier {
     this.#kept = undefined
     verified.upTo = index
     verified.lacksSessions = kept !== undefined && kept.sessions !== firstKeptOf(sessions)
-    // Such a machine has another state in each process.
+    // Skip a machine whose checksums differ between processes anyway (`UnstableKeys.ts`).
     if (hashing.replay?.()?.instability !== undefined) return
     const [what, noted, found] = "results" in check
       ? ["other results", check.results, Checksums.resultsSince(hashing, this.#since)]
@@ -191,7 +200,8 @@ export class Verifier {
       ? `up to entry ${index}, these handlers compute ${what}`
       : kept && this.#compareKept(kept)
     if (difference !== undefined) return yield* differs(difference, check, verified)
-    // A checksum of another schema verifies nothing.
+    // Checksums made with different schemas aren't compared, so finding no difference proves
+    // nothing.
     if (!noted.some((one) => found.some((own) => own.machine === one.machine && own.layout === one.layout))) return
     if ("results" in check) verified.resultsAfter = this.#comparableAfter
     else verified.state = { index, checksums: found }

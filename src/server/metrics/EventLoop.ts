@@ -113,7 +113,10 @@ export const make = (options: Options): Effect.Effect<EventLoop, never, Scope.Sc
     let saidMs = -Infinity
     let windowBeganMs = yield* Clock.currentTimeMillis
     let last = summarizeDelays(window)
-    /** `recent` is reset only after a block, because each reset costs the extra sleep below. */
+    /**
+     * A reset histogram misses delays at first, so the next check needs an extra sleep to cover
+     * them. `recent` is therefore reset only after the event loop was blocked.
+     */
     let isReset = true
     const clock = yield* Clock.Clock
     const look = Effect.gen(function*() {

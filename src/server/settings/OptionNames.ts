@@ -59,7 +59,7 @@ export type SharedFlagOptions = Omit<FlagOptions, NamesOf<typeof realKeys[number
 
 const camelCase = (flag: string): string => flag.replaceAll(/-(.)/g, (_, letter: string) => letter.toUpperCase())
 
-/** The settings that are text, and the numbers that they become in `settings`. */
+/** Maps the settings that are given as text to the numeric fields of `settings` that they fill. */
 const parsedAs: { readonly [K in Key]?: ReadonlyArray<keyof Raft.Settings> } = {
   electionTimeoutMs: ["electionTimeoutMsMin", "electionTimeoutMsMax"],
   replaceAfter: ["replaceAfterMs"]

@@ -180,9 +180,9 @@ export const joinIfUnknown = Effect.fnUntraced(function*<E>(options: Options<E>)
 const rejoinTimeouts = 20
 
 /**
- * Keeps asking until this server has data. A leader with `keepVoters` removes a new server that it
- * can't reach in time, which would then wait for ever. Without that setting, only an operator
- * removes a server, and the server must not undo that.
+ * Asks to join again and again, until this server has data. A leader with `keepVoters` removes a
+ * new server that it can't reach in time, and that server would then wait for ever. Without that
+ * setting, this returns at once: only an operator removes a server, which must not undo that.
  */
 export const joinUntilKnown = Effect.fnUntraced(function*<E>(options: Options<E>) {
   const { status } = yield* RaftNode

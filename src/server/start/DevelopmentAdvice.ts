@@ -1,4 +1,4 @@
 /** Tells a developer whose edit was refused how to start from scratch. */
 
-/** `titan dev` sets this variable to the way to start from scratch, if it has created the data. */
+/** If `titan dev` has created the data, it sets this variable to advice on how to start afresh. */
 export const variable = "TITAN_DEV_FRESH"

@@ -86,7 +86,8 @@ const attempt = Effect.fnUntraced(function*(server: string, request: Request) {
   }
   const refusal = Result.getOrUndefined(decodeRefusal(body))
   const reason = `${server} answered ${status}: ${refusal?.message ?? refusal?._tag ?? body.slice(0, 200)}`
-  // A learner changes no majority, so this leader lacks one already, and another may replace it.
+  // Adding a learner can't cost the quorum. So this leader has lost it already, and a retry may
+  // reach its successor.
   const lacksQuorum = refusal?.reason === "QuorumLost"
   // A proxy answers 502 while its server restarts. After that or a timeout (504), the outcome is
   // unknown, and the next request tells it.
@@ -100,7 +101,7 @@ const attempt = Effect.fnUntraced(function*(server: string, request: Request) {
 export const ask = Effect.fnUntraced(function*(request: Request) {
   let reported: string | undefined
   for (;;) {
-    // A server that is down must not hide the leader's reason.
+    // Report the reasons of all servers, so that one which is down can't hide the leader's.
     const reasons: Array<string> = []
     for (const server of request.servers) {
       const attempted = yield* Effect.result(attempt(server, request))

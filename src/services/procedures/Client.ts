@@ -95,8 +95,9 @@ const methods = <A>(
 type Call = Effect.Effect<unknown, unknown>
 
 /**
- * Sends a command. Only after a refusal does it check whether the caller is a consumer's handler,
- * which repeats refused commands, so that other calls don't pay for that check.
+ * Sends a command. If it is refused with `DiskFull` and the caller is a consumer's handler, it
+ * sends the command again with a flag that lets it pass a full backlog (`HandlerCommands.ts`).
+ * Looking for a handler only after a refusal keeps other calls fast.
  */
 const proposing =
   (propose: Untyped["propose"], ofHandler: () => Untyped) => (command: AnyRequest, outcomes: Outcomes) =>

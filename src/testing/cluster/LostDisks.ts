@@ -39,7 +39,7 @@ export const loseDisk = (
     const { clusterId, nodeId } = nodes.of(disks, id).identity
     const problem = problemOf(parts, id, configuration)
     if (problem !== undefined) return Effect.fail(new SettingsError({ message: `loseDisk: ${problem}` }))
-    // While the node ends, another fiber may start it or add it again.
+    // Check everything again after the node has ended, since another fiber may have restarted it.
     if (!nodes.isDown(id)) return Effect.andThen(nodes.end(id), loseDisk(parts, id, configuration))
     figure3.lostDisk(id)
     disks.set(id, StorageMemory.makeDisk({ clusterId, nodeId }))

@@ -246,8 +246,9 @@ export class SimulatedTime implements Scheduler.Scheduler, Scheduler.SchedulerDi
 
   /** Takes steps until Node has something to run between two of them. */
   readonly #turn = (): void => {
-    // Node runs all ticks at the end of a slice. So steps wait for them in every turn, and their
-    // order doesn't depend on real time.
+    // If `process.nextTick` callbacks are pending, take no step in this turn. Node also runs them
+    // whenever a slice ends, which depends on real time. Letting them run first in every turn keeps
+    // the order of steps deterministic.
     const stepsMax = this.#hasTicks ? 0 : turnStepsMax
     let hasMore = true
     this.#turns++

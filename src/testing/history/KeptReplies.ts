@@ -1,4 +1,4 @@
-/** The rule of idempotency keys, written plainly, so that it can judge `KeyTable.ts`. */
+/** A simple model of idempotency keys, against which tests check the real `KeyTable.ts`. */
 import * as KeyEntries from "../../services/machine/encoding/KeyEntries.ts"
 import { hexadecimal } from "../Values.ts"
 
@@ -21,7 +21,10 @@ export const keyIn = (command: Uint8Array): Key | undefined =>
 interface Kept<R> {
   readonly key: Key
   readonly result: R
-  /** Is `undefined` until the first entry that ages keys, whose time may precede the command. */
+  /**
+   * Is `undefined` until the next aging entry. That one adds nothing, because the time that it
+   * reports may have passed before the command.
+   */
   ageMs: number | undefined
 }
 

@@ -53,7 +53,7 @@ export const replay = <S, C, R, Q, A>(
   const apply = (command: C, { index, key, term }: Applied, id?: number): void => {
     const first = key && replies.find(key)
     if (first !== undefined) {
-      // Another payload is refused, so it has no place in the order.
+      // A reused key with another payload is refused, so only a true repetition is listed.
       if (first.key.fingerprint === key?.fingerprint) {
         replayed.push({ index, state, id, result: first.result, events: [] })
       }

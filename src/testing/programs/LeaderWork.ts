@@ -1,6 +1,7 @@
 /**
- * Lets simulated programs run the work that belongs beside a leader, such as consumers of events.
- * A real program has a server of its own. Here, one program serves a node until the program dies.
+ * Lets simulated programs run the work that belongs on a leader, such as consumers of events. A
+ * real program has a server of its own, but simulated programs share all nodes. So the first
+ * program that claims a node does its work until that program dies.
  */
 import * as Effect from "effect/Effect"
 import type { OnEachNode } from "../../services/client/LocalNodes.ts"
@@ -14,7 +15,8 @@ export const make = (servers: Servers): (program: Program) => OnEachNode => {
   const hosts = new WeakMap<object, Program>()
   const claim = (program: Program, node: object): Effect.Effect<void> =>
     Effect.suspend(() => {
-      // A new leader wakes dead programs too. They would freeze while they hold the node's permits.
+      // A new leader also wakes the programs that have died. Keep them out, because they would
+      // freeze in the middle of the work, while they hold the node's permits.
       if (program.isDead) return Effect.never
       const host = hosts.get(node) ?? program
       if (host !== program && !host.isDead) return Effect.delay(claim(program, node), pauseMs)

@@ -213,7 +213,7 @@ export class Servers {
   readonly startEmpty = Effect.fnUntraced({ self: this }, function*(this: Servers, nodeId: NodeId) {
     if (this.#cluster === undefined) return
     const { disks, id: clusterId, nodes } = this.#cluster
-    // The end of a fault may start the former server again.
+    // Repeat, because a fault that ends meanwhile may restart the former server.
     while (!nodes.isDown(nodeId)) yield* nodes.end(nodeId)
     nodes.beginnings.delete(nodeId)
     disks.set(nodeId, StorageMemory.makeDisk({ clusterId, nodeId }))

@@ -66,7 +66,10 @@ export class WaitingSimulator extends Simulator {
     return this.#waiting.size > 0
   }
 
-  /** A synchronous call of `node:zlib` makes a resource too, but leaves nothing to wait for. */
+  /**
+   * Like `#isWaiting`, but ignores synchronous calls of `node:zlib`. They create an async resource
+   * too, although nothing is left to wait for.
+   */
   #isStillWaiting(): boolean {
     for (const [fiber, type] of this.#waiting) {
       if (type === "ZLIB" && !this.#work.holdsClock()) this.#waiting.delete(fiber)

@@ -1,7 +1,7 @@
 /**
- * Checks the changes of members that a leader makes by itself: promotions (rule M5), and with
- * `keepVoters` the replacement of silent members. Silence is judged by the messages that the leader
- * has received, never by the conclusions of its core.
+ * Checks the changes of members that a leader makes by itself: promotions (rule M5 in
+ * `docs/PROOF.md`), and with `keepVoters` the replacement of silent members. Silence is judged by
+ * the messages that the leader has received, never by the conclusions of its core.
  */
 import { type Configuration, members } from "../../domain/Configuration.ts"
 import type { Term } from "../../domain/Entry.ts"

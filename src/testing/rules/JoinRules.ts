@@ -1,7 +1,8 @@
 /**
- * Checks rule M8 on every step: a server that waits to be added has no rights until it installs a
- * snapshot with everything that was committed at its start. The checks use the messages that the
- * servers have received, so they report a broken part of the rule long before it loses a write.
+ * Checks rule M8 of `docs/PROOF.md` on every step. A *joiner*, a server that waits to be added, may
+ * not vote or acknowledge entries until it installs a snapshot with everything that was committed
+ * at its start. The checks use the messages that the servers have received, so they report a broken
+ * part of the rule long before it loses a write.
  */
 import { isMember } from "../../domain/Configuration.ts"
 import type { LogIndex, Term } from "../../domain/Entry.ts"
@@ -17,7 +18,7 @@ interface Joiner {
   /** The last entry that was committed at its start. That covers the removal of its id. */
   readonly presentIndex: LogIndex
   readonly asks: Set<number>
-  /** The lowest answer to its requests, by term. */
+  /** For each term, the lowest index that a leader has given in answer to the joiner's requests. */
   readonly answers: Map<Term, LogIndex>
 }
 

@@ -135,7 +135,8 @@ export class ReadRules {
         // A joiner's answer serves no read, and `JoinRules.ts` checks it.
         if (message.readIndex === undefined || isJoinAsk(message.ask)) return
         const pending = this.#pending.get(`${by.id} ${to} ${message.ask}`)
-        // The question shows its sender's term after the reads came.
+        // The follower has sent its question after its reads arrived. If it had the leader's term
+        // then, it counts as one confirmation of the leadership.
         const asker = pending?.term === before.term ? to : undefined
         this.#confirmed(before, pending?.came ?? Infinity, `question ${message.ask} of ${to}`, asker)
         if (pending !== undefined) this.#replies.set(message, pending.sent)

@@ -1,4 +1,7 @@
-/** Tells a result that another release has given a new form from one that is not deterministic. */
+/**
+ * Decides why two servers have computed different results for one command. It is harmless if one
+ * program's schema has a field that the other lacks, and otherwise shows nondeterminism.
+ */
 import * as Result from "effect/Result"
 import { understood } from "../../services/machine/encoding/Reply.ts"
 import { areSame } from "../../services/machine/encoding/SchemaNotes.ts"

@@ -117,7 +117,7 @@ export class SessionRules {
   readonly #executed = new Map<string, LogIndex>()
   readonly #expired = new Set<string>()
   readonly #opened = new Set<LogIndex>()
-  /** The result of each entry on the first server that executed it, in each form. */
+  /** For each entry, the first result that a server computed, once for each schema of results. */
   readonly #results = new Map<LogIndex, ReadonlyArray<Computed & { readonly id?: NodeId }>>()
   /**
    * By leader and term: when it began to lead by its own clock, the log's time at that moment, and

@@ -14,7 +14,10 @@ const keys = ["a", "b", "c"]
 const keyProbability = 0.9
 const sizeMax = 10
 
-/** An idempotency key runs only once, so three of them would leave its handler almost untested. */
+/**
+ * The share of commands that reuse an idempotency key. A key runs only once, so with only the three
+ * texts above, its handler would hardly be tested.
+ */
 const repetitionProbability = 0.3
 
 const drawing = (

@@ -26,7 +26,8 @@ export const drawDrill = (
 ): Drill | undefined => {
   // The simulation can't slow down a user's storage.
   if (storage !== undefined || !neededKinds.every((kind) => kinds.includes(kind))) return undefined
-  // The drill counts on fixed voters, and a leader would replace those that it crashes.
+  // Skip the drill with `keepVoters`. It needs fixed voters, and the leader would replace those
+  // that it crashes.
   if ((settings?.keepVoters ?? 0) > 0) return undefined
   const draws = new Draws(Math.imul(seed, 0x2c1b3c6d) ^ 0x297a2d39)
   return draws.happens(ratio) ? { number, seed: draws.below(2 ** 32) } : undefined

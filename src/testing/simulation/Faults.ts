@@ -493,7 +493,7 @@ export class Injector {
         this.#starting.delete(id)
         const isWanted = this.#again.delete(id)
         if (!this.#cluster.running().includes(id)) return isWanted ? this.#settle() : Effect.void
-        // A crash has no effect on a start that has not begun yet.
+        // A crash fault may have begun while the start was pending, and missed it. Apply it now.
         if (this.#laidDown.has(id) || this.#isUnder(id, ["Crash"])) return this.#kill(id, 0)
         const paused = this.#isUnder(id, ["Pause"]) ? this.#cluster.pause(id) : Effect.void
         return Effect.andThen(paused, this.watch(id))

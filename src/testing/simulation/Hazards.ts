@@ -1,6 +1,7 @@
 /**
- * Finds the mistakes of a machine that can lose or change data, but that servers accept, because
- * released programs have them. Simulated servers log nothing, so a test would otherwise hide them.
+ * Finds the mistakes in a machine that can lose or change data, but that servers only warn about,
+ * because released programs have them. Simulated servers log nothing, so a test would otherwise
+ * never show these warnings.
  */
 import * as Arr from "effect/Array"
 import { describe } from "../../services/machine/encoding/Reply.ts"
@@ -15,13 +16,18 @@ import { attempted } from "../history/Replay.ts"
 import { machineOf, newestOf, type TestedMachine } from "../rules/TestedMachine.ts"
 import { lineOf } from "../Values.ts"
 
-/** JavaScript leaves the last digit of these functions to the engine. */
+/**
+ * The last digit of these functions depends on the engine, so servers could compute other states.
+ */
 const approximations = [
   ...["pow", "exp", "expm1", "log", "log2", "log10", "log1p", "cbrt", "hypot", "atan2"] as const,
   ...["sin", "cos", "tan", "asin", "acos", "atan", "sinh", "cosh", "tanh", "asinh", "acosh", "atanh"] as const
 ]
 
-/** Runs `work`, and names each approximation that gives it a fraction. `pow(10, 2)` is harmless. */
+/**
+ * Runs `work`, and reports each of those functions that returns a fraction during it. A whole
+ * result, as of `pow(10, 2)`, is harmless.
+ */
 const watchingMath = <A>(work: () => A, onFraction: (name: string) => void): A => {
   const originals = approximations.map((name) => [name, Math[name]] as const)
   for (const [name, original] of originals) {
@@ -49,13 +55,18 @@ const problems = {
     + "so the servers can run out of memory. Remove it from shrinks"
 }
 
-/** Node decodes these by its own parser of URLs, and its own table of time zones. */
+/**
+ * Finds a type in the commands whose decoding depends on the version of Node, through its parser of
+ * URLs or its table of time zones.
+ */
 const nodeTypeIn = ({ schemas }: Definition): string | undefined =>
   allParts(schemas.command.ast)
     .map((part) => findRepresentation(part)?.id?.replace("effect/schema/", ""))
     .find((name) => /^(URL|TimeZone|TimeZoneNamed|DateTimeZoned)$/.test(name ?? ""))
 
-/** Each command adds this much to the budget for surveys, so a large state gets fewer of them. */
+/**
+ * Each command adds so many bytes to the budget for test snapshots, so a large state gets fewer.
+ */
 const surveyBytesPerCommand = 2000
 
 type Note = (kind: string, text: () => string) => void
@@ -66,7 +77,7 @@ const inspectorOf = ({ codecs, declared, schemas }: Definition, note: Note) => {
   const survey = surveying(schemas.state, latestEncodings.snapshot)
   let budgetBytes = 1 << 20
   const surveyOf = (state: unknown): Survey | undefined => {
-    // The servers' audit reports a state that can't be written.
+    // Ignore a state that can't be written, because the simulated servers report that themselves.
     const found = attempted(() => survey(state))
     if (found !== undefined) budgetBytes -= found.size.objectBytes + found.size.textBytes
     return found
@@ -137,7 +148,7 @@ export class Hazards<S, C, R, Q, A> {
     )
   }
 
-  /** Avoids Effect's logger, whose lines `it.effect` hides. */
+  /** Prints the findings as warnings of the process, because `it.effect` hides Effect's log. */
   warn(): void {
     for (const text of this.#found.values()) process.emitWarning(`Simulation.check: ${text}`)
   }

@@ -13,7 +13,7 @@ import type { Injector } from "./Faults.ts"
 import type { Operator } from "./Operator.ts"
 
 export interface Task {
-  /** The number by which it is kept or left out, like a fault. */
+  /** The task's number, by which a rerun keeps it or leaves it out, as it does with faults. */
   readonly number: number
   readonly atMs: number
   readonly kind: string
@@ -30,7 +30,7 @@ export interface Parts {
 
 /** Performs the tasks of one run. */
 export interface Maintainer {
-  /** Replace the options of the run's cluster. */
+  /** Options that replace those of the run's cluster. */
   readonly options: Partial<Pick<Options, "stateMachine" | "transport">>
   /** Starts a node that is down. */
   readonly restart: (cluster: TestCluster, id: string) => ReturnType<TestCluster["restart"]>

@@ -12,11 +12,14 @@ export class UntestedCommands {
     this.#tags = new Set(commands.map(({ _tag }) => _tag))
   }
 
-  /** Adds a rule that always holds. Unlike the clients, a rule also sees the commands of timers. */
+  /**
+   * Adds an invariant that always holds, and notes each command that succeeds. Unlike the clients,
+   * an invariant also sees the commands of timers.
+   */
   observing<C, R, Q, A, S>(workload: WorkloadOptions<C, R, Q, A, S>): WorkloadOptions<C, R, Q, A, S> {
     if (this.#tags.size === 0) return workload
     const note = (_: S, { result }: Change<S, C, R>): boolean => {
-      // A failure has another tag.
+      // A declared error has the tag `Name.Failed`, so only a success removes the name.
       this.#tags.delete(Object(result)._tag)
       return true
     }
@@ -24,7 +27,7 @@ export class UntestedCommands {
     return { ...workload, invariant: { ...Object.fromEntries(rules), "~titan/successes": note } }
   }
 
-  /** Avoids Effect's logger, whose lines `it.effect` hides. */
+  /** Prints a warning of the process, because `it.effect` hides Effect's log. */
   warn(): void {
     if (this.#tags.size === 0) return
     process.emitWarning(

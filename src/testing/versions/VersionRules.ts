@@ -105,7 +105,10 @@ export const checkCommand = ({ next, previous }: Twins, bytes: Uint8Array): void
   )
 }
 
-/** Finds an edited check, even if no drawn value lies between the two bounds. */
+/**
+ * Compares the checks of two programs directly. Random commands could miss an edited bound, if none
+ * of them lies between the old and the new value.
+ */
 export const editIn = ({ next, previous }: Twins): Violation | undefined => {
   const furtherLevels = (next.schemas.levels?.length ?? 0) - (previous.schemas.levels?.length ?? 0)
   const edit = editedCheck(placesIn(previous.schemas), placesIn(next.schemas), furtherLevels)

@@ -123,7 +123,7 @@ class Fold {
       : versionSchemasOf(this.#programs.next).convert(command.bytes, from, version)
     const isTimer = command.version !== undefined
     const both = isTimer ? undefined : this.#twinsOf(before.definition)
-    // After a new command, the previous program never runs again.
+    // Once the log has a command that only the next program knows, all servers run that one.
     const isNew = CommandLevels.read(bytes).level > (declared().levels?.supported ?? 0)
       || (both !== undefined && Rules.isAddition(both, bytes))
     const held = isNew ? this.#inNextProgram(before) : before

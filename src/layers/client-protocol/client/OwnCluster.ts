@@ -61,7 +61,10 @@ export class OwnCluster {
     return this.isInside || (timeline === own.timeline && term === own.term)
   }
 
-  /** `titan recover` begins the new cluster's id with the end of the survivor's former disk id. */
+  /**
+   * Returns true if that cluster was recovered from a member of this one. `titan recover` begins
+   * the new cluster's id with the last eight characters of the survivor's former disk id.
+   */
   #isRecovered({ clusterId }: ServerStatus): boolean {
     return this.#status?.diskMarks?.some((mark) => clusterId?.slice(0, 8) === mark.slice(-8)) === true
   }
@@ -90,7 +93,9 @@ export class OwnCluster {
     return Effect.gen({ self: this }, function*() {
       if (this.isGiven(url)) return this.#observed(url, connection)
       const status = yield* statusOf(connection)
-      // Behind a tunnel, the URL may lead to a recovered copy of a member's directory.
+      // Accept a cluster that was recovered from ours, unless the client may be behind a tunnel.
+      // The URL could then lead to an unrelated server that runs a recovered copy of a member's
+      // directory.
       if (this.#isRecovered(status) && (this.isInside || (yield* this.findsAlias))) return connection
       // The cluster at the endpoints may have been restored meanwhile.
       if (!this.#has(status)) yield* Effect.ignore(this.#ask())

@@ -72,7 +72,7 @@ export class Refused extends Schema.TaggedError<Refused>()("Refused", {
    * if the caller is the copy.
    */
   isCopy: Schema.optionalKey(Schema.Boolean),
-  /** If the caller's disk is refused: the index from which the known one counts. */
+  /** If the caller's disk is refused: the log index since which its id has the known disk. */
   since: Schema.optionalKey(Schema.Int),
   /** If the caller's disk is refused: true if the called server leads. */
   isLeader: Schema.optionalKey(Schema.Boolean)
@@ -80,7 +80,7 @@ export class Refused extends Schema.TaggedError<Refused>()("Refused", {
 
 const Disks = Schema.Array(Schema.Tuple([Schema.String, Schema.String]))
 
-/** The log index from which the disk of each id counts, the sender's too (`DiskReports.ts`). */
+/** For each id, the sender's too, the log index since which it has its disk (`DiskReports.ts`). */
 const Since = Schema.Array(Schema.Tuple([Schema.String, Schema.Int]))
 
 /** The answer to an accepted caller. */
@@ -89,7 +89,10 @@ export const Welcome = Schema.Struct({
   diskId: Schema.optionalKey(Schema.String),
   disks: Schema.optionalKey(Disks),
   since: Schema.optionalKey(Since),
-  /** The called server's commit index, if the caller is no member there or later (`Removal.ts`). */
+  /**
+   * Present if the called server's log shows that the caller is no member: its commit index
+   * (`Removal.ts`).
+   */
   absentAt: Schema.optionalKey(Schema.Int),
   /** Absent if the called server knows no configuration yet. */
   isMember: Schema.optionalKey(Schema.Boolean),

@@ -56,8 +56,8 @@ export const isJoining = (id: NodeId, { configurations, lastIndex }: NodeView): 
   lastIndex === 0 && !Configuration.isMember(configurations.latest, id)
 
 /**
- * Returns true if `id` has waited to be added, and now has its first snapshot. A server that votes
- * in that snapshot was not added, because an added server begins as a learner.
+ * Returns true if `id` was waiting to be added, and has now installed its first snapshot. If it
+ * votes in that snapshot, it has not joined anew, because an added server begins as a learner.
  */
 export const hasJoined = (id: NodeId, before: NodeView, after: NodeView): boolean =>
   isJoining(id, before) && after.snapshotIndex > 0 &&

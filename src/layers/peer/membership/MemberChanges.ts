@@ -46,7 +46,7 @@ export class MemberChanges {
     this.#onGap = onGap
   }
 
-  /** Records a change that leaves the transport's members as they are. */
+  /** Notes the node's state after a change that adds or removes none of the transport's peers. */
   skip(view: NodeView | undefined): void {
     this.#seen = view
   }
@@ -64,7 +64,8 @@ export class MemberChanges {
       disks.doubt(before.configurations.latestIndex)
       if (!isJoining(this.#id, before)) this.#onGap()
     }
-    // A server that catches up may know the new disk before its log removes the former one.
+    // A server that catches up may have learned an id's new disk before its log reaches the removal
+    // of the former one. That old removal must not make it forget the new disk.
     const isKept = (one: NodeId): boolean =>
       isSameServer(one, changed) || disks.sinceOf(one) > configurations.latestIndex
     const joined = hasJoined(this.#id, before, view) ? disks.join(snapshotIndex) : Effect.void

@@ -3,7 +3,8 @@
  *
  * A new disk is useless if the former one was lost without a removal, so its server stops. But the
  * other server may have been down while the name was removed and added again. It must not stop the
- * rightful member. So a server in its first life goes on in three situations:
+ * rightful member. So a server with a new disk (`Admission.isFirstLife`) goes on in three
+ * situations:
  *
  * - Its own disk counts from a later index than the one that the other knows (`DiskReports.ts`).
  * - It waits to be added, and the other does not lead. It has no rights until a leader adds it.
@@ -25,7 +26,7 @@ export interface Objection {
   readonly message: string
   /** Present if the disk has forgotten entries, or if another process has it. */
   readonly isCopy?: boolean | undefined
-  /** The index from which the disk counts that the other server knows. */
+  /** The log index since which the objecting server believes this id to have the other disk. */
   readonly since?: LogIndex | undefined
   /** `undefined` if the other server's program is too old to report it. */
   readonly isLeader?: boolean | undefined
@@ -67,7 +68,10 @@ export class OwnDisk {
     this.#isAccepted = true
   }
 
-  /** A copy stops in every life, because it could take part as soon as the original restarts. */
+  /**
+   * Stops this server if the objection is credible. A copy of a disk always stops, even one that
+   * was admitted long ago, because it could take part as soon as the original restarts.
+   */
   onObjection(objection: Objection): void {
     const { isCopy, isLeader, message, since = 0 } = objection
     const own = this.#own
@@ -75,7 +79,8 @@ export class OwnDisk {
     if (isCopy === false || !own.admission.isFirstLife || since < own.since()) return
     const view = own.view()
     const isWaiting = own.standing() === "Waiting" || (view !== undefined && isJoining(own.id, view))
-    // An earlier version doesn't say whether it leads, so it is believed unless a member disagrees.
+    // Only a leader's objection stops a waiting server. An earlier version doesn't say whether it
+    // leads, so believe it, unless a member has accepted this disk or a leader is known.
     const isDecisive = isLeader ?? !(this.#isAccepted || view?.leaderId !== undefined)
     if (isWaiting && !isDecisive) return
     if (own.standing() === "New" && isLeader !== true && !own.hasAskedAll()) this.#pending = objection

@@ -76,10 +76,15 @@ export class PeerDisks {
   readonly #writing = Semaphore.makeUnsafe(1)
   readonly #isNew: () => boolean
   readonly #tentative = new Set<NodeId>()
-  /** For disks that were known before a snapshot: the last configuration that the log had shown. */
+  /**
+   * For each disk that was known before a snapshot replaced log entries: the index of the last
+   * configuration that the log had shown. The snapshot may hide that its id was added again.
+   */
   readonly #shownUntil = new Map<DiskId, LogIndex>()
   #known: KnownDisks
-  /** The index of this server's first snapshot, which counts before it is written. */
+  /**
+   * This server's own `since`, from its first snapshot. It counts even before it is on the disk.
+   */
   #joinedAt = 0
 
   constructor(
@@ -140,9 +145,10 @@ export class PeerDisks {
   }
 
   /**
-   * Adopts the parts of a report that count from a later index than this server's knowledge. They
-   * replace a known disk only if this server has missed the change, and if both servers belong to
-   * one cluster, because the indices of another cluster with the same id mean nothing here.
+   * Adopts the entries of another server's report whose `since` is later than the known one. An
+   * entry replaces a known disk only if this server has missed the change. Both servers must also
+   * belong to one cluster (`haveMet`), because the indices of another cluster with the same id mean
+   * nothing here.
    */
   update(report: Report, { configurationIndex, diskId, id, own }: Source): Effect.Effect<void, StorageError> {
     return this.#oneByOne(() => {
@@ -150,7 +156,9 @@ export class PeerDisks {
       const disks = new Map(this.known)
       const since = new Map(this.since)
       for (const [one, index] of report.since) {
-        // A wrongly believed disk that took an index would ignore the refusals of the others.
+        // Never take this server's own index from a report. If the reporter has accepted a wrong
+        // disk, that disk would get the index, and would then ignore the rightful objections of the
+        // others.
         if (one === this.#id) continue
         if (index <= (since.get(one) ?? 0)) continue
         const its = one === id ? diskId : report.disks.get(one)
@@ -164,7 +172,8 @@ export class PeerDisks {
         else if (met !== tombstoneOf(its)) disks.set(one, its)
       }
       if (!isSameMap(disks, this.known)) return this.#remember({ ...this.#known, disks, since })
-      // A server with a full disk must go on accepting the servers that it knows.
+      // Only indices have changed, so ignore a failed write. A server whose disk is full must go on
+      // accepting the servers that it knows.
       return isSameMap(since, this.since) ? Effect.void : Effect.ignore(this.#assume({ ...this.#known, since }))
     })
   }

@@ -295,7 +295,7 @@ const onFailure = (known: Known): PeerRegistry["onFailure"] => (peer, refusal) =
     known.processes.called(peer)
     if (refusal?.reason === "CallerDisk") onOwnDiskRefused(known, peer, refusal)
     if (refusal?.reason === "ClusterId") known.discovery.recordOtherCluster(peer, refusal)
-    // A later disk of this id shows that this one was removed.
+    // If the peer knows a later disk under this server's id, this server must have been removed.
     return Effect.andThen(known.removal.record(peer, refusal?.since), onCalled(known, peer, false))
   })
 

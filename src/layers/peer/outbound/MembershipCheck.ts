@@ -16,7 +16,8 @@ import type { TransportState } from "../TransportState.ts"
 export const afterGaps = (state: TransportState, gap: Latch.Latch, callAgain: Effect.Effect<void>) =>
   Effect.forever(Effect.gen(function*() {
     yield* gap.await
-    // A new call would drop the answer to the snapshot.
+    // Wait first. Calling again closes the connections, and would drop this server's answer to the
+    // snapshot that it has just installed.
     yield* Effect.sleep(state.limits.refusedRetryMs)
     gap.closeUnsafe()
     yield* callAgain
@@ -34,7 +35,7 @@ export const run = Effect.fnUntraced(function*(state: TransportState, outboxes: 
     const isInDoubt = view !== undefined && view.leaderId === undefined && view.lastIndex > 0 &&
       state.addresses.isMember(state.id) && state.removedBy() === undefined
     checks = isInDoubt ? checks + 1 : 0
-    // A single check may fall into an ordinary election.
+    // Wait for two checks in a row without a leader, since one may fall into an ordinary election.
     if (checks < 2) continue
     const open = [...outboxes.values()].filter(({ isOpen }) => isOpen)
     open[checks % open.length]?.moved.openUnsafe()

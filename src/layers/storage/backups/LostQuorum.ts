@@ -300,7 +300,7 @@ const write = Effect.fnUntraced(function*(
   options: Pick<Options, "segmentBytes">
 ) {
   const { entries, identity: { nodeId }, snapshot } = held
-  // Clients know the survivor by the end of its former disk id (`OwnCluster.ts`).
+  // Clients recognize the recovered cluster by this part of the old disk id (`OwnCluster.ts`).
   const clusterId = held.identity.diskId.slice(-8) + randomBytes(4).toString("hex")
   const layer = StorageFile.layer({ ...options, directory: to, clusterId, nodeId })
   const written = Effect.gen(function*() {

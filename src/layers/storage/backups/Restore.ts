@@ -101,7 +101,8 @@ export const skippedIndicesDefault = lostIndicesMax
 
 /**
  * Returns how many indices a restore at this time must skip, or `undefined` if the time is wrong.
- * Versions up to 0.6.0 don't compute this, but begin at the same index if they get the number.
+ * Versions up to 0.6.0 don't compute this, but begin at the same index if the operator passes the
+ * number as `--skip-revisions`.
  */
 export const toSkip = (source: Succession.Source, restoredAtMs: number): number | undefined => {
   const index = Succession.indexAfter(source, restoredAtMs)

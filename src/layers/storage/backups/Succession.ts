@@ -33,8 +33,8 @@ import * as RestoredId from "../../wire/RestoredId.ts"
 export const indexMax = 2 ** 47
 
 /**
- * A cluster that is created empty begins this much lower, so that it can be restored at once.
- * Servers of all versions must agree on the number.
+ * A new, empty cluster begins this far below the clock's index, so that a restore of it leaves a
+ * large enough gap even at once. Servers of all versions must agree on the number.
  */
 const aboveEmpty = 5 * lostIndicesMax
 
@@ -51,7 +51,10 @@ export const gap = 3 * lostIndicesMax
 /** The smallest gap that a recovery can use. It has room for 250,000,000 entries in the log. */
 const gapMin = 2.25 * lostIndicesMax
 
-/** Ahead of the clock, beginnings rise at this share of its rate: 32,768 indices a second. */
+/**
+ * While a new cluster's first index is ahead of the clock's index, it rises at this share of the
+ * clock's rate, which is 32,768 indices a second. So the clock catches up.
+ */
 const pace = 1 / 4
 
 /** The last entry of a backup or a directory, and the cluster that it belongs to. */
@@ -77,15 +80,17 @@ const clockAtBeginning = ({ clusterId, last }: Source): LogIndex => {
 export const indexAfter = (source: Source, timeMs: number): LogIndex | undefined => {
   const present = indexAt(timeMs)
   const began = clockAtBeginning(source)
-  // Rounded, so that an earlier backup of the same cluster doesn't lead to a lower index.
+  // How far the source's cluster began ahead of the clock. Rounding removes the entries that it has
+  // written since, so that an earlier backup of the same cluster doesn't lead to a lower index.
   const lead = Math.round((source.last.index - began) / lostIndicesMax) * lostIndicesMax
   const index = Math.max(present, began + lead + gap + (present - began) * pace)
   return termAt(timeMs) > 0 && index - source.last.index >= gapMin ? index : undefined
 }
 
 /**
- * Explains why `indexAfter` has no result. The new cluster then only passes its source. That is no
- * refusal, because scripts of earlier releases must still work on a machine with a wrong clock.
+ * Returns the warning for a time at which `indexAfter` has no result. The new cluster then begins
+ * above its source, but maybe not above other clusters. It is no error, because scripts of earlier
+ * releases must still work on a machine with a wrong clock.
  */
 export const describeWrongTime = ({ clusterId }: Source, timeMs: number): string =>
   `the time ${RestoredId.timeText(timeMs)} is ${

@@ -16,7 +16,9 @@ type Checks = ReadonlyArray<SchemaAST.Check<never>>
 /** The lookbehind keeps the search linear. */
 const longNumber = new RegExp(`(?<!\\d)\\d{${payloadDigitsMax + 1}}`)
 
-/** Looks at the text, because parsing millions of digits takes seconds too. */
+/**
+ * Refuses long numbers while they are still text, since parsing millions of digits takes seconds.
+ */
 export const numberProblem = (json: object): string | undefined =>
   longNumber.test(JSON.stringify(json)) ? `body: ${problemOf(payloadDigitsMax)}` : undefined
 
@@ -24,9 +26,9 @@ const isoDate =
   /^((?:\d{4}|[+-]\d{6})-\d\d-\d\d)(?:[T ]\d\d:\d\d(?::\d\d(?:\.\d+)?)?(?:Z|[+-]\d\d:?\d\d)(?:\[.+\])?)?$/i
 
 /**
- * JavaScript guesses the meaning of `01/02/2024`, moves 30 February to March, and reads a time
- * without an offset in the server's zone. If a space stands for the `T`, it reads the year 0001 as
- * 2001.
+ * Accepts only unambiguous dates. JavaScript guesses the meaning of `01/02/2024`, moves 30 February
+ * to March, and reads a time without an offset in the server's zone. If a space stands for the `T`,
+ * it reads the year 0001 as 2001.
  */
 const clearDate = Schema.makeFilter((text: string) => {
   const day = isoDate.exec(text)?.[1]
@@ -38,7 +40,7 @@ const zonedExample = "2024-01-31T10:00:00.000+01:00[Europe/Berlin]"
 
 const decimal = "[+-]?(?:\\d+(?:\\.\\d*)?|\\.\\d+)(?:[eE][+-]?\\d+)?"
 
-/** JavaScript and Effect read an empty text as 0, and JavaScript reads any word as NaN. */
+/** Requires a text to look like a number. Otherwise "" would become 0, and any word NaN. */
 const written = (pattern: string, example: string): SchemaAST.Check<string> =>
   Schema.isPattern(new RegExp(`^${pattern}$`, "u"), { message: `must be a number, written like "${example}"` })
 
@@ -46,7 +48,7 @@ const wholeText = written("\\s*(?:[+-]?\\d+|0[xX][\\da-fA-F]+)\\s*", "42")
 const decimalText = written(decimal, "19.99")
 const numberText = written(`\\s*(?:${decimal}|0[xX][\\da-fA-F]{1,13}|[+-]?Infinity|NaN)\\s*`, "19.99")
 
-/** Hexadecimal numbers are short enough, and `Infinity` and `NaN` have no digits. */
+/** Skips hexadecimal numbers, which the patterns keep short enough, and `Infinity` and `NaN`. */
 const roundingOf = (text: string): string | undefined =>
   /[xn]/i.test(text) ? undefined : JsonText.roundingOf(text.trim())
 
@@ -59,7 +61,10 @@ const exactJson = Schema.makeFilter((text: string) =>
 const repetitionIn = (keys: ReadonlyArray<unknown>): string | undefined =>
   HashSet.size(HashSet.fromIterable(keys)) === keys.length ? undefined : "has a key twice"
 
-/** Compares the decoded keys, because a schema may read `"a"` and `" a"` alike. */
+/**
+ * Refuses a map with a repeated key, of which one entry would be lost. It compares the decoded
+ * keys, because a schema may read `"a"` and `" a"` alike.
+ */
 const mapCheck = (key: SchemaAST.AST): SchemaAST.Check<ReadonlyArray<readonly [unknown, unknown]>> => {
   const decode = Schema.decodeUnknownOption(Schema.make<AnySchema>(key))
   return Schema.makeFilter((entries) => repetitionIn(entries.flatMap(([one]) => Option.toArray(decode(one)))))
@@ -85,13 +90,13 @@ const recordCheck = (key: SchemaAST.AST): SchemaAST.Check<object> => {
 
 interface Rule {
   readonly checks: Checks
-  /** Tells the kind of a text in a JSON Schema. */
+  /** Describes the expected text, such as a date, in the procedure's JSON Schema. */
   readonly annotations?: Schema.Annotations.Documentation<string>
 }
 
 /**
- * Returns the rule for the JSON from which `link` makes a value of `ast`. A sample shows how it
- * reads text, because a program's own format, such as `31.01.2024` or `12%`, must keep working.
+ * Returns the checks for the JSON that `link` converts to a value of `ast`. It tries the conversion
+ * on a sample first, so that a program's own format, such as `31.01.2024` or `12%`, is left alone.
  */
 const ruleOf = (ast: SchemaAST.AST, { to, transformation }: SchemaAST.Link): Rule | undefined => {
   const type = findRepresentation(ast)?.id?.replace("effect/schema/", "") ?? ast._tag
@@ -157,7 +162,9 @@ const mappedParts = (ast: SchemaAST.AST, replace: (part: SchemaAST.AST) => Schem
   }
 }
 
-/** The ordinary checks of a record would see it only after its keys have merged. */
+/**
+ * Adds `recordCheck` to the encoded side, because an ordinary check sees the keys already merged.
+ */
 const recordChecks = (ast: SchemaAST.AST): object => {
   if (ast._tag !== "Objects") return {}
   const checks = ast.indexSignatures.flatMap(({ parameter }) =>

@@ -26,7 +26,7 @@ import { numberProblem, strictCodec } from "./PayloadChecks.ts"
 type AnySchema = Schema.Codec<unknown, unknown>
 
 export interface Outcome {
-  /** 200 only for a success. */
+  /** 200 for a success, and 400 or above for a declared error. */
   readonly status: number
   readonly json: unknown
 }
@@ -50,7 +50,10 @@ export const lacks = (owner: string, kind: string, given: string, names: Readonl
   return `${owner} has no ${kind} ${JSON.stringify(shown)}; ${advice}`
 }
 
-/** Makes the fields with a constructor default optional. The constructor runs the lost checks. */
+/**
+ * Makes the fields with a constructor default optional, so that JSON may leave them out. The new
+ * struct loses the checks of the whole payload, but the constructor runs those afterwards.
+ */
 const withOptionalDefaults = (schema: AnySchema): AnySchema => {
   if (!isStruct(schema)) return schema
   const fields: Record<string, AnySchema> = schema.fields
@@ -72,7 +75,10 @@ const annotatedStatus = (ast: SchemaAST.AST, error: unknown): unknown => {
   return (member && annotatedStatus(member, error)) ?? all.find((one) => one?.httpApiStatus)?.httpApiStatus
 }
 
-/** Clients and the gateway would take a lower status for a success or a redirect. */
+/**
+ * Returns the HTTP status that an error's schema names, if it is from 400 to 599. Clients and the
+ * gateway would take a lower one for a success or a redirect.
+ */
 const statusOf = ({ ast }: AnySchema, error: unknown): number => {
   const status = Number(annotatedStatus(ast, error))
   return status >= 400 && status < 600 ? status : failureStatus

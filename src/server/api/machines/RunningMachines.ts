@@ -22,7 +22,7 @@ export interface Callable
 
 export interface Running {
   readonly name: string
-  /** The name in requests. A machine that runs alone has none there. */
+  /** The name by which requests address the machine. It is `undefined` for one that runs alone. */
   readonly address: string | undefined
   readonly version: number
   /** True if there is an earlier version, or the program has a later one. */
@@ -35,7 +35,8 @@ const make = (hosted: Hosted, { all }: ServedSchemas, running: VersionSchema): R
   const catalog = Catalog.find(running)
   if (catalog === undefined) return undefined
   const [earlier, later] = Arr.splitAt(all, all.indexOf(running))
-  // The node also requires the roles of later versions, because a request may wait for a switch.
+  // Report the highest role that this or a later version requires. The node demands the same,
+  // because a request may still be waiting when the machine switches.
   const roleOf = (tag: string, usual: Role): Role =>
     later.reduce((role, one) => higher(Catalog.find(one)?.roles?.[tag], role), usual)
   const callable = (kind: Callable["kind"], usual: Role) => (procedure: Procedure): Callable => ({
@@ -54,7 +55,7 @@ const make = (hosted: Hosted, { all }: ServedSchemas, running: VersionSchema): R
       ...catalog.commands.map(callable("command", "write")),
       ...catalog.queries.map(callable("query", "read"))
     ],
-    // The versions of a `Machine` are contracts. The earlier ones read the replies to old keys.
+    // Include the earlier versions, which decode the stored replies to old idempotency keys.
     on: accessTo([...earlier, running] as unknown as Versions)
   }
 }
@@ -71,7 +72,7 @@ const runningOf = (hosted: Hosted): Running | undefined => {
   return running
 }
 
-/** A caller without a token has no holder. */
+/** A caller's machines and rights. `holder` is `undefined` for a caller without a token. */
 export interface Caller {
   readonly hosted: ReadonlyArray<Hosted>
   readonly holder: GuardedNode.Holder | undefined

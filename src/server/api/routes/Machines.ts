@@ -58,7 +58,10 @@ export const describe = (caller: Caller, machine: string) =>
     }))
   }))
 
-/** The node takes envelopes, which keep a request from being misread after a switch. */
+/**
+ * Returns typed access that sends its version with each request (`Envelope.ts`). Otherwise a
+ * request could be misread if the machine switches while it waits.
+ */
 const accessOn = ({ address, on }: Running, { propose, read, readStale }: Target) =>
   on(passingAll({ propose, read, readStale }), address)
 
@@ -71,13 +74,14 @@ const propose = Effect.fnUntraced(function*(node: Node, machine: Running, comman
   const [parameter] = Object.keys(asked.query)
   if (parameter !== undefined) return yield* bad(`${parameter}: only for queries, but ${command._tag} is a command`)
   const inSession = yield* parseSession(asked.headers)
-  // An earlier version may have answered this command, so `write` must not advise a new number.
+  // If the session's stored reply doesn't decode, `write` advises a new sequence number. But an
+  // earlier version may have written that reply to this very command, which would then run twice.
   const mayBeOlder = inSession !== undefined && machine.version > 1
   const isOwn = ({ _tag }: AnyReply): boolean => _tag === command._tag || _tag === `${command._tag}.Failed`
   const reply = yield* write(node, inSession, (target) =>
     accessOn(machine, target).propose(command).pipe(
       Effect.catchDefect((defect) => mayBeOlder ? Effect.fail(unreadableReply()) : Effect.die(defect)),
-      // A session's number may have the reply of another procedure, which `write` reports.
+      // A reused sequence number returns the reply of another procedure. `write` reports that.
       Effect.tap((found) => isOwn(found) ? Effect.void : Effect.die(`${command._tag} got the reply ${found._tag}`))
     ))
   return [reply, {}] as const
@@ -117,8 +121,9 @@ const keyAdvice = ({ hasKey, kind, name }: Callable): string => {
 }
 
 /**
- * The running version refuses a request before it looks at the session. That may be the repetition
- * of a command which an earlier version has applied, or a later one if this server is behind.
+ * Answers a request that the running version doesn't accept. That is decided before the session is
+ * looked up, so the request may repeat a command that another version has applied. Its outcome is
+ * then reported as unknown.
  */
 const refuse = (machine: Running, { request }: Asked, error: Errors.BadRequest | Errors.NotFound) => {
   if (!machine.hasVersions || ErrorResponse.refusedOutcome(request) === "not-applied") return Effect.fail(error)
@@ -153,7 +158,10 @@ const run = Effect.fnUntraced(function*(caller: Caller, node: Node, asked: Asked
   return yield* respond(procedure, reply, staleness)
 })
 
-/** A program's own routes hide these reasons from their clients, but this caller needs them. */
+/**
+ * Answers with the reason and the message of a reused key or a failed handler. The general error
+ * response hides them, because a program's own routes pass it on to their clients.
+ */
 const explain = (error: Malformed): Effect.Effect<Answer, Malformed> => {
   const { _tag, message, outcome, reason } = error
   const answer = ErrorResponse.respond({ _tag, reason, message: withoutOutcome(message), outcome })
@@ -164,6 +172,7 @@ const explain = (error: Malformed): Effect.Effect<Answer, Malformed> => {
 export const call = (caller: Caller, node: Node, asked: Asked) =>
   Effect.catchTags(run(caller, node, asked), {
     Malformed: explain,
-    // An own message says that the command has run, although its result is unreadable.
+    // An `OutcomeUnknown` with a custom message means that the command ran, but its result is
+    // unreadable.
     OutcomeUnknown: (error) => Object.hasOwn(error, "message") ? hasRun(error.message) : Effect.fail(error)
   })

@@ -44,7 +44,8 @@ export interface Answer {
 export const runQuery = async (machine: string, query: string, payload: string): Promise<Answer> => {
   try {
     const headers = { "content-type": "application/json" }
-    // The server refuses this parameter if a switch of versions has made the name a command.
+    // This parameter keeps the form from running a command. If a switch of versions has turned the
+    // query into one, the server refuses the request.
     const path = `${pathOf(machine, query)}?consistency=linearizable`
     const response = await request(path, { method: "POST", headers, body: payload })
     const isFailure = response.headers.has("titan-failure")
@@ -58,6 +59,6 @@ export const runQuery = async (machine: string, query: string, payload: string):
 /** Returns the line for a shell that calls a procedure of the cluster with these servers. */
 export const callLine = (machine: string, { name, payload }: Procedure, urls: ReadonlyArray<string>): string => {
   const words = [machine, name, ...(payload === null ? [] : [example(payload)])]
-  // `withEndpoint` would take a " -- " within the payload for the end of the flags.
+  // Append the flags apart, since `withEndpoint` would take a " -- " in the payload for their end.
   return `titan machine call ${words.map(shellWord).join(" ")}${withEndpoint("", urls)}`
 }

@@ -16,7 +16,10 @@ interface Loaded {
   readonly problem?: RequestFailed
 }
 
-/** Asks again for another version, and for another leader, which may run another program. */
+/**
+ * Loads a machine's procedures, and again after a change of its version or of the leader, which may
+ * run another program.
+ */
 const useDescription = ({ machine, version }: OwnMachine) => {
   const leader = useCluster().view?.leader
   const [loaded, set] = useState<Loaded>()

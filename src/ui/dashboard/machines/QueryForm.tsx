@@ -32,7 +32,7 @@ export const QueryForm = ({ machine, query }: { readonly machine: string; readon
     show(await runQuery(machine, query.name, payload))
     setBusy(false)
   }
-  // The page is drawn again for every status of the cluster.
+  // Memoized, because the page renders again with every status of the cluster.
   const shown = useMemo(() => answer !== undefined && <AnswerText {...answer} />, [answer])
   return (
     <>

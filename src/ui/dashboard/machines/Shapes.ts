@@ -33,7 +33,10 @@ const enter = (reference: string, definitions: Definitions): readonly [Shape | u
   return [shape, others]
 }
 
-/** JSON has no such numbers, so the schema of every `Schema.Number` allows them as text. */
+/**
+ * Recognizes the texts "Infinity" and "NaN", which the JSON Schema of every `Schema.Number` allows.
+ * The page leaves them out, so that the type reads as a plain number.
+ */
 const isNonFinite = (shape: Shape): boolean => shape.enum?.join() === "Infinity,-Infinity,NaN"
 
 const membersOf = ({ anyOf, oneOf }: Shape): ReadonlyArray<Shape> | undefined =>

@@ -38,7 +38,7 @@ export const progressOf = ({ id, role }: Member, { leaderStatus: leader, silent 
   if (silent.has(id)) return state(`does not answer${fateOf(leader, id)}`)
   const behind = ClusterHealth.behind(leader, id) ?? 0
   const isSent = leader.sending.some(({ to }) => to === id)
-  // Under load, a spare is always a few entries behind.
+  // Trust the leader's verdict, because under load even a ready spare is a few entries behind.
   const isReady = leader.keptVoters?.ready?.includes(id) === true
   if (isSent || (role === "joining" && behind > 0 && !isReady)) {
     const share = shareOf(leader, id)

@@ -53,7 +53,7 @@ export const seesPage = (limits: Limits | undefined, page: string): boolean => {
     case "databases":
       return databases.length > 0
     case "machines":
-      // The status has only the machines that the token may read.
+      // Every token may open this page, since the status has only the machines that it may read.
       return true
     default:
       return page === ""
