@@ -2,7 +2,6 @@ import { Result, Schema } from "effect"
 import { Rpc } from "effect/rpc"
 import { Machine } from "titan-raft/engine"
 
-// #region machine
 export const Tally = Machine.make("tally", {
   commands: [Rpc.make("Add", { payload: { by: Schema.Int }, success: Schema.Finite })],
   queries: [Rpc.make("Total", { success: Schema.Finite })]
@@ -12,4 +11,3 @@ export const TallyLive = Tally.implement({ state: Schema.Finite, initial: 0 })({
   Add: (total, { by }) => Result.succeed({ state: total + by, result: total + by }),
   Total: (total) => Result.succeed(total)
 })
-// #endregion

@@ -88,8 +88,10 @@ export default defineConfig({
         ["Your machine", "/machine"],
         ["In an Effect app", "/app"],
         ["Tests", "/testing"],
+        ["Model your data", "/modelling"],
         ["Guarantees", "/guarantees"],
         ["How it works", "/ARCHITECTURE"],
+        ["Live queries", "/live"],
         ["Change a machine", "/change-machines"],
         ["Replay the history", "/replay"],
         ["Personal data", "/personal-data"]

@@ -202,8 +202,8 @@ export const prepare = (examples: ReadonlyArray<Example>): void => {
     extends: "../tsconfig.json",
     compilerOptions: {
       rootDir: "..",
-      // The commands of this page copy the wallet beside its files.
-      rootDirs: ["docs/replay.md", "../examples"],
+      // The commands of these pages copy an example beside their files.
+      rootDirs: ["README.md", "docs/replay.md", "../examples"],
       noUnusedLocals: false,
       noUnusedParameters: false,
       // Like programs of users, the examples get the types of the build.
