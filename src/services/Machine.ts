@@ -26,7 +26,8 @@ import * as Catalog from "./procedures/Catalog.ts"
 import * as Clients from "./procedures/Client.ts"
 import * as Consumers from "./procedures/Consumer.ts"
 import { marking } from "./procedures/HandlerCommands.ts"
-import { type Handlers, type ImplementOptions, rulesOf } from "./procedures/Handlers.ts"
+import type { TakesHandlers } from "./procedures/HandlerMistakes.ts"
+import { type ImplementOptions, rulesOf } from "./procedures/Handlers.ts"
 import * as Keys from "./procedures/Keys.ts"
 import type { MachineError } from "./procedures/MachineError.ts"
 import * as Procedures from "./procedures/Procedures.ts"
@@ -87,7 +88,7 @@ export interface Machine<Id, C extends Procedure, Q extends Procedure, E = never
    */
   readonly implement: <S, const UsesTime extends boolean = false>(
     options: ImplementOptions<S, C, Q, UsesTime>
-  ) => (handlers: Handlers<S, C, Q, E, UsesTime>) => Implementation<Id, S, C, Q, E>
+  ) => TakesHandlers<S, C, Q, E, UsesTime, Implementation<Id, S, C, Q, E>>
   /** Holds the schemas of all versions for later ones. Programs don't use it. */
   readonly "~versions": {
     /** Carries the type of the commands. A definition of Titan 0.5 has its versions here. */

@@ -8,6 +8,12 @@ import type { Applied, NeededRoles, Reducer } from "../StateMachine.ts"
 import { type AnyReply, type AnyRequest, failedTag, type Procedure, type Request } from "./Procedures.ts"
 import { withFrames } from "./ShortTraces.ts"
 
+/** The place of a command in the log. The compiler prints `_Note` if a handler asks for more. */
+type Position<_Note> = { readonly index: LogIndex; readonly term: Term }
+
+/** No value has this type. Unlike `never`, it keeps the tags of the timers' commands literal. */
+type WithoutTimers = { readonly "timers need the option usesTime: true of implement": never }
+
 /**
  * The success of a command's handler. A procedure without `success` needs no `result`.
  *
@@ -26,7 +32,7 @@ export type Transition<S, A, C, E, UsesTime> =
     readonly event?: never
     readonly timer?: never
   }
-  & (UsesTime extends true ? unknown : { readonly timers?: never })
+  & (UsesTime extends true ? unknown : { readonly timers?: WithoutTimers })
 
 /**
  * One pure function for each command and query.
@@ -40,7 +46,7 @@ export type Handlers<S, C extends Procedure, Q extends Procedure, E = never, Use
       state: S,
       payload: P["payloadSchema"]["Type"],
       at:
-        & { readonly index: LogIndex; readonly term: Term }
+        & Position<UsesTime extends true ? unknown : "timeMs needs the option usesTime: true of implement">
         & (UsesTime extends true ? { readonly timeMs: number } : unknown)
     ) => Result.Result<Transition<S, P["successSchema"]["Type"], Request<C>, E, UsesTime>, P["errorSchema"]["Type"]>
   }

@@ -1,0 +1,126 @@
+/**
+ * Makes the compiler's message for a wrong handler begin with its cause. Otherwise, it first prints
+ * the whole types of the handler, of its `Result` and of the transition, several times over.
+ *
+ * Only the message for a missing property begins with a text of ours, so each cause is the name of a
+ * property that the handler lacks.
+ */
+import type * as Result from "effect/Result"
+import type { Applied } from "../StateMachine.ts"
+import type { Handlers } from "./Handlers.ts"
+import type { Procedure, Request } from "./Procedures.ts"
+
+/**
+ * The compiler names a function's missing property only if the expected type is a function too. The
+ * first signature makes this a handler, and the second keeps the compiler from comparing results.
+ */
+export interface Callable {
+  (...args: ReadonlyArray<unknown>): never
+  (...args: never): unknown
+}
+
+export interface NoResult extends Callable {
+  readonly "a handler must return Result.succeed or Result.fail": never
+}
+
+export interface NoState extends Callable {
+  readonly "a command must succeed with { state, result }": never
+}
+
+export interface NoTime extends Callable {
+  readonly "timers need the option usesTime: true of implement": never
+}
+
+export interface WrongResult<Where> extends Callable {
+  readonly "the result does not fit the success of the procedure": Where
+}
+
+export interface WrongState<Where> extends Callable {
+  readonly "the state does not fit its schema": Where
+}
+
+export interface WrongEvent<Where> extends Callable {
+  readonly "an event does not fit the schema event of the machine": Where
+}
+
+export interface WrongTimer extends Callable {
+  readonly "a timer needs atMs, and a command of this machine with its _tag and payload": never
+}
+
+export interface WrongError<Found> extends Callable {
+  readonly "the procedure does not declare this error": Found
+}
+
+type Field<T, Key> = T extends unknown ? Key extends keyof T ? T[Key] : undefined : never
+
+type Fields = Readonly<Record<string, unknown>>
+
+/** Describes where `Found` differs. `Depth` ends the search in recursive types. */
+type Difference<Found, Expected, Path extends string, Depth extends string = "..."> = [Found] extends [Expected] ? never
+  : Depth extends `.${infer Deeper}`
+    ? [Found, Expected] extends [ReadonlyArray<infer Item>, ReadonlyArray<infer ExpectedItem>]
+      ? Or<Difference<Item, ExpectedItem, `${Path}[]`, Deeper>, { at: Path; found: Found; expected: Expected }>
+    : [Found | Expected] extends [Fields] ? Or<
+        {
+          [Key in keyof Expected & string]: Difference<Field<Found, Key>, Expected[Key], `${Path}.${Key}`, Deeper>
+        }[keyof Expected & string],
+        { at: Path; found: Found; expected: Expected }
+      >
+    : { at: Path; found: Found; expected: Expected }
+  : { at: Path; found: Found; expected: Expected }
+
+type Or<First, Second> = [First] extends [never] ? Second : First
+
+type OfResult<Found, Expected> = [Found] extends [Expected] ? never : WrongResult<Difference<Found, Expected, "result">>
+
+type OfTransition<T, S, A, C, E, UsesTime> = [T] extends [never] ? never
+  : [T] extends [{ readonly state: unknown }]
+    ? [Field<T, "timers">] extends [true extends UsesTime ? Applied<S, C, A>["timers"] : undefined]
+      ? [T["state"]] extends [S]
+        ? [Field<T, "events">] extends [ReadonlyArray<E> | undefined] ? OfResult<Field<T, "result">, A>
+        : WrongEvent<Difference<NonNullable<Field<T, "events">>, ReadonlyArray<E>, "events">>
+      : WrongState<Difference<T["state"], S, "state">>
+    : true extends UsesTime ? WrongTimer
+    : NoTime
+  : NoState
+
+type Success<R> = R extends Result.Success<infer A, unknown> ? A : never
+type Failure<R> = R extends Result.Failure<unknown, infer E> ? E : never
+
+/** The first mistake in `R`, which the handler of `P` returns, or `never`. */
+type OfOutcome<R, P extends Procedure, S, C extends Procedure, E, UsesTime> = [R] extends
+  [Result.Result<unknown, unknown>]
+  ? [Failure<R>] extends [P["errorSchema"]["Type"]]
+    ? P["_tag"] extends C["_tag"] ? OfTransition<Success<R>, S, P["successSchema"]["Type"], Request<C>, E, UsesTime>
+    : OfResult<Success<R>, P["successSchema"]["Type"]>
+  : WrongError<Exclude<Failure<R>, P["errorSchema"]["Type"]>>
+  : NoResult
+
+type OfHandler<Given, P extends Procedure, S, C extends Procedure, E, UsesTime> = P extends unknown
+  ? Given extends { readonly [Tag in P["_tag"]]: (...args: never) => infer R } ? OfOutcome<R, P, S, C, E, UsesTime>
+  : never
+  : never
+
+/** Equals `Handlers`, except that it demands the name of its mistake from each wrong handler. */
+export type Explained<Given, S, C extends Procedure, Q extends Procedure, E, UsesTime> =
+  // The compiler infers `Given` from this branch, even while some handlers' parameters have no types yet.
+  unknown extends Given ? { [Tag in keyof Given]: Given[Tag] } & Handlers<S, C, Q, E, UsesTime>
+    : [OfHandler<Given, C | Q, S, C, E, UsesTime>] extends [never] ? Handlers<S, C, Q, E, UsesTime>
+    : {
+      readonly [Tag in keyof Handlers<S, C, Q, E, UsesTime>]: Or<
+        OfHandler<Given, Extract<C | Q, { readonly _tag: Tag }>, S, C, E, UsesTime>,
+        Handlers<S, C, Q, E, UsesTime>[Tag]
+      >
+    }
+
+/**
+ * Takes the handlers of a machine. Correct handlers match the first overload, so the last one costs
+ * them no time, and can't refuse them. It only chooses the message. TypeScript 5 prints the error of
+ * every overload unless there are four.
+ */
+export interface TakesHandlers<S, C extends Procedure, Q extends Procedure, E, UsesTime, Implementation> {
+  <_Given>(handlers: Handlers<S, C, Q, E, UsesTime>): Implementation
+  <_Given>(handlers: Handlers<S, C, Q, E, UsesTime>): Implementation
+  <_Given>(handlers: Handlers<S, C, Q, E, UsesTime>): Implementation
+  <Given>(handlers: Explained<Given, S, C, Q, E, UsesTime>): Implementation
+}
