@@ -32,6 +32,7 @@ import * as ServerTransport from "./ServerTransport.ts"
 import type { Cluster } from "./settings/ClusterSettings.ts"
 import { type Name, SettingNames } from "./settings/SettingNames.ts"
 import * as SqlDatabases from "./SqlDatabases.ts"
+import * as DevelopmentAdvice from "./start/DevelopmentAdvice.ts"
 import { beforeStop, describeOtherCluster, type Failure, runUntilStopped, Server } from "./start/RunningServer.ts"
 import * as Startup from "./start/Startup.ts"
 
@@ -108,7 +109,7 @@ const watched = ({ composition: { cluster, security }, isNew, membership }: Star
       const untilStopped = Effect.flatMap(
         runUntilStopped(membership, isNew, security.follow),
         (found) => Effect.fail(otherCluster(cluster, found))
-      )
+      ).pipe(Effect.mapError((error) => DevelopmentAdvice.add(error, membership.directory)))
       yield* untilStopped.pipe(Deferred.into(stopped), Effect.forkScoped)
       yield* Effect.addFinalizer(() => Deferred.isDoneUnsafe(stopped) ? Effect.void : beforeStop(membership.directory))
       yield* Effect.addFinalizer(() => {
@@ -172,5 +173,11 @@ export const layer = <A, E>(
         Layer.provideMerge(ServerLayer.node(composition, verifying)),
         Layer.provide(machine === undefined ? ServerLayer.store(prepared.composition, beside) : Layer.fresh(machine)),
         Layer.provide([names, sql.local, Layer.succeed(ProgramTracer, tracer)])
-      ))
+      )).pipe(
+        Layer.catch((error) =>
+          Layer.effectContext<Server | RaftNode | RaftClient | A, Failure, never>(
+            Effect.fail(DevelopmentAdvice.add(error, prepared.membership.directory))
+          )
+        )
+      )
   }))

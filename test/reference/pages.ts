@@ -306,6 +306,31 @@ A duration is a number with one of the units \`ms\`, \`s\`, \`min\`, \`h\` and \
 
 ${flagsTable((get?.flags ?? []).filter(({ name }) => ofClients.has(name)))}
 
+## Your program under titan dev
+
+\`titan dev -- node main.ts\` runs three copies of [your program](../app.md#run-three-copies) as a cluster, and puts the name of a copy in front of each line that it prints. \`--nodes\` changes their number. Each copy gets your environment, and these variables:
+
+| variable | first copy | flag |
+| --- | --- | --- |
+| \`PORT\`, for your own HTTP server | \`7104\`, the port after those of the servers | \`--app-port\` |
+| \`TITAN_ID\` | \`n1\` | |
+| \`TITAN_LISTEN\`, \`TITAN_PEERS\` | \`127.0.0.1:7101\`, and the URLs of all copies | \`--port\` |
+| \`TITAN_DATA_DIR\` | \`.titan/n1\`, as an absolute path | \`--data-dir\` |
+| \`TITAN_CLUSTER\` | \`dev\` | |
+
+The other copies get the next ports. \`Server.layerConfig\` reads the variables of Titan, including those for [further flags](settings.md#other-ways-to-run-a-server) of \`titan dev\`.
+
+| event | effect |
+| --- | --- |
+| you save a file under \`titan dev -- node --watch main.ts\` | Node restarts every copy with its data. A copy that fails waits for your next edit |
+| you type \`fresh\` and press Enter | all copies stop, and start again without their data. \`--fresh\` deletes the data before the start |
+| a copy ends | the others keep running, and \`titan dev\` prints the command that starts it again. When all have ended, it exits with 1 |
+| Ctrl-C, or \`titan dev\` is killed | all processes of the copies get SIGTERM, and SIGKILL if they don't end |
+
+\`.titan/n1.pid\` has the id of the first copy's process. With \`--watch\`, that is Node's watcher, and the server is its child.
+
+\`titan dev\` deletes only data that it has created, which it records in the file \`created-by-titan-dev\`. If such data doesn't fit an edited program, the server's refusal also says how to delete it. Other servers never give that advice.
+
 ## Commands under a lock
 
 \`titan lock\` and \`titan elect\` need Linux or macOS. They treat the command and its child processes as follows:

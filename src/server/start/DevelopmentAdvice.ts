@@ -1,4 +1,24 @@
 /** Tells a developer whose edit was refused how to start from scratch. */
+import { resolve } from "node:path"
+import { StorageError } from "../../services/Storage.ts"
+import * as SettingNames from "../settings/SettingNames.ts"
 
 /** If `titan dev` has created the data, it sets this variable to advice on how to start afresh. */
 export const variable = "TITAN_DEV_FRESH"
+
+/**
+ * Adds that advice to the error of a program that doesn't fit its data. A program's options can name
+ * another directory than `titan dev` did, and that one may hold data that matters.
+ */
+export const add = <E>(error: E, directory: string, environment: NodeJS.ProcessEnv = process.env): E | StorageError => {
+  if (!(error instanceof StorageError) || error.reason !== "Unsupported") return error
+  const how = environment[variable] ?? ""
+  if (how === "" || environment[SettingNames.variable("directory")] !== resolve(directory)) return error
+  const { message, path, problem, reason } = error
+  return new StorageError({
+    reason,
+    path,
+    message: `${message}\nThis data belongs to titan dev, so you can delete it instead: ${how}`,
+    ...(problem === undefined ? {} : { problem })
+  })
+}
