@@ -81,9 +81,10 @@ const shownAfter = (page: Page, fence: Fence): string | undefined => {
   return next !== undefined && /^(?:text|json)$/.test(next.language) && next.marks.length === 0 ? next.text : undefined
 }
 
-/** Replaces a plain `titan`, whose default port is fixed, by a command that names its port. */
+/** Replaces a plain `titan` and `titan dev -- …`, whose default ports are fixed, by commands that name them. */
 const withPorts = (commands: string): string =>
   commands.replaceAll(/^titan$/gm, "titan serve --id n1 --peer n1=http://127.0.0.1:7100")
+    .replaceAll(/^titan dev(?= (?:--fresh )?-- )/gm, "titan dev --port 7101")
 
 /**
  * Returns whether all commands only read. Such commands are repeated until they print what the page

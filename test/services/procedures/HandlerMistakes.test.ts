@@ -104,11 +104,11 @@ beforeAll(() => {
 }, 120_000)
 
 describe("the compiler", () => {
-  it.each(mistakes)("names the cause before any type in %s", (line, cause, detail) => {
+  it.each(mistakes)("names the cause before any type in %s", (line = "", cause, detail = "") => {
     const [message = "", ...others] = messagesOf(line)
     const [, , first = "", ...further] = message.split("\n")
     assert.isTrue(first.trim().startsWith(`Property '"${cause}"'`), message)
-    assert.include(first, detail ?? "")
+    assert.include(first, detail)
     assert.deepStrictEqual([...further, ...others], [])
   })
 
