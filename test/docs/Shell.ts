@@ -81,7 +81,7 @@ const shownAfter = (page: Page, fence: Fence): string | undefined => {
   return next !== undefined && /^(?:text|json)$/.test(next.language) && next.marks.length === 0 ? next.text : undefined
 }
 
-/** Replaces a plain `titan` and `titan dev -- …`, whose default ports are fixed, by commands that name them. */
+/** Adds the default ports to a plain `titan` and to `titan dev -- …`, so that they are replaced. */
 const withPorts = (commands: string): string =>
   commands.replaceAll(/^titan$/gm, "titan serve --id n1 --peer n1=http://127.0.0.1:7100")
     .replaceAll(/^titan dev(?= (?:--fresh )?-- )/gm, "titan dev --port 7101")

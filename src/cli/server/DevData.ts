@@ -7,7 +7,7 @@ import { CommandFailed, failed, usageError } from "../ExitCodes.ts"
 
 export const nodesMax = 9
 
-/** Records that the servers' data began under `titan dev`, because `--data-dir` can name any directory. */
+/** Records that the data began under `titan dev`, because `--data-dir` can name any directory. */
 const markName = "created-by-titan-dev"
 
 const existing = (directory: string): ReadonlyArray<string> =>

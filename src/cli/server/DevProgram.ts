@@ -74,7 +74,7 @@ const watch = ({ command, copies }: Options, children: ReadonlyArray<DevProcesse
     Effect.gen(function*() {
       yield* Console.error(`${copy.id} ${yield* children[i]?.gone ?? Effect.never}`)
       const variables = Object.entries(variablesOf(copy)).map(([name, value]) => `${name}=${shellWord(value)}`)
-      // A mistake in the program ends all copies at about the same time, and these lines would bury it.
+      // A mistake in the program ends all copies at once, and these lines would bury it.
       yield* Console.error(
         `The others keep running. To start ${copy.id} again on its own:\n  ${
           [...variables, ...command.map(shellWord)].join(" ")

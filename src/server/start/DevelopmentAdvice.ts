@@ -7,8 +7,8 @@ import * as SettingNames from "../settings/SettingNames.ts"
 export const variable = "TITAN_DEV_FRESH"
 
 /**
- * Adds that advice to the error of a program that doesn't fit its data. A program's options can name
- * another directory than `titan dev` did, and that one may hold data that matters.
+ * Adds that advice to the error of a program that doesn't fit its data. A program's options can
+ * name another directory than `titan dev` did, and that one may hold data that matters.
  */
 export const add = <E>(error: E, directory: string, environment: NodeJS.ProcessEnv = process.env): E | StorageError => {
   if (!(error instanceof StorageError) || error.reason !== "Unsupported") return error

@@ -2,8 +2,8 @@
  * Makes the compiler's message for a wrong handler begin with its cause. Otherwise, it first prints
  * the whole types of the handler, of its `Result` and of the transition, several times over.
  *
- * Only the message for a missing property begins with a text of ours, so each cause is the name of a
- * property that the handler lacks.
+ * Only the message for a missing property begins with a text of ours, so each cause is the name of
+ * a property that the handler lacks.
  */
 import type * as Result from "effect/Result"
 import type { Applied } from "../StateMachine.ts"
@@ -103,7 +103,7 @@ type OfHandler<Given, P extends Procedure, S, C extends Procedure, E, UsesTime> 
 
 /** Equals `Handlers`, except that it demands the name of its mistake from each wrong handler. */
 export type Explained<Given, S, C extends Procedure, Q extends Procedure, E, UsesTime> =
-  // The compiler infers `Given` from this branch, even while some handlers' parameters have no types yet.
+  // The compiler infers `Given` from this branch, even while some handlers have no types yet.
   unknown extends Given ? { [Tag in keyof Given]: Given[Tag] } & Handlers<S, C, Q, E, UsesTime>
     : [OfHandler<Given, C | Q, S, C, E, UsesTime>] extends [never] ? Handlers<S, C, Q, E, UsesTime>
     : {
@@ -115,8 +115,8 @@ export type Explained<Given, S, C extends Procedure, Q extends Procedure, E, Use
 
 /**
  * Takes the handlers of a machine. Correct handlers match the first overload, so the last one costs
- * them no time, and can't refuse them. It only chooses the message. TypeScript 5 prints the error of
- * every overload unless there are four.
+ * them no time, and can't refuse them. It only chooses the message. TypeScript 5 prints the error
+ * of every overload unless there are four.
  */
 export interface TakesHandlers<S, C extends Procedure, Q extends Procedure, E, UsesTime, Implementation> {
   <_Given>(handlers: Handlers<S, C, Q, E, UsesTime>): Implementation

@@ -7,8 +7,11 @@ import * as Titan from "../titan.ts"
 
 /** A program that counts its starts in a field of the state. */
 const counter = (field: string): string => `
-import { NodeRuntime } from "@effect/platform-node"
-import { Console, Effect, Result, Schema } from "effect"
+import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
+import * as Console from "effect/Console"
+import * as Effect from "effect/Effect"
+import * as Result from "effect/Result"
+import * as Schema from "effect/Schema"
 import { Rpc } from "effect/rpc"
 import { Machine, Server } from "titan-raft"
 const Starts = Machine.make("starts", { commands: [Rpc.make("Add", { success: Schema.Int })], queries: [Rpc.make("Get")] })
