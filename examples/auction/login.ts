@@ -6,10 +6,13 @@ import { Clock, Effect, Layer, Redacted, Schema } from "effect"
 import { Cookies, HttpRouter, HttpServerRequest, HttpServerResponse } from "effect/http"
 import { createHmac, hash, timingSafeEqual } from "node:crypto"
 import * as Config from "./config.ts"
-import { Auth, SignedOut, User } from "./protocol.ts"
+import { Auth, SignedOut, TooManyCalls, User } from "./protocol.ts"
 
 const cookieName = "auction"
 const lifetimeMs = 12 * 60 * 60_000
+
+/** The open calls of a user on one server. Otherwise one user could take all its subscriptions. */
+const callsMax = 100
 
 /** The time of this comparison tells nothing about the texts. */
 const isSame = (a: string, b: string) => timingSafeEqual(hash("sha256", a, "buffer"), hash("sha256", b, "buffer"))
@@ -35,19 +38,23 @@ const sessions = Effect.gen(function*() {
   }
 })
 
-/** Checks the cookie at the start of each call. */
+/** Checks the cookie at the start of each call, and counts the call until it ends. */
 export const AuthLive = Layer.effect(
   Auth,
-  Effect.map(
-    sessions,
-    ({ userOf }) =>
-      Auth.of((handler, { headers }) =>
-        Effect.flatMap(Clock.currentTimeMillis, (nowMs) => {
-          const user = userOf(Cookies.parseHeader(headers["cookie"] ?? "")[cookieName] ?? "", nowMs)
-          return user === undefined ? Effect.fail(new SignedOut()) : Effect.provideService(handler, User, user)
-        })
-      )
-  )
+  Effect.gen(function*() {
+    const { userOf } = yield* sessions
+    const clock = yield* Clock.Clock
+    const calls = new Map<string, number>()
+    const count = (user: string, more: number) => Effect.sync(() => calls.set(user, (calls.get(user) ?? 0) + more))
+    return (handler, { headers }) => {
+      const cookie = Cookies.parseHeader(headers["cookie"] ?? "")[cookieName] ?? ""
+      const user = userOf(cookie, clock.currentTimeMillisUnsafe())
+      if (user === undefined) return Effect.fail(new SignedOut())
+      if ((calls.get(user) ?? 0) >= callsMax) return Effect.fail(new TooManyCalls())
+      const call = Effect.provideService(handler, User, user)
+      return Effect.acquireUseRelease(count(user, 1), () => call, () => count(user, -1))
+    }
+  })
 )
 
 /**

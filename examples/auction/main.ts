@@ -21,7 +21,10 @@ const HttpLive = NodeHttpServer.layerConfig(createServer, {
   gracefulShutdownTimeout: Config.succeed("1 second")
 })
 
-const TitanLive = Machine.serve([AuctionLive], (machines) => Server.layerConfig({ machines }))
+const TitanLive = Machine.serve(
+  [AuctionLive],
+  (machines) => Server.layerConfig({ machines, client: { deadlineMs: "30 seconds" } })
+)
 
 // Layers close from the top, so the routes stop while Titan still answers.
 const MainLive = HttpRouter.serve(Layer.mergeAll(SiteLive, LoginLive, ApiLive), { disableLogger: true }).pipe(

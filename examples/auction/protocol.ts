@@ -5,10 +5,13 @@ import { MachineError } from "titan-raft/Machine"
 import { BidError, cents, id, key, Listing, Lot, minutes, NoLot, Page, title, user } from "./auction.ts"
 
 export class SignedOut extends Schema.TaggedError<SignedOut>()("SignedOut", {}) {}
+export class TooManyCalls extends Schema.TaggedError<TooManyCalls>()("TooManyCalls", {}) {}
 
 export class User extends Context.Service<User, string>()("auction/User") {}
 
-export class Auth extends RpcMiddleware.Service<Auth, { provides: User }>()("auction/Auth", { error: SignedOut }) {}
+export class Auth extends RpcMiddleware.Service<Auth, { provides: User }>()("auction/Auth", {
+  error: Schema.Union([SignedOut, TooManyCalls])
+}) {}
 
 export const Api = RpcGroup.make(
   Rpc.make("Me", { success: user }),

@@ -16,10 +16,13 @@ const ada = { user: "ada", password: "password-of-ada" }
 const signIn = (url: string, form: Record<string, string>, origin: string = url) =>
   fetch(`${url}/login`, { method: "POST", redirect: "manual", headers: { origin }, body: new URLSearchParams(form) })
 
+const request = (tag: string, payload: unknown, id: number = 1) =>
+  JSON.stringify({ _tag: "Request", id: String(id), tag, payload, headers: [] })
+
 /** Sends one request over a new WebSocket, and returns the reply, or why there is none. */
 const call = async (url: string, cookie: string, tag: string, payload: unknown = null, origin: string = url) => {
   const socket = new WebSocket(`${url}/socket`, { headers: { cookie, origin } })
-  socket.on("open", () => socket.send(JSON.stringify({ _tag: "Request", id: "1", tag, payload, headers: [] })))
+  socket.on("open", () => socket.send(request(tag, payload)))
   const [reply] = await Promise.race([once(socket, "message"), once(socket, "close")]).catch((error) => [error])
   socket.terminate()
   return String(reply)
@@ -62,6 +65,17 @@ it.live("the auction lets in only its users, from its own page", () =>
       await call(url, cookie, "Open", { user: "bob", key: "1", title: "A lamp", cents: 1, minutes: 5 })
       assert.include(await call(url, cookie, "WatchLot", { lot: 1 }), `"seller":"ada"`)
       assert.include(await call(url, cookie, "Close", { lot: 1 }), "Unknown request tag")
+
+      const socket = new WebSocket(`${url}/socket`, { headers: { cookie, origin: url } })
+      await once(socket, "open")
+      for (let id = 0; id < 100; id++) {
+        const answer = once(socket, "message")
+        socket.send(request("WatchLot", { lot: 1 }, id))
+        await answer
+      }
+      assert.include(await call(url, cookie, "Me"), "TooManyCalls")
+      socket.terminate()
+      while ((await call(url, cookie, "Me")).includes("TooManyCalls"));
       return cookie
     })
 

@@ -11,6 +11,9 @@ import { element } from "./view.ts"
  */
 const SocketLive = Layer.unwrap(Effect.promise(async () => {
   const origins: Array<string> = await (await fetch("/origins.json")).json()
+  if (!origins.includes(location.origin)) {
+    element("problem").textContent = "This page's address is not in AUCTION_ORIGINS."
+  }
   const all = [...new Set([location.origin, ...origins])].filter((url) => new URL(url).hostname === location.hostname)
   let attempts = 0
   return Socket.layerWebSocket(Effect.sync(() => `${all[attempts++ % all.length]}/socket`.replace("http", "ws")))
