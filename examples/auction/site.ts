@@ -15,7 +15,8 @@ export const SiteLive = HttpRouter.use(Effect.fnUntraced(function*(router) {
   const sockets = origins.map((origin) => origin.replace("http", "ws")).join(" ")
   const headers = {
     "cache-control": "no-cache",
-    "content-security-policy": `default-src 'self'; connect-src 'self' ${sockets}; frame-ancestors 'none'`
+    "content-security-policy":
+      `default-src 'self'; img-src 'self' data:; connect-src 'self' ${sockets}; frame-ancestors 'none'`
   }
   for (const [path, file, contentType] of files) {
     const body = readFileSync(new URL(file, import.meta.url))

@@ -8,6 +8,7 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import { readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
+import { setTimeout } from "node:timers/promises"
 import type { Page } from "playwright-core"
 import * as Servers from "../examples/auctionServers.ts"
 import { until } from "../examples/walletServers.ts"
@@ -67,6 +68,26 @@ const signIn = Effect.fnUntraced(function*(url: string, user: string) {
   return { page, problems, user, accepted: [] as Array<number> }
 })
 
+const sell = async (page: Page, name: string): Promise<void> => {
+  await page.getByLabel("Title").fill(name)
+  await page.getByLabel("Starting price").fill("1")
+  await page.getByRole("button", { name: "Open the lot" }).click()
+  await page.getByRole("heading", { name }).waitFor()
+}
+
+/** Adds ten lots to the first one, and pages through them at the width of a phone. */
+const turnPages = async (page: Page): Promise<void> => {
+  await page.setViewportSize({ width: 360, height: 700 })
+  for (let id = 2; id <= 11; id++) await sell(page, String(id).padEnd(80, "W"))
+  const turns = [["Newest", 11, 10], ["Next page", 1, 1], ["First page", 11, 10], ["Ending soonest", 2, 10]] as const
+  for (const [name, first, count] of turns) {
+    await page.getByRole("button", { name }).click()
+    await page.locator(`#lots a:first-child[href="#${first}"]`).waitFor()
+    assert.strictEqual(await page.getByRole("link").count(), count)
+  }
+  assert.strictEqual(await page.evaluate("document.documentElement.scrollWidth"), 360)
+}
+
 /** Returns whether the bid was accepted. */
 const bid = async (page: Page, dollars: number): Promise<boolean> => {
   await page.getByLabel("Your bid").fill(String(dollars))
@@ -88,9 +109,7 @@ describeInBrowser("the auction in a browser", () => {
       const bob = yield* signIn(urlAt(1), "bob")
       const bidders = [ada, bob]
       yield* Effect.promise(async () => {
-        await eve.page.getByLabel("Title").fill(title)
-        await eve.page.getByLabel("Starting price").fill("1")
-        await eve.page.getByRole("button", { name: "Open the lot" }).click()
+        await sell(eve.page, title)
         for (const { page } of bidders) {
           await page.evaluate(recordPrices)
           await page.getByRole("link", { name: title }).click()
@@ -146,5 +165,16 @@ describeInBrowser("the auction in a browser", () => {
       const [sale] = servers.sales
       assert.isString(sale?.id)
       assert.deepStrictEqual(sale?.sold, { _tag: "Sold", lot: 1, seller: "eve", winner: "bob", cents: 100_000_000 })
+
+      yield* Effect.promise(() => turnPages(eve.page))
+
+      for (const i of [1, 2]) yield* servers.stop(i, "SIGKILL")
+      // The last server has no quorum, so it must not keep pages that would miss new bids.
+      const [origin] = servers.urls
+      yield* Effect.promise(async () => {
+        const statusOfSocket = async () => (await fetch(`${origin}/socket`, { headers: { origin } })).status
+        while (await statusOfSocket() !== 503) await setTimeout(100)
+        await eve.page.getByText("Prices may be out of date").waitFor()
+      })
     }), 240_000)
 })

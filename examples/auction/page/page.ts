@@ -27,12 +27,18 @@ const followLot = (api: Client, me: string): Task => {
   )
 }
 
-/** Follows one page of the list, and the next one after each click on "Next page". */
+const clickOn = (id: string) => Stream.runHead(Stream.fromEventListener(element(id), "click"))
+
+/** Follows one page of the list, until the user turns to another. */
 const followLots = (api: Client, listing: typeof Listing.Type): Task => {
   for (const order of ["ending", "newest"]) element(order).ariaPressed = String(order === listing.order)
+  element("first").hidden = listing.after === undefined
   let next = listing
+  const turn = Effect.race(
+    Effect.as(clickOn("first"), { order: listing.order }),
+    Effect.map(clickOn("next"), () => next)
+  )
   return LiveQuery.follow(api.WatchLots(listing)).pipe(
-    Stream.interruptWhen(Stream.runHead(Stream.fromEventListener(element("next"), "click"))),
     Stream.runForEach(({ hasMore, lots }) =>
       Effect.sync(() => {
         showLots(lots, hasMore)
@@ -40,7 +46,9 @@ const followLots = (api: Client, listing: typeof Listing.Type): Task => {
         if (last !== undefined) next = { ...listing, after: positionOf(last) }
       })
     ),
-    Effect.andThen(() => followLots(api, next))
+    Effect.andThen(Effect.never),
+    Effect.raceFirst(turn),
+    Effect.flatMap((turned) => followLots(api, turned))
   )
 }
 
@@ -72,11 +80,15 @@ const sell = (api: Client, key: string): Task => {
 /** Makes one key for each submission, and locks the form until the answer is there. */
 const submit = (id: string, send: (key: string) => Task): Task => {
   const fields = element<HTMLFieldSetElement>(`${id}-fields`)
+  const focused = fields.querySelector<HTMLElement>(":focus")
   fields.disabled = true
   // Unlike this function, `crypto.randomUUID` is missing on pages without HTTPS.
   return send(crypto.getRandomValues(new Uint32Array(4)).join("-")).pipe(
     Effect.andThen(Effect.sync(() => element<HTMLFormElement>(id).reset())),
-    Effect.ensuring(Effect.sync(() => fields.disabled = false))
+    Effect.ensuring(Effect.sync(() => {
+      fields.disabled = false
+      if (document.activeElement === document.body) focused?.focus({ preventScroll: true })
+    }))
   )
 }
 
