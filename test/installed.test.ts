@@ -180,7 +180,8 @@ const servedUrl = Effect.map(LocalCluster.freePorts(1), (port) => ({ SERVED_URL:
 const runsExamples = Effect.fnUntraced(function*(folder: string) {
   const url = `http://127.0.0.1:${yield* LocalCluster.freePorts(1)}`
   TypeScriptExamples.write([...shown, ...imported], folder, url)
-  cpSync(join(root, "examples"), folder, { recursive: true })
+  // The auction is a project of its own, with its own packages and options of the compiler.
+  cpSync(join(root, "examples"), folder, { recursive: true, filter: (path) => path !== join(root, "examples/auction") })
   writeFileSync(join(folder, "everything.ts"), everything())
   cpSync(join(root, "test/fixtures/together.ts"), join(folder, "together.ts"))
   assert.strictEqual(yield* run(folder, "node", ["together.ts"], yield* servedUrl), "together: hello 5\n")
