@@ -1,6 +1,11 @@
 /** The server and the streams of `watches.ts`. Its arguments are the built package, and JSON. */
-import type * as EffectTypes from "effect"
-import type * as RpcTypes from "effect/rpc"
+import type * as EffectModule from "effect/Effect"
+import type * as QueueModule from "effect/Queue"
+import type * as ReferencesModule from "effect/References"
+import type * as ResultModule from "effect/Result"
+import type * as RpcModule from "effect/rpc/Rpc"
+import type * as SchemaModule from "effect/Schema"
+import type * as StreamModule from "effect/Stream"
 import { createRequire } from "node:module"
 import { join } from "node:path"
 import type * as Titan from "../../src/index.ts"
@@ -23,8 +28,13 @@ export interface Figures {
 
 const { commands, directory, port, queries, streams, work }: Options = JSON.parse(process.argv[3] ?? "{}")
 const load = createRequire(join(process.argv[2] ?? ".", "package.json"))
-const { Effect, Queue, References, Result, Schema, Stream }: typeof EffectTypes = load("effect")
-const { Rpc }: typeof RpcTypes = load("effect/rpc")
+const Effect: typeof EffectModule = load("effect/Effect")
+const Queue: typeof QueueModule = load("effect/Queue")
+const References: typeof ReferencesModule = load("effect/References")
+const Result: typeof ResultModule = load("effect/Result")
+const Schema: typeof SchemaModule = load("effect/Schema")
+const Stream: typeof StreamModule = load("effect/Stream")
+const Rpc: typeof RpcModule = load("effect/rpc/Rpc")
 const { Machine, Server }: typeof Titan = load("./dist/index.js")
 
 const payload = { lot: Schema.Int }
@@ -34,10 +44,11 @@ const Lots = Machine.make("lots", {
 })
 
 let runs = 0
+let queryMs = 0
 
 /** Allocates nothing, so that its cost depends on neither caches nor the garbage collector. */
 const feesOf = (lot: number): number => {
-  let hash = lot
+  let hash = lot | 0
   for (let i = 0; i < work; i++) hash = Math.imul(hash ^ i, 16_777_619)
   return hash
 }
@@ -47,18 +58,15 @@ const cpuMsSince = (before: NodeJS.CpuUsage): number => {
   return (system + user) / 1000
 }
 
-const cpuMsPerQuery = (): number => {
-  const before = process.cpuUsage()
-  for (let i = 0; i < 100; i++) feesOf(i % queries)
-  return cpuMsSince(before) / 100
-}
-
 const LotsLive = Lots.implement({ state: Schema.Array(Schema.Int), initial: Array.from({ length: queries }, () => 0) })(
   {
     Bid: (prices, { lot }) => Result.succeed({ state: prices.with(lot, (prices[lot] ?? 0) + 1) }),
     Price: (prices, { lot }) => {
       runs++
-      return Result.succeed((prices[lot] ?? 0) + feesOf(lot))
+      const before = process.cpuUsage()
+      const fees = feesOf(lot)
+      queryMs += cpuMsSince(before)
+      return Result.succeed((prices[lot] ?? 0) + fees)
     }
   }
 )
@@ -87,10 +95,11 @@ const program = Effect.gen(function*() {
   // The first round warms up.
   yield* bids
   runs = 0
+  queryMs = 0
   const before = process.cpuUsage()
   yield* bids
   const cpuMsPerCommand = cpuMsSince(before) / commands
-  return { cpuMsPerCommand, runsPerCommand: runs / commands, cpuMsPerQuery: cpuMsPerQuery() } satisfies Figures
+  return { cpuMsPerCommand, runsPerCommand: runs / commands, cpuMsPerQuery: queryMs / runs } satisfies Figures
 })
 
 const TitanLive = Machine.serve([LotsLive], (machines) =>
