@@ -1,6 +1,6 @@
 /**
- * Splits a connection into frames (`ClientFrames.ts`). Those of RPC form a socket of their own. The
- * others are handled as soon as they arrive.
+ * Splits a connection into frames (`ClientFrames.ts`). The frames that carry RPC bytes are offered
+ * to RPC as a socket of their own. All other frames are handled as soon as they arrive.
  */
 import * as Effect from "effect/Effect"
 import * as Socket from "effect/socket/Socket"
@@ -63,15 +63,18 @@ const broken = (cause: unknown): Socket.SocketError =>
 const toBytes = (chunk: Uint8Array | string): Uint8Array => typeof chunk === "string" ? Buffer.from(chunk) : chunk
 
 /**
- * RPC closes a connection on which it has received nothing for two seconds. Other frames must count
- * too, so it gets an answer to a probe after this time without one, in milliseconds.
+ * RPC closes a connection on which it has received nothing for two seconds. RPC never sees the
+ * other frames, although they show that the server is alive. So when only those have arrived for
+ * this many milliseconds, RPC is handed a pong as if the server had sent one.
  */
 const aliveMs = 500
 
 interface SocketOptions {
   /** The stream behind the socket, which is then read without resuming a fiber each time. */
   readonly stream?: Duplex
-  /** The encoded answer to a probe, for clients, which send probes; and monotonic milliseconds. */
+  /**
+   * Only for clients, which send pings: the encoded pong, and a monotonic clock in milliseconds.
+   */
   readonly alive?: { readonly pong: Uint8Array; readonly now: () => number }
   /** See `forEachChunk`. */
   readonly isUrgent?: () => boolean

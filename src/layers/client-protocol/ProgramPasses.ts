@@ -27,7 +27,8 @@ interface Issued {
   /** The URL that got the pass. */
   readonly to: string
   /**
-   * The receiver's id for the connection, set by its first question. Only that one may ask again.
+   * The receiver's id for the connection, from its first request to confirm the pass. Later
+   * requests to confirm the pass must name the same id.
    */
   connection?: string
 }
@@ -92,7 +93,7 @@ export const route = (node: Service, urlOf: UrlOf) =>
 export interface Program {
   /** Returns the present rights. */
   readonly holder: () => Holder | undefined
-  /** Follows the membership, and ends when the caller loses rights. */
+  /** Ends when the caller loses rights, for example because its server is no longer a voter. */
   readonly revoked: Effect.Effect<void>
 }
 

@@ -298,7 +298,10 @@ export class Connections {
     entry.accepted.destroy()
   }
 
-  /** The connection is to leave HTTP. Only servers should connect to `/raft`, but others can. */
+  /**
+   * Records that a connection has asked to upgrade to another protocol. Only servers should connect
+   * to `/raft`, but others can.
+   */
   #upgraded(request: IncomingMessage): void {
     const { socket } = request
     const entry = this.#byStream.get(socket)
@@ -338,8 +341,8 @@ export class Connections {
     if (entry === undefined || entry.upgraded?.isCaller === true) return "upgraded"
     if (entry.kind === "surplus") {
       if (this.#counts.client >= this.limits.clientsMax) {
-        // If this probe were refused, a supervisor would restart the server, and the clients would
-        // fill up the next one.
+        // Answer the liveness probe. Otherwise a supervisor would restart the server, and its
+        // clients would fill up the next one.
         if (path === "/livez") return "probed"
         this.#refused++
         return "TooManyConnections"

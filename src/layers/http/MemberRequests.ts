@@ -24,8 +24,8 @@ export class NoAnswer extends Data.TaggedError("NoAnswer")<{
 export const passedOn = "titan-passed-on"
 
 /**
- * Gets each new connection, and may close it, so that forwarding leaves file descriptors for the
- * log.
+ * A callback for each new connection to a member. It may close the connection, so that forwarding
+ * leaves file descriptors for the log.
  */
 export const OnConnection = Context.Reference<(socket: Socket) => void>("titan/layers/MemberRequests/OnConnection", {
   defaultValue: () => () => {}
@@ -135,7 +135,10 @@ const parse = (response: IncomingMessage, text: string): Effect.Effect<unknown, 
 /** Closes idle connections long before the member does, so that no request meets a closing one. */
 const keptOptions = { keepAlive: true, timeout: 5000 }
 
-/** Gives each token its own connections, because a member counts one for the first token on it. */
+/**
+ * Gives each token its own connections, because a member counts a connection toward the team of the
+ * first token that arrives on it.
+ */
 const perToken = (agent: Agent): Agent => {
   const nameOf = agent.getName.bind(agent)
   agent.getName = (options) => `${nameOf(options)} ${Reflect.get(options?.headers ?? {}, "authorization")}`

@@ -3,7 +3,10 @@
 /** Every server accepts WebSockets, so it answers 426 only to requests without the header. */
 const ofWebSocket = /Unexpected server response: 426/
 
-/** The words of other connections, which earlier servers refuse in the same way. */
+/**
+ * Matches a 426 on a connection that is not a WebSocket. The cause may be a proxy, or an earlier
+ * server that does not know the protocol.
+ */
 const ofOther = /\(426 /
 
 const advice = "a proxy in front of the server removes the header Upgrade: " +

@@ -32,7 +32,10 @@ const declaredBytes = (request: HttpServerRequest.HttpServerRequest): number | u
 const isChunked = (request: HttpServerRequest.HttpServerRequest): boolean =>
   request.headers["transfer-encoding"] !== undefined
 
-/** The bodies of the requests in `keeping`, by their source, which modified requests share. */
+/**
+ * The bodies that `keeping` holds. The key is the request's `source`, because modified copies of a
+ * request share it.
+ */
 const kept = new WeakMap<object, { bytes?: Uint8Array }>()
 
 /** Lets `handled` read the body of the request more than once. */
@@ -117,7 +120,7 @@ export const unread = (request: HttpServerRequest.HttpServerRequest): Effect.Eff
     ? Effect.map(Effect.orDie(read(request, jsonBytesMax)), ({ _tag }) => _tag === "TooLong" ? tooLong() : undefined)
     : Effect.undefined
 
-/** More than any JSON body without data of users, in bytes. */
+/** The default limit for a JSON body, in bytes. It is enough for any body without user data. */
 const jsonBytesMax = 64 << 10
 
 const tooLong = (bytesMax: number = jsonBytesMax): string => `body: at most ${bytesMax} bytes are taken`

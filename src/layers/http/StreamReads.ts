@@ -1,6 +1,6 @@
 /**
- * Reads a stream without a fiber that resumes for each read, because that takes longer than
- * handling a short message.
+ * Reads a stream in callbacks. Resuming a fiber for each read would take longer than handling a
+ * short message.
  */
 import * as Effect from "effect/Effect"
 import { Socket } from "node:net"

@@ -35,7 +35,7 @@ const unreadBytesMax = 1 << 20
 
 /**
  * The number of bytes that had arrived on a connection with its last complete message or request.
- * Later bytes wait in memory for the rest of theirs (`ConnectionLimits.ts`).
+ * Any later bytes belong to an incomplete message, and wait in memory (`ConnectionLimits.ts`).
  */
 export const completedBytes = new WeakMap<Stream, number>()
 

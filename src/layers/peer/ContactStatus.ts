@@ -17,7 +17,7 @@ interface Known {
   lastMs: number | undefined
   /** The latest round trips, oldest first. */
   latestMs: ReadonlyArray<number>
-  /** The latest difference of its clock on the open connection. */
+  /** How far the peer's wall clock was ahead of this server's at the latest reading. */
   clockAheadMs?: number
   /** The version that the server announced when the open connection began. */
   version: string | undefined
@@ -25,7 +25,10 @@ interface Known {
   etcdUrl: string | undefined
 }
 
-/** With fewer answers, all may have been delayed by a slow start or a pause. */
+/**
+ * The number of round trips that are needed for a steady value. With fewer, all of them may have
+ * been delayed by a slow start or a pause.
+ */
 const answersMin = 8
 
 /** Unlike an average, the median doesn't take a few late answers for a slow network. */
@@ -114,7 +117,7 @@ export class ContactStatus {
     })
   }
 
-  /** Returns true if the last call to `peer` ended in a refusal that doesn't pass by itself. */
+  /** Returns true if the last call to `peer` ended in a refusal that time alone won't resolve. */
   isRefused(peer: NodeId): boolean {
     const { problem, reason = "" } = this.#known.get(peer) ?? {}
     return problem === "Unwanted" && !isPassingRefusal(reason)

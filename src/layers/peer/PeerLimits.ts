@@ -103,7 +103,7 @@ export const introductionMsMax = 5000
 export const silentMsMax = 30_000
 
 /**
- * Maximum number of non-members whose address or conversation is remembered. The latest ones are
+ * The most non-members whose address or connection token this server remembers. The latest ones are
  * kept.
  */
 export const strangersMax = 16

@@ -38,7 +38,9 @@ export interface TransportState extends PeerRegistry.PeerRegistry {
 
 export const annotations = (state: TransportState, outbox: Outbox.Outbox) => ({ node: state.id, peer: outbox.peer })
 
-/** Logs a line that may repeat at every attempt, but only when it is news. */
+/**
+ * Logs a line that may repeat at every attempt to connect. `LogGate` suppresses the repetitions.
+ */
 export const logNews = (
   state: TransportState,
   outbox: Outbox.Outbox,

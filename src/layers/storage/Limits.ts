@@ -16,7 +16,10 @@ export const segmentBytesDefault = 16 << 20
  */
 export const segmentBytesMax = 1 << 30
 
-/** A segment takes at most this part of its disk, in multiples of `smallSegmentBytes`. */
+/**
+ * A segment takes at most 1/64 of its disk, rounded down to a multiple of `smallSegmentBytes`, but
+ * is not made smaller than that.
+ */
 export const segmentsPerDiskMin = 64
 export const smallSegmentBytes = 1 << 20
 
@@ -35,7 +38,10 @@ export const lockHolderMs = 10_000
 /** A snapshot that is being written is synced each time it has grown by so much. */
 export const unsyncedBytesMax = 4 << 20
 
-/** The pace of the search for damage in a snapshot, which leaves the disk to the server's work. */
+/**
+ * The speed at which a snapshot is checked for damage in the background. It is limited so that the
+ * server's own work still gets the disk.
+ */
 export const checkedBytesPerSecond = 32 << 20
 
 /** A backup leaves this room for the log to grow, unless that is more than a tenth of the disk. */

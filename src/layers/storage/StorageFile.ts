@@ -177,7 +177,10 @@ interface Directory {
   readonly verifying: Verifying
 }
 
-/** A snapshot that would replace the log must be known to be intact. */
+/**
+ * Decides for which snapshots recovery may skip the check of the whole file. It never skips a
+ * snapshot that would replace the log, because that one must be known to be intact.
+ */
 const inBlocks = (verifying: Verifying, { entries, prev }: Recovery.Log): SnapshotRecovery.InBlocks | undefined =>
   verifying === "Whole"
     ? undefined
@@ -322,7 +325,10 @@ const makeWritingThen = (writing: Semaphore.Semaphore) => {
   return writingThen
 }
 
-/** Writes a small file beside the log. A failed sync of their directory also ends the log. */
+/**
+ * Writes a small file beside the log. If the sync of the directory fails, the log fails too,
+ * because it is in the same directory.
+ */
 const besideLog = (opened: Opened | undefined, write: Effect.Effect<void, StorageError>) =>
   Effect.uninterruptible(Effect.catchIf(write, File.isFailedDirectorySync, opened?.writer.fail ?? Effect.fail))
 

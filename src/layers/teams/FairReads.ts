@@ -1,8 +1,9 @@
 /**
- * The reads of teams (`Teams.ts`) that are ready to be answered. The apply loop
- * answers a slice for each team in turn, and applies commands between two rounds. So the reads of
- * one team delay others by one slice, however many they are. After slow commands, the rounds go on
- * for as long as those took, because reads would otherwise starve.
+ * Schedules the reads of teams (`Teams.ts`) that are ready to be answered. In each *round*, every
+ * team gets one *slice* of a few milliseconds for its reads. The apply loop applies commands
+ * between two rounds. So one team delays the others by only one slice, however many reads it has.
+ * After slow commands, rounds continue for as long as the commands took, because reads would
+ * otherwise starve.
  */
 import type { ReadTurns, ReadyRead } from "../../services/node/Fairness.ts"
 import { LinkedSet } from "../../support/LinkedMap.ts"

@@ -1,6 +1,7 @@
 /**
- * A node as the holder of a token may use it. The client protocol, the HTTP API, the etcd port and
- * the dashboard send their requests through it, so that all of them get the same decision.
+ * Wraps a node, so that each request is checked against the rights of a token. The client protocol,
+ * the HTTP API, the etcd port and the dashboard send their requests through it, so that all of them
+ * get the same decision.
  *
  * The state machine names the role that a request needs (`roleFor`). If the token is limited to
  * parts of the data, the machine must also permit the request (`permit`). The node then counts
@@ -44,7 +45,10 @@ const isLimited = (holder: Holder): holder is Holder & Rights.Caller => holder.r
 export const teamOf = (holder: Holder | undefined): Team =>
   holder !== undefined && isLimited(holder) ? holder.name : undefined
 
-/** Refusals of a limited token always have a part, by which clients tell them from a bad token. */
+/**
+ * Returns the refusal for a token that lacks a role. For a limited token it always has a `part`, by
+ * which clients can tell it from the refusal of an invalid token.
+ */
 export const lacksRole = (holder: Holder | undefined, needed: Role): Forbidden =>
   holder === undefined || !isLimited(holder)
     ? new Forbidden({ needed })
@@ -85,7 +89,10 @@ type Decide = (request: Uint8Array) => Uint8Array | Forbidden
 
 const foreignLease = (needed: Role): Forbidden => new Forbidden({ needed, part: foreignLeasePart })
 
-/** Sends one request. Only a request that the machine has changed can be denied later. */
+/**
+ * Checks and sends one request. If `permit` has rewritten the request, the state machine may still
+ * deny it when it runs, and that reply becomes `Forbidden`.
+ */
 const one = <A, E>(
   decided: () => Uint8Array | Forbidden,
   request: Uint8Array,
@@ -101,7 +108,7 @@ const one = <A, E>(
       : Effect.filterOrFail(send(permitted), (answer) => !Reply.isDenied(replyOf(answer)), () => foreignLease(needed))
   })
 
-/** A machine that throws fails only the request at which it has thrown. */
+/** Decides about one request of a batch. If the state machine throws, only this request fails. */
 const attempt = (decide: Decide, request: Uint8Array): Uint8Array | Exit.Exit<never, Forbidden> => {
   try {
     const permitted = decide(request)
@@ -146,7 +153,10 @@ const asTeamOf = (holder: () => Holder | undefined) => <A, E>(request: Effect.Ef
     return team === undefined ? request : Effect.provideService(request, CurrentOrigin, { name: team, fairness })
   })
 
-/** A token that may not write everything has only the sessions of its name. */
+/**
+ * Returns the sessions that a token may use. A limited token that may not write all data can use
+ * only the sessions that were opened under its name.
+ */
 const sessionsOf = (node: Service, holder: Holder | undefined): OwnedRequests => {
   const isOwner = holder !== undefined && isLimited(holder) && !Rights.coverEverything(holder.rights, "write")
   return (isOwner ? node.ownedBy?.(holder.name) : undefined) ?? node

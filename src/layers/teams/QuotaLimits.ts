@@ -1,4 +1,4 @@
-/** Quotas among the limits of a status. */
+/** The names under which quotas appear among the limits in a server's status. */
 import type { Limit } from "../../services/status/Limit.ts"
 
 export const quotaWarnFrom = 0.8

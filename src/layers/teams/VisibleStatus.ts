@@ -1,4 +1,7 @@
-/** Removes other teams' parts, and the places of backups and the archive, from a status. */
+/**
+ * Removes from a status what a limited token may not see: other teams' parts of the data, and the
+ * locations of backups and the archive.
+ */
 import * as Struct from "effect/Struct"
 import * as Rights from "../../services/machine/interface/Rights.ts"
 import type { Limit } from "../../services/status/Limit.ts"
@@ -12,7 +15,7 @@ const touches = (rights: Rights.Caller["rights"], part: Rights.Part | Rights.Pro
 
 const hiddenCause = "a limited token can't see the cause"
 
-/** The cause of a failure names buckets, paths and hosts. */
+/** Hides the cause of a failure, because it may name buckets, paths and hosts. */
 const withoutCause = <A extends { readonly problem?: string }>(report: A): A =>
   report.problem === undefined ? report : { ...report, problem: hiddenCause }
 
@@ -46,7 +49,7 @@ export const visibleStatus = (status: Status, { rights }: Rights.Caller): Status
   return {
     ...status,
     ...(archive && { archive: Struct.omit(withoutCause(archive), ["location"]) }),
-    // A broken check or a failed conversion shows keys and values of the state.
+    // These two lists are emptied, because their reports quote keys and values of the state.
     ...(status.unfitStates && { unfitStates: [] }),
     ...(status.machineVersions && { machineVersions: [] }),
     ...(ownMachines && {

@@ -23,7 +23,7 @@ const windowBytes = 2 << 20
 /** A command counts as so many bytes besides its own, which limits the number of short ones. */
 const commandBytes = 512
 
-/** The most late commands that are refused in one slice, which takes a few milliseconds. */
+/** The most late commands that are refused before yielding, which takes a few milliseconds. */
 const refusedMax = 1000
 
 const sizeOf = ({ bytes }: Proposal): number => commandBytes + bytes.length
@@ -51,7 +51,9 @@ export class WritePacing {
     this.#parts = parts
   }
 
-  /** Returns true if an attempt of this command waits, which the core has not received. */
+  /**
+   * Returns true if an attempt of this command waits here, and has not reached the Raft core yet.
+   */
   holds(sequenced: Sequenced): boolean {
     return this.#attempts.has(keyOf(sequenced))
   }
@@ -70,7 +72,11 @@ export class WritePacing {
     this.#advance(state(), team, queue)
   }
 
-  /** Called after each turn. A leader has one after each applied batch, and with each heartbeat. */
+  /**
+   * Refuses the commands that have waited for half of their timeout, and proposes those that now
+   * fit. The node calls it after each turn of its loop, which on a leader follows each applied
+   * batch and each heartbeat.
+   */
   observe(state: NodeState): void {
     if (this.#queues.size === 0) return
     const { now, requests, run } = this.#parts
@@ -129,7 +135,11 @@ export class WritePacing {
     this.#inFlightBytes += bytes
   }
 
-  /** Teams share the room in the log only during a snapshot, whose end is sure to make new room. */
+  /**
+   * Returns what each team has added to the log during the present snapshot. The room in the log is
+   * divided between teams only while a snapshot is written, because its end is sure to make new
+   * room.
+   */
   #growthIn({ isTakingSnapshot, snapshot }: NodeState): Growth | undefined {
     if (!isTakingSnapshot) this.#growth = undefined
     else if (this.#growth?.after !== snapshot) {

@@ -11,8 +11,8 @@
  * Schema's own encoding inspects each value several times. It also has no limit on the depth of
  * nested values, so a damaged or hostile command could exhaust the stack of every server.
  *
- * Long lists are written and read in slices (`SlicedWork.ts`), because one answer can have 160,000
- * items.
+ * Long lists are written and read in *slices*, with a yield after each (`SlicedWork.ts`), because
+ * one answer can have 160,000 items.
  *
  * This module uses nothing from Node, because clients also need it in browsers and other runtimes.
  */
@@ -29,7 +29,10 @@ const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true })
 export interface Format<T> {
   readonly write: (out: Output, value: T) => void
   readonly read: (input: Input) => T
-  /** Does the same in slices. Absent if no value contains a list. */
+  /**
+   * Variants of `write` and `read` that yield from time to time. Absent if no value contains a
+   * list.
+   */
   readonly sliced?: Sliced<T>
 }
 
@@ -119,8 +122,8 @@ function* writeAllSteps<T>(out: Output, item: Format<T>, values: ReadonlyArray<T
 }
 
 /**
- * Reads items until the list ends. A wrong length ends with the message, as each takes a byte at
- * least.
+ * Reads items until the list ends. A huge length in a damaged message can't cause a long loop,
+ * because each item takes at least one byte, and reading fails at the end of the message.
  */
 const readAll = <T>(input: Input, read: () => T): ReadonlyArray<T> => {
   const values: Array<T> = []

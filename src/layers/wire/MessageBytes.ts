@@ -15,15 +15,21 @@ export const malformed = (problem: string): never => {
 
 const scratchBytes = 4 << 10
 
-/** A longer message keeps the memory that it nearly fills, which wastes at most 3% of it. */
+/**
+ * A longer message is not copied if it nearly fills its buffer. That wastes at most 3% of the
+ * memory.
+ */
 const copiedBytesMax = 128 << 10
 
-/** Memory for the messages that are being written. Allocating it takes longer than writing most. */
+/**
+ * A buffer that is reused for writing messages, because allocating one takes longer than writing
+ * most messages.
+ */
 let scratch: Uint8Array | undefined = new Uint8Array(scratchBytes)
 
 const encoder = new TextEncoder()
 
-/** The length of such a text takes one byte. */
+/** The longest text whose length is encoded in a single byte. */
 export const shortTextMax = 127
 
 /** Copies short ASCII text, much faster than a `TextEncoder`. Returns false for other text. */

@@ -7,7 +7,10 @@
 /** Example: 2026-12-21T03:00:00Z. */
 export const timeText = (ms: number): string => new Date(ms).toISOString().replace(".000Z", "Z")
 
-/** Returns the id for a cluster that was restored at this time. `hash` stands for all else. */
+/**
+ * Returns the id for a cluster that was restored at this time. `hash` covers the backup and the
+ * list of servers.
+ */
 export const make = (restoredAtMs: number, hash: string): string => `restored-${timeText(restoredAtMs)}-${hash}`
 
 /** Returns the time in the id, or `undefined` if the cluster was not restored with one. */

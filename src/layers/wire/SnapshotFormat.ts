@@ -41,8 +41,8 @@ export const version = 2
 export const sharedVersion = 3
 const fixedBytes = 20
 /**
- * More than the head of any snapshot has. It limits the memory that is used for a file that may be
- * anything.
+ * The limit for the JSON in a head, which no real snapshot reaches. It bounds the memory that is
+ * used for a file that may not be a snapshot at all.
  */
 const jsonBytesMax = 1 << 20
 export const headBytesMax = fixedBytes + jsonBytesMax

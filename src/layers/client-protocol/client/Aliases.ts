@@ -1,4 +1,6 @@
-/** Finds out whether two URLs are names of one port. */
+/**
+ * Finds out whether two URLs lead to the same port of the same machine, by resolving their hosts.
+ */
 import * as Effect from "effect/Effect"
 import { isLoopbackAddress } from "../../http/LoopbackAddress.ts"
 
@@ -21,6 +23,6 @@ const compare = async (endpoint: URL, member: URL): Promise<boolean> => {
   return given.some((address) => own.includes(address) || (isOnThisMachine && isLocal(address)))
 }
 
-/** Returns false if a name is unknown. */
+/** Returns true if both URLs lead to the same port. Returns false if a host can't be resolved. */
 export const isAlias = (endpoint: string, member: string): Effect.Effect<boolean> =>
   Effect.orElseSucceed(Effect.tryPromise(() => compare(new URL(endpoint), new URL(member))), () => false)

@@ -2,8 +2,9 @@
 import * as Redacted from "effect/Redacted"
 
 /**
- * Only the copy of Effect that has hidden a value can show it, and `titan-raft/promise` has a copy
- * of its own. The second function loads the program's copy.
+ * A `Redacted` can only be read by the copy of Effect that created it, and `titan-raft/promise`
+ * bundles its own copy. The first function returns Titan's copy, and the second loads the
+ * program's.
  */
 const copies: ReadonlyArray<() => Pick<typeof Redacted, "value">> = [
   () => ({ value: Redacted.value }),

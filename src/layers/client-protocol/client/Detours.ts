@@ -1,7 +1,8 @@
 /**
- * Chooses the way to a server: straight if the client reaches it, and otherwise through a gateway,
- * which is an endpoint that forwards the connection (`ForwardedConnections.ts`). The rest of the
- * client sees the same `Connection` either way, so it routes and retries as always.
+ * Chooses how a client connects to a server: directly if it can, and otherwise by a *detour*
+ * through a *gateway*. A gateway is an endpoint that forwards the connection
+ * (`ForwardedConnections.ts`). The rest of the client sees the same `Connection` either way, so it
+ * routes and retries as always.
  *
  * Outside of the servers' network, a member's URL may lead anywhere (`OwnCluster.ts`). Without TLS,
  * such a client therefore takes the gateway first.
@@ -23,7 +24,10 @@ export const Gateways = Context.Reference<ReadonlyArray<string> | undefined>("ti
   defaultValue: () => undefined
 })
 
-/** The longest wait for a direct connection alone, because firewalls drop packets in silence. */
+/**
+ * The longest time for which only the direct connection is tried, before a detour is tried too. A
+ * firewall may drop packets silently, so the direct attempt may not fail by itself.
+ */
 const headStartMsMax = 250
 
 /** The pause before a client that takes a detour tries the direct way again. */
@@ -59,14 +63,18 @@ const throughGateway = ({ direct, gateways, open }: Options): Links.Open<string>
 }
 
 /**
- * The direct failure explains a member's silence, unless it only says that there is no direct way.
+ * Chooses the error to report when both ways have failed. The direct error is preferred if it names
+ * an obstacle at the member. Otherwise both reasons are reported.
  */
 const explain = (direct: Unreachable, detour: Unreachable): Unreachable =>
   direct.obstacle === undefined || direct.obstacle === "NotAsked"
     ? new Unreachable({ reason: `${detour.reason}; directly: ${direct.reason}` })
     : direct
 
-/** Outside of the servers' network, the detour is the expected way, so its failure comes first. */
+/**
+ * Tries the direct way after the detour has failed. If that fails too, the error names the detour's
+ * reason first, because outside of the servers' network the detour is the expected way.
+ */
 const afterDetour = (
   detour: Unreachable,
   straight: Effect.Effect<Connection, Unreachable>,
@@ -89,11 +97,18 @@ const firstOf = (
 ): Effect.Effect<Connection, Unreachable> =>
   Effect.raceFirst(Effect.catch(Fiber.join(straight), () => Effect.never), detour)
 
-/** `direct` refuses a URL that would expose the token, and says why. */
+/**
+ * Returns true if the direct way may be tried first. That includes a URL that would expose the
+ * token, because `direct` refuses such a URL with an error that says why.
+ */
 const mayGoStraight = ({ cluster, gateways }: Options, url: string): boolean =>
   cluster.isInside || cluster.isGiven(url) || (usesTls(url) && cluster.hasIdentity) || exposesToken(gateways, url)
 
-/** Tries a member's URL only if no gateway can forward, or if a stranger there gains nothing. */
+/**
+ * Connects from outside of the servers' network, where a member's URL may lead to an unrelated
+ * server. Takes the detour, and tries the URL itself only if no gateway can forward, or if an
+ * unrelated server would gain nothing from the attempt.
+ */
 const fromOutside = (
   { attemptMs, cluster, direct, hasToken }: Options,
   url: string,
@@ -108,7 +123,7 @@ const fromOutside = (
       return yield* mayTry ? afterDetour(error, straight, attemptMs) : Effect.fail(error)
     })
   )
-  // The gateway may hang.
+  // The gateway may hang instead of failing, so also try the direct way after a delay.
   const late = Effect.flatMap(Effect.delay(isHarmless, attemptMs / 2), (mayTry) => mayTry ? straight : Effect.never)
   return Effect.raceFirst(inTurn, Effect.catch(late, () => Effect.never))
 }

@@ -1,6 +1,7 @@
 /**
- * Takes the envelopes off the requests to a server before version 0.4.0, which runs version 1 of
- * every machine. A request that expects another version keeps its envelope, and so is refused.
+ * Adapts requests to servers before version 0.4.0, which run version 1 of every machine. It removes
+ * the envelope: the bytes before a request that name the version that the client expects. A request
+ * that expects another version keeps its envelope, and so is refused.
  */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
@@ -10,7 +11,10 @@ import { expectsFirstVersion, stripAddressed } from "../../../services/machine/e
 
 const bare = (request: Uint8Array): Uint8Array => expectsFirstVersion(request) ? stripAddressed(request) : request
 
-/** The connection asks for the server's version before its first request with such an envelope. */
+/**
+ * Wraps a connection. Before the first request that expects version 1 of a machine, the wrapper
+ * asks for the server's version, to learn whether it must remove envelopes.
+ */
 export const adapted = (connection: Connection): Connection => {
   const { propose, read, readStale, status, subscribe } = connection
   let isEarlier: boolean | undefined

@@ -40,8 +40,8 @@ export interface Options {
 const answerMsMax = 1000
 
 /**
- * The client waits in this many steps. A pause of its process, in which it neither sends a request
- * nor reads the answer, then costs one step instead of the whole time.
+ * The client divides its wait for the answer into this many timers. If its own process is paused,
+ * it can't read the answer, and the pause then uses up one timer instead of the whole wait.
  */
 const answerSteps = 10
 
@@ -57,8 +57,8 @@ export const addressOptions = (timeoutMs: number): { readonly autoSelectFamilyAt
 const timerMsMax = 2 ** 31 - 1
 
 /**
- * Only the upgrade was refused, so a WebSocket may work. A silent server is one that has not
- * answered: a proxy, or a server that is busy or stops.
+ * The reason why an upgrade to frames has failed; a WebSocket may still work. `Silent` means that
+ * no answer came, as from some proxies, or from a server that is busy or stopping.
  */
 export type Refused = "Refused" | "Silent"
 

@@ -1,6 +1,7 @@
 /**
- * Keeps a client to the cluster at its endpoints. That cluster names its members by URLs of their
- * own network. Behind a tunnel or a proxy, the same URLs may lead to another cluster.
+ * Makes sure that a client only uses servers of the cluster that its endpoints belong to. That
+ * cluster names its members by URLs of their own network. Behind a tunnel or a proxy, the same URLs
+ * may lead to another cluster.
  */
 import * as Effect from "effect/Effect"
 import { explainFailure } from "../../../services/client/ClientRoute.ts"
@@ -35,7 +36,10 @@ export class OwnCluster {
     this.#connect = connect
   }
 
-  /** Clusters that begin with the same servers have the same id, and differ only in this. */
+  /**
+   * True if the cluster has reported a timeline or disk marks. The cluster id alone does not
+   * identify it, because clusters that begin with the same servers have the same id.
+   */
   get hasIdentity(): boolean {
     return (this.#status?.timeline ?? this.#status?.diskMarks) !== undefined
   }
@@ -57,7 +61,8 @@ export class OwnCluster {
     if (clusterId !== own?.clusterId) return false
     if (timeline !== undefined && own.timeline !== undefined) return timeline === own.timeline
     if (diskMarks && own.diskMarks) return diskMarks.some((mark) => own.diskMarks?.includes(mark))
-    // Earlier servers tell neither. Terms count from the creation of a cluster (`Numbering.ts`).
+    // Earlier servers report neither a timeline nor disk marks, so compare the terms. Terms count
+    // from the creation of a cluster (`Numbering.ts`).
     return this.isInside || (timeline === own.timeline && term === own.term)
   }
 

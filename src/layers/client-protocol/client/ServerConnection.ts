@@ -134,7 +134,10 @@ const watch = (
     )
   })
 
-/** Until when the addresses that have refused frames are not asked for them, in milliseconds. */
+/**
+ * For each address that has refused frames: the time until which the client uses only WebSockets
+ * there, in milliseconds.
+ */
 export type Refusals = Map<string, number>
 
 /** The time after which a refused protocol is tried again, in milliseconds. */
@@ -178,7 +181,7 @@ export interface Shared {
   /** Returns further headers for one attempt to connect, if the client is a server's program. */
   readonly passFor?: ((url: string) => Effect.Effect<Record<string, string>, never, Scope.Scope>) | undefined
   readonly refusals: Refusals
-  /** The ping timeouts after which the latest connections to these URLs were closed. */
+  /** For each URL whose latest connection was closed for silence: the ping timeout that expired. */
   readonly silences: Map<string, number>
 }
 

@@ -64,7 +64,8 @@ const forwardTo = (
   ).pipe(Effect.orElseSucceed(() => refusal(502, `this server cannot reach ${url}`)))
 
 /**
- * The header only selects a member. This server connects to the URL that it has for that member.
+ * Returns the function that forwards a connection. The URL in the request's header only selects a
+ * member: this server connects to the URL that it has itself for that member.
  */
 export const make = (node: Service, urlOf: UrlOf, members: MemberRequests): Forward =>
   Effect.fnUntraced(function*(request) {
@@ -77,7 +78,8 @@ export const make = (node: Service, urlOf: UrlOf, members: MemberRequests): Forw
     )
     if (id === ownId) return undefined
     const url = id === undefined ? undefined : urlOf(id)
-    // After a 404, a client would try that URL itself, as with a server that cannot forward.
+    // Answer 502 and not 404. A client takes 404 to mean that this server cannot forward, and would
+    // then try the URL directly.
     if (id === undefined || url === undefined) {
       return refusal(502, `${memberHeader}: no member of this cluster has this URL`)
     }

@@ -1,6 +1,6 @@
 /**
  * Answers the commands and queries that arrive as frames (`ClientFrames.ts`) on one connection.
- * Their limits are like those of RPCs, and separate.
+ * Frames have the same kinds of limits as RPCs, but are counted separately.
  */
 import * as Cause from "effect/Cause"
 import type * as Context from "effect/Context"
@@ -64,7 +64,7 @@ class Calls {
     }
   }
 
-  /** The connection has ended. */
+  /** Interrupts the unanswered calls, after the connection has ended. */
   close(): void {
     for (const fiber of Array.from(this.#underWay.values())) fiber.interruptUnsafe()
   }
@@ -113,7 +113,8 @@ let latest: symbol | undefined
 
 /**
  * Returns a function that says, for each chunk of a connection, whether the previous one came from
- * it too. A lone client then waits for nobody, and many clients still share a turn.
+ * it too. The requests of a lone client are then handled at once, while those of many clients are
+ * still handled together.
  */
 const makeIsAlone = (): () => boolean => {
   const own = Symbol()

@@ -4,7 +4,10 @@ import { isPlain, NoJson, noJson } from "../../../services/machine/json/JsonDraf
 
 type Replacer = (this: object, key: string, value: unknown) => unknown
 
-/** JSON has `{}` for a promise, a map or an error, and numbers for the bytes of an array. */
+/**
+ * Returns true if JSON keeps the content of an object. It would write `{}` for a promise, a map or
+ * an error, and plain numbers for a byte array.
+ */
 const hasContent = (value: object): boolean =>
   isPlain(value) || (Object.prototype.toString.call(value) === "[object Object]" && Object.keys(value).length > 0)
 
@@ -51,5 +54,8 @@ const write = (value: unknown, isChecked: boolean): Result.Result<string, string
  */
 export const toText = (value: unknown): Result.Result<string, string> => write(value, true)
 
-/** Returns the JSON of what work has returned. The work is done, so it may lose parts. */
+/**
+ * Returns the JSON of the result of finished work. Unlike `toText`, it accepts a value whose parts
+ * lose their content, because the work has already been done.
+ */
 export const resultToText = (value: unknown): Result.Result<string, string> => write(value, false)

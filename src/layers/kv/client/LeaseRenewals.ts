@@ -20,7 +20,10 @@ import type { StoreAccess } from "./StoreAccess.ts"
 /** The pause before a renewal is tried again, while no server can confirm it. */
 export const retryMs = 100
 
-/** The pauses for which a server holds a renewal, while a leader begins or the lease ends. */
+/**
+ * The most pauses of `retryMs` for which a renewal waits, while a new leader takes over or the
+ * lease is being ended.
+ */
 export const retriesMax = 50
 
 /** The longest time between two looks at the clock, so that a suspended machine notices soon. */
@@ -29,7 +32,10 @@ const lookMs = 1000
 /** The most leases in one request. The leader renews them within a millisecond or two. */
 const leasesMax = 4096
 
-/** A point in time on both clocks, in milliseconds. Leases last by `bootMs`. */
+/**
+ * A point in time on both clocks, in milliseconds. The time to live of a lease is measured with
+ * `bootMs`.
+ */
 interface Instant {
   readonly bootMs: number
   readonly wallMs: number
@@ -40,7 +46,10 @@ export const instant = (clock: Clock.Clock): Instant => ({
   wallMs: clock.currentTimeMillisUnsafe()
 })
 
-/** A larger change between the two clocks is a reason to ask the cluster, in milliseconds. */
+/**
+ * If the wall clock jumps by this many milliseconds against `bootMs`, leases are renewed at once,
+ * to learn whether they have ended.
+ */
 const stepMs = 1000
 
 /** A confirmation by the leader that a lease lasts. */
@@ -159,7 +168,8 @@ export class LeaseRenewals {
   setResting(lease: KeptLease, isResting: boolean): void {
     lease.isResting = isResting
     if (this.#leases.has(lease)) this.#hooks.setRenewed(lease.id, isResting ? undefined : this.#clock)
-    // While all leases rest, no timer runs, which would keep a program from ending.
+    // Wake the loop, so that it drops its timer once all leases rest. A timer would keep the
+    // program from ending.
     this.#changed.openUnsafe()
   }
 
@@ -197,7 +207,8 @@ export class LeaseRenewals {
       const dueInMs = lease.dueInMs(now)
       if (dueInMs <= 0) isDue = true
       else waitMs = Math.min(waitMs, dueInMs)
-      // Leases that are due soon join the request, or each would finally need its own.
+      // Also renew the leases that are due soon. Otherwise their times would drift apart, until
+      // each needed a request of its own.
       if (dueInMs <= lease.latest.ttlMs / 6) soon.push(lease)
     }
     return { due: isDue ? soon : [], waitMs }

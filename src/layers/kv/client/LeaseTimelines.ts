@@ -13,8 +13,8 @@ type KeepAlive = Extract<BasicQuery, { readonly _tag: "KeepAlive" }>
 type KeptAlive = Extract<StoreAnswer, { readonly _tag: "KeptAlive" }>
 
 /**
- * The most leases whose timeline a client keeps. Without it, the cluster judges a lease by the
- * revision at which it was granted.
+ * The most leases whose timeline a client keeps. If a lease is sent without its timeline, the
+ * cluster judges it by the revision at which it was granted.
  */
 const leasesMax = 1_000_000
 
@@ -60,7 +60,10 @@ const leaseOf = (
   return leases.find(({ timeline }) => timeline !== latest) ?? leases[0]
 }
 
-/** Attaches keys to a lease, unless its timeline is over, and the lease with it. */
+/**
+ * Sends a write that attaches keys to a lease. Returns `LeaseNotFound` if the lease's timeline is
+ * over, because the lease has then ended too.
+ */
 const writeFor = <E extends { readonly _tag: string }>(
   { lease, timeline }: KnownLease,
   command: Write,
@@ -126,7 +129,9 @@ export const make = <E1 extends { readonly _tag: string }, E2>(
       timelines.delete(command.lease)
       if (timeline === undefined) return yield* propose(command)
       const result = yield* propose({ _tag: "InTimeline", timeline, command })
-      // The state of a backup can still have the lease. Another one with its id is later.
+      // The timeline has changed. A lease that was granted before the present timeline began may
+      // have been restored from the backup, so revoke it there. A new lease with the same id has a
+      // later grant revision, and is not affected.
       const isOlder = result._tag === "Timeline" &&
         (command.grantRevision ?? Infinity) < (result.timeline?.revision ?? 0)
       if (isOlder) return yield* propose(command)

@@ -48,8 +48,9 @@ const nextPage = (options: Scan, revision: number, last: Entry): Scan => ({
 })
 
 /**
- * Returns access for the pages after the first one. It names the timeline, because the revision may
- * be another one after a restore. A stale read may come from a server that does not know it yet.
+ * Returns the store from which to read the pages after the first one. Those reads name the
+ * timeline, because after a restore the same revision may mean another state. Stale reads don't
+ * name it, because the server that answers may not know the timeline yet.
  */
 const forLaterPages = (store: StoreAccess, { consistency }: Scan) =>
   consistency === "stale"

@@ -2,7 +2,8 @@
  * Limits the time for which a program waits for its last requests, such as the release of a lock.
  *
  * Finalizers run one after the other. Without a cluster, their limits would add up until a service
- * manager kills the program. So the waits of one client that expire in a row share one limit.
+ * manager kills the program. So when waits of one client expire one right after the other, they
+ * form a *row*, and share one limit.
  */
 import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -11,13 +12,16 @@ import { monotonicMs } from "../../../services/time/MonotonicClock.ts"
 /** The limit of all waits in a row, unless one has a longer limit. It allows for an election. */
 const totalMs = 2000
 
-/** A row must end, because its short waits also expire when the cluster is back. */
+/**
+ * The longest duration of a row. Late waits in a row are so short that they expire even if the
+ * cluster is back, so without this limit the row would never end.
+ */
 const rowMsMax = 8000
 
 /** A wait that begins within this time after another one has expired continues its row. */
 const gapMs = 100
 
-/** Every wait has this time, in which its request is sent. */
+/** The shortest time that a wait gets, so that its request is at least sent. */
 const shortestMs = 10
 
 /** A client is identified by its function `lease`, which its wrappers share. */

@@ -32,10 +32,16 @@ import * as LeaseTimelines from "./LeaseTimelines.ts"
 import { Compacted, FutureRevision, KeyNotFound, LeaseExists, LeaseNotFound, type StoreError } from "./StoreErrors.ts"
 import * as Txn from "./Txn.ts"
 
-/** The property of a store that has its `RaftClient`, for the commands of job queues. */
+/**
+ * The property under which a store object exposes its `RaftClient`. Job queues send their commands
+ * through that client.
+ */
 export const connection = Symbol.for("titan/kv/connection")
 
-/** Servers may have added spaces to the message. */
+/**
+ * Makes the error for an invalid request. It trims the message, because servers pad the text of a
+ * failure to a fixed size (`v2/FixedText.ts`).
+ */
 export const malformed = (message: string): Malformed =>
   new Malformed({ message: `not applied: ${message.trimEnd()}`, reason: "Unencodable" })
 
@@ -82,8 +88,8 @@ const compactedBy = ({ timeline }: { readonly timeline?: Timeline }): Compacted 
 
 /**
  * Returns the answer if it has one of the expected tags, and fails with the store's failure
- * otherwise. The store answers a query about another timeline with its own. Any other answer is a
- * defect.
+ * otherwise. If a query has named another timeline, the store answers with the present one, and
+ * this fails with `Compacted`. Any other answer is a defect.
  */
 export const expecting = <A extends Tagged, T extends A["_tag"]>(
   answer: A,
@@ -208,19 +214,22 @@ export interface StoreAccess extends Writes<ProposeError> {
     key: Uint8Array,
     value: Uint8Array
   ) => Effect.Effect<{ readonly revision: number }, ProposeError | StoreError | Malformed>
-  /** Returns the same, but its reads fail with `Compacted` in another timeline than this one. */
+  /** Returns a `read` that fails with `Compacted` unless the cluster is in the given timeline. */
   readonly within: (timeline: string) => Pick<StoreAccess, "read">
   /** Returns the present timeline, or `undefined` if some members don't know timelines yet. */
   readonly timeline: Effect.Effect<Timeline | undefined, ReadError | Malformed>
 }
 
-/** The servers of a new cluster agree on the feature level within less than a second. */
+/**
+ * The retries for a request that a new cluster does not understand yet. Its servers agree on the
+ * feature level within less than a second.
+ */
 export const untilReady = Schedule.spaced("50 millis").pipe(Schedule.upTo({ times: 20 }))
 
 export const isNotReady = (error: { readonly _tag: string }): boolean =>
   "reason" in error && error.reason === "Unreadable"
 
-/** Sends a read again while the cluster is too new to understand it. */
+/** Sends a read again while a new cluster has not reached the feature level that the read needs. */
 const onceReady = <A, E extends { readonly _tag: string }>(
   read: Effect.Effect<A, E>
 ): Effect.Effect<A, E | Malformed> =>

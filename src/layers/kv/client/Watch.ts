@@ -26,9 +26,9 @@ import { Compacted } from "./StoreErrors.ts"
  *
  * **Details**
  *
- * Pass `position` as `after` to go on behind this change, at any server and also after a restart of
- * your program. Changes of one revision belong together: a watch that goes on in the middle of them
- * repeats the revision.
+ * To resume after this change, pass its `position` as the option `after` of a new watch. That works
+ * at any server, and also after a restart of your program. Changes of one revision belong together:
+ * a watch that resumes in the middle of them delivers the whole revision again.
  *
  * @category models
  * @since 0.2.0
@@ -64,8 +64,8 @@ export interface Delete {
 }
 
 /**
- * All changes of one revision, or none: then the watch has reached this revision, and nothing that
- * it watches has changed since the last one.
+ * All changes of one revision. If `changes` is empty, this only reports progress: the watch has
+ * reached this revision, and none of its keys has changed since the previous element.
  *
  * **Details**
  *
@@ -104,8 +104,8 @@ export interface WatchOptions {
    */
   readonly valuesOf?: ReadonlyArray<string>
   /**
-   * Watches at the leader if possible. It learns of changes some milliseconds before the
-   * others, but has more to do than they have.
+   * Watches at the leader if possible. The leader learns of changes a few milliseconds before the
+   * followers, but is busier than they are.
    */
   readonly atLeader?: boolean
 }
@@ -193,7 +193,7 @@ class Cursor {
   #start(revision: number, clusterId: string | undefined): Changes | undefined {
     const before = this.hasStarted ? this.#position() : undefined
     this.hasStarted = true
-    // The server has accepted the position, so it belongs to what the server names.
+    // The server has accepted the position, so it is valid in the timeline that the server names.
     this.#clusterId = clusterId ?? this.#clusterId
     this.#next ??= revision + 1
     return before === this.#position() ? undefined : this.#progress(this.#next - 1)
@@ -255,9 +255,9 @@ const unpacked =
     })
 
 /**
- * Decides whether a watch that has not started waits. It does while the cluster answers nothing
- * else, because a program can start before its cluster. A cluster that answers, but serves no
- * watches, has to be upgraded first.
+ * Decides whether a watch that has failed to start is tried again. It is retried while the cluster
+ * answers no queries either, because a program can start before its cluster. If the cluster answers
+ * queries but serves no watches, it needs an upgrade, and the watch fails.
  */
 class Start {
   readonly isAnswering: Effect.Effect<boolean>

@@ -75,8 +75,9 @@ export const make = (
       const ttlMs = term.renew(lease, read.arrivedMs)
       return ttlMs === undefined ? [] : { lease, ttlMs }
     })
-    // An ending lease still has its keys, and another leader may keep it. Every client asks again
-    // after this answer. Waiting here would hold up the other reads of its batch.
+    // The revocation of a lease is in flight. The lease can't be reported as ended, because it
+    // still has its keys and another leader may keep it. So answer `NotLeading`, after which every
+    // client asks again. Waiting here would hold up the other reads of the batch.
     if (renewed.length < asked.length) return { _tag: "NotLeading" }
     // A clock that is set to a time before 1970 must not stop the server.
     const time = clock === undefined ? {} : { timeMs: Math.max(0, clock.currentTimeMillisUnsafe()) }

@@ -2,8 +2,9 @@
  * The time of all leases during one leadership. `LeaseKeeper.ts` explains the rules.
  *
  * At the beginning, the time of every lease restarts. With 300,000 leases this takes half a second,
- * in which a leader must send heartbeats. So the term reads the leases in slices. Until it has
- * reached a lease, the deadline of that lease follows from the beginning of the term.
+ * in which a leader must send heartbeats. So this class reads the leases a thousand at a time, and
+ * yields in between. Until it has reached a lease, the deadline of that lease follows from the
+ * beginning of the term.
  */
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
@@ -181,7 +182,8 @@ export class LeaseTerm {
   #onTimer(): void {
     const nowMs = this.#leader.now()
     this.#notePause(nowMs)
-    // Only a timer that is set reveals a pause, and all revocations may be under way for long.
+    // Keep the timer running, because a pause of the process is only noticed when the timer fires
+    // late. All revoking fibers may be busy for a long time, and would not set it.
     this.#arm(nowMs + pausedMs)
     this.#isDue.openUnsafe()
   }

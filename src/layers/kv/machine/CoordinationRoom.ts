@@ -1,4 +1,7 @@
-/** The room for coordination in a store that refuses bulk data. */
+/**
+ * Keeps some room for coordination, such as leases, locks and elections, so that it still works
+ * when the store is too full for bulk data, such as plain keys, queues and caches.
+ */
 import { type Area, prefixOf } from "../ReservedPrefixes.ts"
 import { areaOf } from "../store/AreaSizes.ts"
 import { grantBytes } from "../store/Grants.ts"
@@ -45,7 +48,10 @@ export interface Need {
   readonly hasOwnRoom: boolean
 }
 
-/** Returns the room that a command needs beside a limit, or `undefined` if it writes bulk data. */
+/**
+ * Returns the bytes that a coordination command needs, and whether they fit into its feature's own
+ * room. Returns `undefined` if the command writes bulk data.
+ */
 export const needOf = (state: State, { changes, isLease }: Growth, bytesMax: number): Need | undefined => {
   const ownBytes = Math.max(ownBytesMin, ownShare * bytesMax)
   if (isLease === true) return { bytes: grantBytes, hasOwnRoom: (state.grants.size + 1) * grantBytes <= ownBytes }

@@ -10,7 +10,10 @@ const compactionMsMax = 1000
 
 export class StoreOnDisk implements DiskUser {
   readonly #store: Pick<LocalStore, "state">
-  /** Only the leader shortens the history, because all servers have the same. */
+  /**
+   * Set while this server leads. Only the leader proposes compactions, so that all servers keep the
+   * same history.
+   */
   #leader: Leader | undefined
 
   constructor(store: Pick<LocalStore, "state">) {

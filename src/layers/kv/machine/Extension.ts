@@ -1,6 +1,6 @@
 /**
- * Commands that the store executes without knowing them. Queues are its one extension. Their
- * commands and subscriptions begin with `extensionKind`, and need feature level 3.
+ * The interface by which a feature adds its own commands to the store. Queues are the only
+ * extension. Their commands and subscriptions begin with `extensionKind`, and need feature level 3.
  */
 import type * as Effect from "effect/Effect"
 import type * as Stream from "effect/Stream"

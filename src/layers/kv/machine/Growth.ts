@@ -14,7 +14,10 @@ export interface Change {
   readonly key: ByteKey
   readonly before: number
   readonly after: number
-  /** For the result of a child: the number of results that its parent lacks, with this one. */
+  /**
+   * Set if the key is the result of a child job in a flow. `missing` is the number of results that
+   * the parent job still lacks, including this one.
+   */
   readonly flow?: { readonly missing: number; readonly isOldest: boolean }
 }
 
@@ -37,7 +40,10 @@ export const most = (changes: Changes, bytesOf: (change: Change) => number): num
   return Math.max(0, changes.reduce((sum, one) => sum + ofOne(one), 0))
 }
 
-/** Counts the room of a key as free only at its first change, in whichever branch that is. */
+/**
+ * Returns the size changes of the operations. A key's present size counts as freed only at the
+ * key's first change, in whichever branch that is.
+ */
 const changesOf = (
   state: State,
   extension: ExtensionGrowth,
@@ -85,7 +91,10 @@ export interface Growth {
   readonly isWork?: boolean
   /** The name of the limited token, if the command grants it a lease. */
   readonly leaseOwner?: string | undefined
-  /** The name of the limited token, if the command adds a mark to a lease. */
+  /**
+   * The name of the limited token, if the command adds a mark to a lease. A mark is a key that
+   * forbids a late request for a lock.
+   */
   readonly markOwner?: string | undefined
 }
 

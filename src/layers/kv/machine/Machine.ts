@@ -116,7 +116,8 @@ function* applyNew(
       results.push(Reply.unreadable)
       continue
     }
-    // Only leaders begin timelines, and `isBeginning` doesn't look into a scope.
+    // Deny `BeginTimeline` from a limited token. Only leaders may begin timelines, and the check
+    // `isBeginning` does not see a command that is wrapped in a scope.
     if (scope !== undefined && (command._tag === "BeginTimeline" || scope.isDenied(store.state, command))) {
       results.push(Reply.denied)
       continue
@@ -210,7 +211,10 @@ const answerNew = (
   return Steps.begin(reply(query), read?.detach)
 }
 
-/** Answers a query of Titan 0.1.0, and a list in slices. */
+/**
+ * Answers a query of Titan 0.1.0's protocol. A long list yields from time to time, so that it does
+ * not block the server.
+ */
 const answerOld = (
   store: LocalStore,
   bytes: Uint8Array,

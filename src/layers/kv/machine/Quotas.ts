@@ -18,7 +18,10 @@ import type { State } from "../store/State.ts"
 import { type Changes, estimate, type ExtensionGrowth, flatten, growthOf, most } from "./Growth.ts"
 import * as Reserves from "./Reserves.ts"
 
-/** The most leases and marks of a limited token. They belong to no part, but fill the store. */
+/**
+ * The most leases and marks that one limited token may have. A mark is a key that forbids a late
+ * request for a lock. Neither counts toward a quota, but both fill the store.
+ */
 export const leasesMax = 50_000
 
 const tooManyLeases = (): DiskFull => new DiskFull({ isStoreFull: true, quota: leasesQuota })
@@ -56,7 +59,10 @@ const toLimited = ({ bytesMax, part }: Quota): Limited => {
 
 const usedBy = (state: State, account: Account): number => state.partSizes?.of(account) ?? 0
 
-/** Returns true if a command fits into a quota, beside the reserved bytes if `isCautious`. */
+/**
+ * Returns true if a command fits into a quota. With `isCautious`, the bytes that are reserved for
+ * commands in flight count as used.
+ */
 const fits = (state: State, { all, workers }: Limited, changes: Changes, isCautious: boolean): boolean => {
   const roomOf = (account: Account): Reserves.Room => ({
     used: usedBy(state, account) + (isCautious ? account.reserved : 0),
@@ -77,7 +83,10 @@ const add = (counts: Map<string, number>, name: string, more: number): void => {
 export class Quotas {
   readonly #all: ReadonlyArray<Limited>
   readonly #extension: ExtensionGrowth
-  /** The keys whose room waiting commands give to other keys, with the number of these commands. */
+  /**
+   * The keys that commands in flight shrink or delete to make room for other keys, each with the
+   * number of such commands. No other command may count on that room.
+   */
   readonly #spent = new Map<ByteKey, number>()
   /** The number of leases that waiting commands grant, by the name of the token. */
   readonly #granting = new Map<string, number>()
@@ -99,7 +108,8 @@ export class Quotas {
     const touched = this.#all.filter(({ all }) => each.some(({ after, key }) => after > 0 && all.has(key)))
     if (touched.length === 0) return undefined
     const full = touched.find((quota) => !fits(state, quota, changes, false))
-    // A worker would keep this result for ever. With this error, it lets the job fail.
+    // This job result could never fit, even into an empty quota. After `DiskFull`, the worker would
+    // keep it forever. After `TooLarge`, it lets the job fail.
     if (full !== undefined && isWork === true && !fitsAlone(full, changes)) {
       return new TooLarge({ sizeBytes: command.length, limitBytes: full.all.bytesMax })
     }
@@ -143,7 +153,10 @@ export class Quotas {
     return () => count(-1)
   }
 
-  /** A nearly full part counts as full from a refusal until it has become smaller. */
+  /**
+   * Returns the usage of each quota. If a command was refused while a part was nearly full, the
+   * limit is reported as reached until the part has become smaller.
+   */
   limits(state: State): ReadonlyArray<Limit> {
     return this.#all.map((quota) => {
       const used = usedBy(state, quota.all)

@@ -1,9 +1,9 @@
 /**
  * Gives the last entries of a recovered log other numbers in the store (`StateMachine.renumber`).
  *
- * Clients of the lost servers may hold the old numbers. As revisions and fencing tokens, they now
- * match no key, and as ids of leases, they name no lease. The order of all revisions stays the
- * same, because locks depend on it.
+ * Clients of the lost servers may hold the old numbers. After the renumbering, an old revision or
+ * fencing token matches no key, and an old lease id names no lease. The order of all revisions
+ * stays the same, because locks depend on it.
  *
  * History can't be kept: a read at an old revision would need the changes after it, and the lost
  * servers may have had others.
@@ -15,8 +15,8 @@ import type { State } from "../store/State.ts"
 import * as StoredValue from "../store/StoredValue.ts"
 
 /**
- * Renumbers the leases, and returns the new ids of those that have one. A client may have chosen
- * the id of a lease. It also gets another one if it can be the index of an entry.
+ * Renumbers the leases, and returns the new ids of those that have one. An id that a client has
+ * chosen is replaced too, if it could be the index of a renumbered entry.
  */
 function* renumberLeases({ grants, pace }: State, renumbering: Renumbering): Steps<ReadonlyMap<number, number>> {
   const ids = new Map<number, number>()

@@ -55,7 +55,8 @@ const grant = (
 ): StoreResult => {
   if (ttlMs < 1 || ttlMs > ttlMsMax) return invalid(`ttlMs must be a whole number from 1 to ${ttlMsMax}`)
   if (lease !== undefined && grants.get(lease) !== undefined) return { _tag: "LeaseExists", lease }
-  // The holder of an ended lease would take this one for its own, and attach its keys to it.
+  // A limited token may not choose an id that the server could have assigned recently. The holder
+  // of that ended lease would mistake the new one for its own, and attach its keys to it.
   if (owner !== undefined && lease !== undefined && lease < index && Timeline.isRecent(lease, index)) {
     return invalid("another token may have had this lease id; let the server choose one")
   }
@@ -216,8 +217,8 @@ function* compactedDeletions(state: State, { keys, revision }: Query<"CompactedD
 }
 
 /**
- * Renews leases, but not those of an earlier timeline. Their holders may have released them after
- * the backup. Leases outside of `scope` count as ended.
+ * Renews leases, but not those of an earlier timeline. Such a lease comes from a backup, and its
+ * holder may have released it after the backup was taken. Leases outside of `scope` count as ended.
  */
 const keepAlive = (
   { grants, timeline }: State,
@@ -227,7 +228,8 @@ const keepAlive = (
   scope: Scope | undefined
 ): StoreAnswer => {
   const clusterId = clock?.clusterId()
-  // The timeline of a restored cluster begins in a moment, and decides which leases it has.
+  // A restored cluster is about to begin its own timeline, which decides which leases can be
+  // renewed. Until then, answer `NotLeading`, so that the client asks again.
   const isOver = timeline !== undefined && clusterId !== undefined && timeline.clusterId !== clusterId
   if (clock === undefined || isOver) return { _tag: "NotLeading" }
   const isPresent = (lease: number): boolean =>

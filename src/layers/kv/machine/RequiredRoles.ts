@@ -4,11 +4,13 @@ import { codecs, decoded, extensionKind, isNew } from "../v2/Messages.ts"
 import { isScoped } from "../v2/Scoped.ts"
 
 /**
- * The renewal of leases is a query, because it writes nothing to the log. But it keeps keys and
- * locks alive. The subscription of a worker ends an earlier one with the same name.
+ * Returns the role that a request needs, if it is higher than usual for its kind. Renewing a lease
+ * is a query, but needs `write` because it keeps keys and locks alive. A worker's subscription
+ * needs `write` because it ends an earlier one with the same name.
  */
 export const roleFor: NonNullable<StateMachine["Service"]["roleFor"]> = (kind, request) => {
-  // Only servers wrap requests, after they have asked for the role.
+  // A server wraps a request in a scope only after this check. So a request that is already wrapped
+  // comes from a client, and needs the highest role.
   if (isScoped(request)) return "admin"
   if (kind === "subscription" && request[0] === extensionKind) return "write"
   if (kind !== "query" || !isNew(request)) return undefined

@@ -1,6 +1,6 @@
 /**
- * The room beyond a limit, of the store or of a quota, for the commands that lead out of a full
- * queue. New jobs get none of it.
+ * Lets some commands exceed the limit of the store or of a quota, so that workers can still finish
+ * jobs and empty a full queue. Commands that add new jobs get none of this reserve.
  */
 import { allQueues } from "../ReservedPrefixes.ts"
 import type { ByteKey } from "../store/ChangeLog.ts"
@@ -15,8 +15,9 @@ const delayed = inQueue("delayed/")
 const waiting = inQueue("waiting/|groups/waiting/")
 
 /**
- * Returns the share of a limit that a change may use beyond it. The shares grow with what a change
- * does for the end of jobs, so that the first results of many flows don't keep all from finishing.
+ * Returns the share of a limit that a change may use beyond it. The closer a change brings a job to
+ * its end, the larger its share. Otherwise the first results of many flows could use up the
+ * reserve, and no flow could finish.
  */
 const shareOf = ({ after, flow, key }: Change, { max, used }: Room): number => {
   if (!key.startsWith(allQueues) && flow === undefined) return 0
@@ -28,7 +29,10 @@ const shareOf = ({ after, flow, key }: Change, { max, used }: Room): number => {
 
 const promotionBytesMax = 256
 
-/** Returns true if the changes only let delayed jobs wait, whose keys get a little longer. */
+/**
+ * Returns true if the changes only move delayed jobs to the waiting ones, which makes their keys a
+ * little longer.
+ */
 const isPromotion = (each: ReadonlyArray<Change>, growth: number): boolean =>
   each.every((change) => growthOf(change) <= 0 || waiting.test(change.key))
   && growth <= promotionBytesMax * each.filter((change) => growthOf(change) < 0 && delayed.test(change.key)).length
@@ -41,7 +45,10 @@ export interface Room {
   readonly max: number
 }
 
-/** Returns true if the changes of the keys that a limit `has` fit into it, or into its reserves. */
+/**
+ * Returns true if the changes fit into a limit or its reserves. `has` selects the keys that the
+ * limit covers.
+ */
 export const fits = (changes: Changes, has: (key: ByteKey) => boolean, all: Room, workers: Room): boolean => {
   const growth = most(changes, (change) => has(change.key) ? growthOf(change) : 0)
   if (growth === 0 || all.used + growth <= all.max) return true

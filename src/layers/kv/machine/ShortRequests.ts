@@ -12,12 +12,12 @@ import { write } from "../store/Transactions.ts"
 import type { Answer } from "../v1/Protocol.ts"
 import { toAnswer } from "./TextRequests.ts"
 
-/** The first byte of both, and the beginning of their keys. */
+/** The first byte of a compact put or get. The next two constants say where their keys begin. */
 const short = 1
 const putKeyAt = 3
 const getKeyAt = 1
 
-/** Other keys may not be UTF-8. */
+/** Only ASCII keys take the fast path, because any other key may be invalid UTF-8. */
 const isAscii = (bytes: Uint8Array, from: number, to: number): boolean => {
   for (let i = from; i < to; i++) if ((bytes[i] ?? 0) > 0x7f) return false
   return true
@@ -25,7 +25,7 @@ const isAscii = (bytes: Uint8Array, from: number, to: number): boolean => {
 
 const keyEndOf = (put: Uint8Array): number => putKeyAt + readU16(put, 1)
 
-/** Returns true for such a put with a valid key and value. */
+/** Returns true for a compact put with a valid key and value. */
 export const isPut = (command: Uint8Array): boolean => {
   if (command[0] !== short || command.length < putKeyAt) return false
   const end = keyEndOf(command)
@@ -42,7 +42,7 @@ export const applyPut = (state: State, command: Uint8Array, index: LogIndex): vo
   write(state, key, keys.get(key), command.subarray(end), index)
 }
 
-/** Returns `undefined` if the query is not such a get. */
+/** Returns `undefined` if the query is not a compact get with an ASCII key. */
 export const answerGet = (state: State, query: Uint8Array): Answer | undefined => {
   if (query[0] !== short || !isAscii(query, getKeyAt, query.length)) return undefined
   const key = state.keys.findBytes(query, getKeyAt, query.length)

@@ -42,13 +42,16 @@ export class Usage {
     return true
   }
 
-  /** A full disk treats a command as a store would that has just reached its limit. */
+  /**
+   * Classifies a command for a full disk, by the rules of a store that has just reached its limit:
+   * the command needs no room, may use the reserves, or is ordinary growth.
+   */
   demandOf(command: Uint8Array, grows: (command: Uint8Array) => boolean): Demand {
     if (!grows(command)) return "None"
     return this.#fitsReserves(command, this.#store.state.bytes) ? "Reserve" : "Growth"
   }
 
-  /** The same for a full heap, in which all states may take `bytesMax`. */
+  /** Like `demandOf`, but for a full heap, in which all states may take `bytesMax`. */
   demandInHeap(command: Uint8Array, grows: (command: Uint8Array) => boolean, bytesMax: number): Demand {
     const need = this.#coordination(command, bytesMax)
     if (need !== undefined) {
@@ -89,8 +92,9 @@ export class Usage {
   }
 
   /**
-   * The store counts as full from the first refusal until it has become smaller. Before, history
-   * that gives way to keys counts as free.
+   * Returns the usage of the store's limits. After a command was refused, the limit is reported as
+   * reached until the store has become smaller. At other times, history that would be compacted to
+   * make room for keys is not counted as used.
    */
   readonly limits = (): ReadonlyArray<Limit> => {
     const { historyBytesMax, state: { bytes, history } } = this.#store

@@ -52,6 +52,9 @@ export const deletion = {
   previous: { type: "flag", parameter: "previous", text: "Return the deleted keys" }
 } as const satisfies Table
 
-/** Servers compute this text from the log, so it must not change. */
+/**
+ * Returns the problem if a put has both `lease` and `keepLease`. The text must not change, because
+ * it is part of the result that every server computes from the log.
+ */
 export const putConflict = (given: { readonly lease?: unknown; readonly keepLease?: unknown }): string | undefined =>
   given.lease !== undefined && given.keepLease === true ? "give either lease or keepLease, not both" : undefined

@@ -57,7 +57,10 @@ const describe = ({ from, to }: Range): string => {
 
 const ofText = (key: string): Range => ({ from: ByteKeys.ofText(key), to: `${ByteKeys.ofText(key)}\0` })
 
-/** A lock's key that forbids a late request. It belongs to the lease in its name. */
+/**
+ * Matches a *mark*: a key that forbids a late request for a lock. It belongs to the lease in its
+ * name.
+ */
 const abandoned = new RegExp(`^${allMarks}([1-9]\\d{0,15})-[0-9a-z]{1,12}-\\d{1,16}$`)
 
 const leaseOfKey = (key: ByteKey): number | undefined => {
@@ -70,7 +73,7 @@ class Check {
   readonly #rights: Rights.Caller["rights"]
   readonly #needed: Role
   refusal: Forbidden | undefined
-  /** True if the store must know the caller. */
+  /** True if the request must be wrapped in a scope, because the store has to check the rest. */
   isScoped = false
   readonly leases = new Set<number>()
   /** A command may put only one mark, because quotas count it like one more lease. */
@@ -87,7 +90,8 @@ class Check {
 
   range(needed: KeyRole, range: Range): void {
     if (keysWith(this.#rights, needed).covers(range)) return
-    // A transaction that lacks both roles names the higher one, so that one more right is enough.
+    // If the token may neither read nor write, the refusal names `write`, because that one right is
+    // enough for both.
     if (this.refusal?.needed === "read" && needed === "write") this.refusal = undefined
     this.refusal ??= new Forbidden({ needed, part: describe(range) })
   }

@@ -4,7 +4,9 @@ import { escape, prefixOf, unescape } from "../ReservedPrefixes.ts"
 import * as ByteKeys from "../store/ByteKeys.ts"
 import type { ByteKey } from "../store/ChangeLog.ts"
 
-/** The prefixes below which each thing has its keys, behind its name. */
+/**
+ * For each kind of named object: the prefixes of its keys. The object's name follows the prefix.
+ */
 const places: Readonly<Record<NamedKind, ReadonlyArray<string>>> = {
   queue: [prefixOf("queues"), prefixOf("flows")],
   lock: [prefixOf("locks"), prefixOf("runs")],
@@ -43,7 +45,10 @@ const withTurns = (prefix: string): ReadonlyArray<string> =>
 export const prefixesOf = (part: Part): ReadonlyArray<ByteKey> =>
   ownPrefixes(part).flatMap(withTurns).map(ByteKeys.ofText)
 
-/** Leaves out the records of flows, because the leader changes the jobs that they name. */
+/**
+ * Returns the prefixes that a token for a part may write. A token for a queue may not write the
+ * records of flows, because the leader changes the jobs that those records name.
+ */
 export const writablePrefixesOf = (part: Part): ReadonlyArray<ByteKey> =>
   prefixesOf(part).filter((prefix) => part.kind !== "queue" || !prefix.startsWith(prefixOf("flows")))
 

@@ -28,7 +28,10 @@ export class Grants {
   readonly #grants = makeTree<number, GrantWithKeys>()
   /** The leases that were granted or ended since the last call of `takeChanged`. */
   #changed = new Set<number>()
-  /** The number of leases and marks of each owner. */
+  /**
+   * The number of leases and marks of each limited token. A mark is a key that forbids a late
+   * request for a lock.
+   */
   readonly #owned = new Map<string, number>()
 
   get size(): number {

@@ -35,7 +35,10 @@ class Chunk {
 const stringBytes = 20
 const valueObjectBytes = 48
 
-/** The four columns, and the string of the key. The value after the change belongs to the store. */
+/**
+ * Returns the memory of one change: its four columns, its key and the previous value. The value
+ * after the change is counted with the store's keys.
+ */
 const changeBytes = (key: ByteKey, previous: StoredValue | undefined): number =>
   32 + stringBytes + key.length + (previous === undefined ? 0 : valueObjectBytes + previous.length)
 
@@ -198,7 +201,10 @@ export class History implements View {
     this.append(revision, key, previous, isDeleted ? undefined : unknown)
   }
 
-  /** Finds the values after the changes: the next change of a key has it, or else `keys`. */
+  /**
+   * Fills in the value after each restored change. It is the previous value of the key's next
+   * change, or the present value in `keys` if there is no next change.
+   */
   *link(keys: KeyTable, pace: Pace): Steps<void> {
     // The values after the present position, by slot. That takes one search for each change.
     const values: Array<StoredValue | undefined> = []

@@ -1,4 +1,7 @@
-/** The index that one server derives from the keys of queues. Commands depend only on `find`. */
+/**
+ * The index that one server derives from the keys of queues. Only `find` affects the results of
+ * commands.
+ */
 import { allQueues } from "../ReservedPrefixes.ts"
 import type { ByteKey } from "./ChangeLog.ts"
 
@@ -23,7 +26,10 @@ export interface News {
   readonly changed: Array<ByteKey>
   /** The keys of running jobs that their workers have not ended themselves. */
   readonly lost: Array<ByteKey>
-  /** The number of suspects that have stopped keeping others away. */
+  /**
+   * The number of deleted marks of suspects: running jobs that were in a crash. Each such mark has
+   * kept other jobs away.
+   */
   unmarked: number
 }
 
@@ -103,7 +109,10 @@ export class JobIndex {
     else this.#places[place] = bucket?.length === 1 ? undefined : bucket?.toSpliced(bucket.indexOf(key), 1)
   }
 
-  /** A log goes with its job or its record. Queues without logs need no check. */
+  /**
+   * Counts the job logs of each queue. When a job or its record is deleted, reports its log as
+   * changed, because the log must be deleted with it. Queues without logs need no check.
+   */
   #noteForLogs(key: ByteKey, at: number, change: number): void {
     const root = key.slice(0, at)
     const logs = (this.#logs.get(root) ?? 0) + (key.startsWith("logs/", at) ? change : 0)

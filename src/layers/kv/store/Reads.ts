@@ -23,7 +23,7 @@ export interface Readable extends Pick<State, "revision" | "compactedRevision" |
   readonly visible?: { readonly has: (key: ByteKey) => boolean }
 }
 
-/** Returns the state as it is now. The copy costs nothing at first (`KeyTable.ts`). */
+/** Returns the state as it is now. The copy is made lazily, on later writes (`KeyTable.ts`). */
 export const copyReadable = ({ compactedRevision, history, keys, revision, timeline }: State): Readable => ({
   revision,
   compactedRevision,
@@ -50,7 +50,10 @@ export const contains = ({ from, to }: Range, key: ByteKey): boolean => key >= f
 
 export type Found = readonly [key: ByteKey, stored: StoredValue.StoredValue]
 
-/** The keys of a range in order. `undefined` between them ends a slice of work. */
+/**
+ * The keys of a range in order. An `undefined` between them tells the reader to yield, so that
+ * other work can run.
+ */
 export type Items = Iterable<Found | undefined>
 
 /** Returns the keys of a range, and perhaps later ones. A single key needs no walk of the tree. */

@@ -13,7 +13,7 @@ import { State } from "./State.ts"
 import { inTextOrder } from "./TextOrder.ts"
 
 /**
- * Returns a copy of the state, which is written later. The copy costs nothing at first
+ * Returns a copy of the state, which is written later. The copy is made lazily, on later writes
  * (`KeyTable.ts`).
  */
 export const capture = (state: State): Stream.Stream<Uint8Array> => {

@@ -20,7 +20,10 @@ export interface Summary {
   readonly machines?: ReadonlyArray<string>
 }
 
-/** This problem is the same for all versions of the program. */
+/**
+ * The problem with a snapshot whose entries from an archive have not been replayed. Another version
+ * of the program would not help.
+ */
 export const notReplayed =
   "it is no backup yet, because it has entries from an archive that only its own server can replay. "
   + "Start that server once, or restore from the archive"

@@ -10,7 +10,10 @@ import { type Failure, invalid } from "./Results.ts"
  */
 export const commandKeysMax = 100_000
 
-/** A query that covers more keys goes on beside the commands. Reading so many takes a few ms. */
+/**
+ * A query that covers more keys reads a copy of the state, so that commands can be applied
+ * meanwhile. Reading this many keys takes a few milliseconds.
+ */
 export const shortQueryKeysMax = 10_000
 
 /** A query that covers more keys also waits for others that do (`LongQueries.ts`). */

@@ -1,6 +1,7 @@
 /**
  * Gives the text of a failure a fixed size. Sessions keep results in the replicated state and evict
- * by size, so from feature level 2 on, servers may word a failure differently.
+ * them by size, so the size must be the same on all servers. With a fixed size, from feature level
+ * 2 on, different versions may word a failure differently.
  */
 
 /** The size of the text in UTF-8. */

@@ -12,7 +12,8 @@
  * them. So no reader delays another one, and a reader that falls behind the compaction gets
  * `Compacted`.
  *
- * The scans work in slices, in a fiber that lives only while there is something to do.
+ * The scans work in *slices* of a millisecond or two, and yield between them. Their fiber lives
+ * only while there is something to do.
  */
 import * as Cause from "effect/Cause"
 import * as Channel from "effect/Channel"

@@ -66,7 +66,8 @@ export class WatchMessages {
   /** Returns the changes from `first` on, or `undefined` if the watcher has to wait. */
   #next(watcher: Watcher, first: number, searchedTo: number, { bytesMax, isShared }: Size): Block | undefined {
     const { found } = watcher
-    // The last one of neighbours is encoded alone: its flag depends on the keys of the watch.
+    // The last change of a run is encoded alone, because its `isLast` flag depends on which keys
+    // this watch covers.
     const last = found.firstEnd - 1
     if (first < last) return this.#blocks.several(first, last, watcher, bytesMax, isShared)
     const isLast = this.#isLast(watcher, first, searchedTo)

@@ -1,9 +1,9 @@
 /**
- * Positions in the change log, in ascending order. Neighbours take no additional memory, so that a
- * watch of everything needs only two numbers.
+ * Positions in the change log, in ascending order. Consecutive positions are stored as one run, so
+ * that a watch of everything needs only two numbers.
  */
 export class WatchPositions {
-  /** Pairs: a position, and the one after the last of its neighbours. */
+  /** One pair for each run: its first position, and the position after its last. */
   #runs: Array<number> = []
   /** The index of the first pair that is left. */
   #head = 0
@@ -17,7 +17,7 @@ export class WatchPositions {
     return this.#runs[this.#head]
   }
 
-  /** The position after the neighbours of the first one. */
+  /** The position after the end of the first run. */
   get firstEnd(): number {
     return this.#runs[this.#head + 1] ?? 0
   }
@@ -33,7 +33,7 @@ export class WatchPositions {
     else this.#runs.push(position, position + 1)
   }
 
-  /** Removes the first position and its next neighbours. */
+  /** Removes the first `count` positions, which must belong to the first run. */
   shift(count = 1): void {
     const next = (this.#runs[this.#head] ?? 0) + count
     if (next < this.firstEnd) {

@@ -5,7 +5,10 @@
 import type { LogIndex } from "../../../domain/Entry.ts"
 import type { ChangeLog } from "../store/ChangeLog.ts"
 
-/** Each watch gets several notifications while history moves on by its whole length. */
+/**
+ * The number of notifications that a watch gets in the time in which the whole history is replaced
+ * by new changes.
+ */
 const perHistory = 3
 
 /**

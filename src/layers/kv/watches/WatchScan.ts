@@ -1,6 +1,6 @@
 /**
- * Looks for the changes of a group of watchers, once for all of them. It works in slices, because a
- * single command may change a million keys.
+ * Looks for the changes of a group of watchers, once for all of them. It does a limited amount of
+ * work at a time, because a single command may change a million keys.
  */
 import type { LogIndex } from "../../../domain/Entry.ts"
 import { lostIndicesMax } from "../../../domain/Numbering.ts"

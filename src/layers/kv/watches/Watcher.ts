@@ -47,12 +47,12 @@ const watchOrigin = ({ clusterId, from }: WatchRequest, latest: LogIndex, place:
   return clusterId === undefined ? "unknown" : "here"
 }
 
-/** Some neighbouring changes. */
+/** Describes a run of consecutive changes that is delivered to the client. */
 export interface Delivered {
   readonly count: number
-  /** The last revision that is complete with them, or 0 if none is. */
+  /** The last revision that these changes complete, or 0 if they complete none. */
   readonly revision: LogIndex
-  /** The number of changes after that. */
+  /** The number of these changes that belong to the next revision, which is still incomplete. */
   readonly ahead: number
 }
 
@@ -80,11 +80,13 @@ export class Watcher implements Form {
   readonly found = new WatchPositions()
   /** The position from which on changes have to be looked for. -1 if some of them are compacted. */
   next = 0
-  /** The last revision that the client needs no more changes of. */
+  /** The client has all the changes that it needs up to and including this revision. */
   revision: LogIndex
   /** The number of changes that the client has already got of the revision after that. */
   #deliveredAhead = 0
-  /** The number of these that a restored history contains again. */
+  /**
+   * After a restore: how many of those changes the history will yield again, and must be skipped.
+   */
   #repeated = 0
   isProgressDue = false
   /** Watches of one group are asked for their progress together. */

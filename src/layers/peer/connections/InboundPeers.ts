@@ -139,8 +139,8 @@ const makeBudget = () => {
 
 export interface InboundPeers {
   /**
-   * Opens a conversation. Returns its token and the answer for the caller. A later conversation of
-   * the same server ends it.
+   * Handles a caller's `Hello`. Returns the answer, with the token under which the caller's
+   * messages are accepted. A later `Hello` of the same server invalidates that token.
    */
   readonly greet: (
     hello: PeerRpc.Greeting,
@@ -151,12 +151,13 @@ export interface InboundPeers {
   /** Logs a caller that was turned away before it said which server it is. */
   readonly logRejected: (address: string, problem: string) => Effect.Effect<void>
   /**
-   * Delivers a frame of messages in a conversation. Returns `undefined` if that is done already.
+   * Delivers a frame of messages from the caller with this token. Returns `undefined` if they were
+   * delivered at once, and otherwise the effect that finishes the work.
    */
   readonly receive: (token: string, messages: Uint8Array) => Effect.Effect<void, PeerRpc.Refused> | undefined
 }
 
-/** Logs a caller's problem, but only when it is news. */
+/** Returns a function that logs a caller's problem, and suppresses repetitions. */
 const warning = (inbox: PeerInbox["Service"]) => {
   const isNews = LogGate.makeLogGate()
   const strangers = makeBudget()

@@ -35,7 +35,7 @@ export class KeepAlive {
     return this.#asked.length > 0
   }
 
-  /** The time of the oldest question without an answer. */
+  /** The time at which the oldest unanswered ping or batch was sent. */
   get askedMs(): number | undefined {
     return this.#asked[0]?.atMs
   }
@@ -59,7 +59,7 @@ export class KeepAlive {
     return heard
   }
 
-  /** Settles the oldest question. Returns false if there was none. */
+  /** Marks the oldest pending ping or batch as answered. Returns false if there was none. */
   heard(nowMs: number): boolean {
     this.#heardMs = nowMs
     const oldest = this.#asked.shift()

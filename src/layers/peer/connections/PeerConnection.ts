@@ -52,7 +52,10 @@ export interface ConnectOptions {
   /** Interval at which the peer acknowledges messages while they flow. */
   readonly answerIntervalMs: number
   readonly connectTimeoutMs: number
-  /** Called at least every few seconds, unless the peer is of a version that tells no time. */
+  /**
+   * Called at least every few seconds, unless the peer runs a version that doesn't report its
+   * clock.
+   */
   readonly onClock?: (reading: ClockReading) => void
   /** If present, peers are called only over TLS. */
   readonly tls?: Tls.PeerTls | undefined

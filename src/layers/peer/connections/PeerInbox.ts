@@ -63,7 +63,7 @@ export class PeerInbox extends Context.Service<PeerInbox, {
   readonly clusterId: string
   /** True if callers must show a certificate that names them (`Tls.ts`). */
   readonly isCertified: boolean
-  /** Returns this server's own standing. */
+  /** Returns whether this server is new, waits to be added, or is a member. */
   readonly standing?: () => MemberState
   /** Returns true if `id` is neither a member nor a server that this process was started with. */
   readonly isStranger: (id: NodeId) => boolean
@@ -71,16 +71,16 @@ export class PeerInbox extends Context.Service<PeerInbox, {
   /** Returns the members, or the list of a new server, as `ID=URL`. */
   readonly servers?: () => ReadonlyArray<string>
   /**
-   * Handles a call from a server of this cluster. Returns once messages of the caller count.
-   * `diskId` comes from its `Hello`.
+   * Handles a call from a server of this cluster. Returns once the caller's messages may be
+   * accepted. `diskId` comes from its `Hello`.
    */
   readonly greet: (hello: Greeting, diskId: DiskId) => Effect.Effect<Welcome, Refused>
   /** Refuses a caller that has the id of this server and has called another one. */
   readonly refuseOwnId?: (hello: Greeting) => Refused
   /**
-   * Returns what must run before messages of `from` on that disk count. That is `undefined`, unless
-   * `from` became a member after it called, was met with another disk since, or supports only a
-   * feature level that has become too low. `level` comes from its `Hello`.
+   * Returns the check that must succeed before messages of `from` with that disk are accepted.
+   * There is none, unless `from` became a member after it called, was met with another disk since,
+   * or supports only a feature level that has become too low. `level` comes from its `Hello`.
    */
   readonly beforeHearing: (
     from: NodeId,
@@ -102,10 +102,10 @@ export class PeerInbox extends Context.Service<PeerInbox, {
   readonly deliver: (event: Inbound) => void
   /**
    * Never succeeds. Fails if a server knows another disk under this server's name, and this
-   * server's disk was new when the process began. The process must then stop. In a later life of
-   * the disk this is only a warning, which is repeated every minute. Also fails if this server is a
-   * copy of one that runs, has forgotten entries, or is new and listens at the address of another
-   * server of its list.
+   * server's disk was new when the process began. The process must then stop. If the disk has taken
+   * part in the cluster before, this is only a warning, which is repeated every minute. Also fails
+   * if this server is a copy of one that runs, has forgotten entries, or is new and listens at the
+   * address of another server of its list.
    */
   readonly diskRefused: Effect.Effect<never, DiskRefused>
   /**

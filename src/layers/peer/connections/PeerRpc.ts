@@ -80,7 +80,10 @@ export class Refused extends Schema.TaggedError<Refused>()("Refused", {
 
 const Disks = Schema.Array(Schema.Tuple([Schema.String, Schema.String]))
 
-/** For each id, the sender's too, the log index since which it has its disk (`DiskReports.ts`). */
+/**
+ * For each id, the sender's too, the log index from which the server with that id has had its
+ * present disk (`DiskReports.ts`).
+ */
 const Since = Schema.Array(Schema.Tuple([Schema.String, Schema.Int]))
 
 /** The answer to an accepted caller. */
@@ -90,7 +93,7 @@ export const Welcome = Schema.Struct({
   disks: Schema.optionalKey(Disks),
   since: Schema.optionalKey(Since),
   /**
-   * Present if the called server's log shows that the caller is no member: its commit index
+   * The called server's commit index, if its log shows that the caller is not a member
    * (`Removal.ts`).
    */
   absentAt: Schema.optionalKey(Schema.Int),

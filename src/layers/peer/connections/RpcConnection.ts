@@ -25,7 +25,7 @@ import * as PeerRpc from "./PeerRpc.ts"
 const makeAgent = (options: ConnectOptions): Agent =>
   options.tls === undefined ? new Agent(agentOptions(options)) : new TlsAgent(agentOptions(options))
 
-/** The clock of the peer is read once in so many of its `answerIntervalMs`. */
+/** The interval between readings of the peer's clock, in multiples of `answerIntervalMs`. */
 const answersPerReading = 10
 
 /** Reads the peer's clock again and again, until a call fails. */

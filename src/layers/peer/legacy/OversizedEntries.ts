@@ -17,8 +17,9 @@ const wholeBytesMax = WebSocketRoute.frameBytesMax - 1024
 /**
  * Returns the frames that carry `message`, or none if the peer can't receive it.
  *
- * The node's own heartbeats wait behind these frames, possibly for many election timeouts. So the
- * message without its entries precedes each fragment, and leader and follower hear each other.
+ * The node's own heartbeats wait behind these frames, possibly for many election timeouts. So a
+ * copy of the message without its entries is sent before each fragment. It works as a heartbeat,
+ * and keeps the follower from starting an election.
  */
 export const framesOf = (message: AppendEntries, peer: Welcome): Array<ReadonlyArray<Uint8Array>> => {
   if (peer.joinsFragments !== true) {

@@ -39,7 +39,7 @@ export class Admission {
 
   /**
    * Takes the configuration that this process begins with, and decides whether the others must be
-   * asked. With an empty log they are asked in later lives of the disk too.
+   * asked. A server with an empty log asks them even if its disk was admitted before.
    */
   begin(configuration: Configuration.Configuration, isEmpty = false): void {
     this.#configuration = configuration

@@ -90,7 +90,7 @@ export class ClusterChoice {
     }
   }
 
-  /** Records an answer. Returns true if it speaks for taking part. */
+  /** Records an answer. Returns true if the answer allows this server to take part. */
   record(peer: NodeId, report: Report): boolean {
     const answer = this.#judge(peer, report)
     this.#answers.set(peer, answer)

@@ -111,8 +111,8 @@ export class ClusterDiscovery {
   }
 
   /**
-   * Returns true if no answer speaks against taking part. If a member has to add this server, tells
-   * the node so, once.
+   * Returns true if the answers so far allow this server to take part. If a member has to add this
+   * server, tells the node so, once.
    */
   decide(): boolean {
     const verdict = this.#choice?.verdict ?? "Begins"
@@ -125,7 +125,7 @@ export class ClusterDiscovery {
 
   /**
    * Begins the cluster, or takes part in an existing one with exactly the listed voters. Returns
-   * `undefined` if an answer speaks against it.
+   * `undefined` if the answers so far don't allow that.
    */
   begin(): Effect.Effect<void> | undefined {
     const choice = this.#choice
@@ -151,7 +151,8 @@ export class ClusterDiscovery {
   }
 
   /**
-   * Returns whether messages to and from `peer` count, or `undefined` if this server is not new.
+   * Returns whether messages to and from `peer` are allowed, or `undefined` if this server is not
+   * new.
    */
   mayTalkTo(peer: NodeId): boolean | undefined {
     return this.#choice?.isCountedBy(peer)

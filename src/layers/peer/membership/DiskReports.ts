@@ -1,9 +1,9 @@
 /**
- * Decides whose knowledge counts when two servers know different disks under one id.
+ * Decides which server is right when two servers remember different disks for the same server id.
  *
  * An id may be removed, and added again with another disk. A server that was down meanwhile still
- * knows the former disk. So each id has a log index, `since`: no disk that had the id before that
- * index counts any more. It rises in two ways:
+ * knows the former disk. So each id has a log index, `since`. A disk that had the id before that
+ * index is outdated. `since` rises in two ways:
  *
  * - A log shows that the id is added. `since` becomes the index of the previous configuration,
  *   which is committed and lacks the id.

@@ -7,7 +7,10 @@ import type { Contact } from "../../../services/Transport.ts"
 import { type Greeting, Refused } from "../connections/PeerRpc.ts"
 import { type Addresses, isSame } from "./Addresses.ts"
 
-/** Returns the address that the caller reports, if it is fit for a message. */
+/**
+ * Returns the address that the caller reports, if it is valid and short enough to quote in an error
+ * message.
+ */
 const reportedUrl = ({ url }: Greeting): string | undefined =>
   url === undefined || url.length > addressCharactersMax || addressProblem(url) !== undefined
     ? undefined
@@ -48,7 +51,10 @@ export const takenId = (id: NodeId, reachedAt: string): Refused =>
       "id of its own and an empty data directory; if the list of peers has no entry for it, start it with --join"
   })
 
-/** Explains a call that a process with the id `from` has made to `to`, and that `from` answers. */
+/**
+ * Returns the message for a call from `from` to `to` that was answered by a process whose id is
+ * also `from`.
+ */
 export const ownIdAt = ({ from, to }: Greeting, isSameProcess: boolean): string =>
   isSameProcess
     ? `${from} has called itself at the address of ${to}. If this server is meant to be ${to}, it has the id of another ` +

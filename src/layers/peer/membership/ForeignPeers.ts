@@ -26,12 +26,12 @@ const isMemberOfOther = ({ disks: { known } }: Known, peer: NodeId, others: Read
   !known.has(peer) && ![...others].some(([one, its]) => known.get(one) === its)
 
 /**
- * Explains why `peer` must belong to another cluster of the same id, or returns `undefined`. That
- * is so if both take part in a cluster, one of them does not count the other among its voters, and
- * their disks have never met although `peer` has met some. The logs of such clusters contradict
- * each other, so no message may pass between them: one cluster would lose its data. A peer whose
- * program reports no standing may be about to begin such a cluster, so it must have met a server
- * that this one knows.
+ * Returns an error message if `peer` must belong to another cluster with the same id, and otherwise
+ * `undefined`. That is the case if three things hold: both servers take part in a cluster, one of
+ * them does not count the other among its voters, and they have never met although `peer` has met
+ * other servers. The logs of such clusters contradict each other, so no message may pass between
+ * them: one cluster would lose its data. A peer whose program reports no standing may be about to
+ * begin such a cluster, so it must have met a server that this one knows.
  */
 export const foreignProblem = (
   known: Known,

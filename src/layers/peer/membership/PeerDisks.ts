@@ -5,8 +5,8 @@
  * A server's promises (its votes and acknowledgements) are on its disk. A server that returns with
  * another disk under the same name does not know its promises, and could help to elect a leader
  * that lacks an entry that the server once acknowledged. So each server remembers, durably and
- * before any message of a member counts, with which disk it first met the member. It talks to no
- * other disk under that name (`decisions/lost-disks.md`).
+ * before it accepts any message of a member, with which disk it first met the member. It talks to
+ * no other disk under that name (`decisions/lost-disks.md`).
  *
  * Any process can call under an id, but only one answers at its address. So while this server is
  * new itself, the disk of a new caller is tentative until it is reached there. Otherwise a second
@@ -124,7 +124,7 @@ export class PeerDisks {
     return this.#isNew() && this.#tentative.has(id)
   }
 
-  /** Returns true if messages of `id` on this disk count without further checks. */
+  /** Returns true if messages of `id` on this disk may be accepted without further checks. */
   isSettled(id: NodeId, diskId: DiskId): boolean {
     return this.known.get(id) === diskId || !this.#isMember(id)
   }

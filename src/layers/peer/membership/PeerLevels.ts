@@ -42,8 +42,8 @@ export class PeerLevels {
   }
 
   /**
-   * Returns the refusal for a member that calls and supports `level`, if there is a reason. Earlier
-   * programs know no refusal because of a level, but the one because of a version.
+   * Returns the refusal for a member that calls and supports `level`, if there is a reason. Its
+   * reason is `ProtocolVersion`, because earlier versions don't know the reason `Level`.
    */
   refusalOf(peer: NodeId, level: number | undefined): PeerRpc.Refused | undefined {
     return this.isTooLow(level)

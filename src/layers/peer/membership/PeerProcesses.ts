@@ -98,7 +98,8 @@ export class PeerProcesses {
         ? Effect.undefined
         : Effect.map(answers(reached), (isAlive) => isAlive ? reached : undefined)
     })
-    // A server that has just started must not take a copy for a move because the copy calls first.
+    // The caller reports a new address. Wait for this server's own first call to that member,
+    // because right after a start it would otherwise mistake a copy for a server that has moved.
     return hasMoved
       ? Effect.andThen(Effect.timeoutOption(Deferred.await(this.#firstCall(from)), firstCallMsMax), probe)
       : probe
@@ -116,7 +117,11 @@ export class PeerProcesses {
     return ageMs < copyReportMs ? { copy: { ...met.copy, ageMs } } : {}
   }
 
-  /** Earlier versions have no process id, so such a caller must also report another address. */
+  /**
+   * Returns true if the caller is another process than the one that this server is connected to.
+   * Earlier versions send no process id, so such a caller counts as another one only if it reports
+   * another address.
+   */
   #isOther({ from, processId, url }: Greeting, { connection: { welcome }, url: at }: Reached): boolean {
     if (processId === welcome.processId) return false
     return processId !== undefined || (url !== undefined && !isSame(url, this.#addresses.reportedBy(from) ?? at))

@@ -144,7 +144,8 @@ const onCalled = (known: Known, peer: NodeId, hasAdmitted: boolean): Effect.Effe
   })
 
 /**
- * Returns true if `peer`'s report about disks counts. The report of a removed server is outdated.
+ * Returns true if `peer`'s report about disks may be used. The report of a removed server is
+ * outdated.
  */
 const isReportTrusted = ({ addresses }: Known, peer: NodeId): boolean =>
   Configuration.isUnknown(addresses.configuration) || addresses.isMember(peer)
@@ -167,8 +168,9 @@ const ownReport = ({ addresses, disks, id, reportedDisks }: Known): Pick<PeerRpc
 }
 
 /**
- * A new server that calls itself has a wrong id or a wrong list. A member may do so with good
- * reason, if it has taken over the address of a dead one.
+ * Refuses a caller that has this server's own id. If a new server has called itself, its id or its
+ * list of peers is wrong, and it stops. A member that calls itself keeps running, because it may
+ * have taken over the address of a dead server.
  */
 const refuseOwnId = (known: Known): PeerRegistry["refuseOwnId"] => (hello) => {
   const isSameProcess = hello.processId === known.processes.own
@@ -309,8 +311,8 @@ const reconfigure = (known: Known): PeerRegistry["reconfigure"] => {
     if (discovery.standing !== undefined && Configuration.isUnknown(next)) return changes.skip(known.view())
     const { configuration: before } = addresses
     addresses.reconfigure(next)
-    // Not awaited, because the node's turns must go on while its disk is slow. Disks that are met
-    // later are written later.
+    // Not awaited, because the node must keep handling events while its disk is slow. Disks that
+    // are met later are written later.
     yield* Effect.forkIn(changes.record({ before, next, committed, stayed }, known.view()), known.scope, {
       startImmediately: true
     })

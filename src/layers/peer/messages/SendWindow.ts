@@ -4,12 +4,13 @@
  */
 export interface WindowLimits {
   /**
-   * A batch asks for an acknowledgement if the last one was requested this many milliseconds ago…
+   * A batch asks for an acknowledgement if the last one was requested at least this many
+   * milliseconds ago.
    */
   readonly answerIntervalMs: number
   /**
-   * …or if a quarter of this many batches or bytes were sent since. New batches wait while this
-   * much is unacknowledged.
+   * New batches wait while this many batches or bytes are unacknowledged. A batch also asks for an
+   * acknowledgement if a quarter of either limit was sent since the last request for one.
    */
   readonly unansweredBatchesMax: number
   readonly unansweredBytesMax: number

@@ -32,11 +32,13 @@ const offer = (
   const sizeBytes = MessageCodec.sizeBytes(message)
   let waiting: Outbox.Waiting = { message, sizeBytes }
   if (sizeBytes > messageBytesMax && message._tag === "AppendEntries") {
-    // A leader that probes sends the entries again when the first heartbeat is answered.
+    // Don't queue the same oversized entries twice. A leader that is probing the follower sends
+    // them again as soon as the first heartbeat is answered.
     if (outbox.waiting.some(({ oversized }) => oversized && OversizedEntries.areSame(oversized, message))) {
       return Effect.void
     }
-    // The log holds these bytes anyway, and they would leave no room for heartbeats.
+    // Count the message as empty. The log holds its bytes anyway, and counting them would leave no
+    // room in the outbox for heartbeats.
     waiting = { message, sizeBytes: 0, oversized: message }
   } else if (sizeBytes > messageBytesMax) {
     const reason = `${message._tag} takes up to ${sizeBytes} bytes, and ${messageBytesMax} are allowed`

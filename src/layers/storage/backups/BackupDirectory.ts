@@ -71,7 +71,10 @@ const verify = ({ path, timeMs }: Omit<Verified, "sizeBytes">): Effect.Effect<Ve
 /** The time that a server which stops waits for the directory, in milliseconds. */
 const stopMsMax = 2000
 
-/** A system call on a share that hangs can't be interrupted, so a server stops without it. */
+/**
+ * Runs `effect`, but waits only `stopMsMax` for its interruption. A system call on a network share
+ * that hangs can't be interrupted, and would keep the server from stopping.
+ */
 const abandonable = <A, E>(effect: Effect.Effect<A, E>, { directory }: Options): Effect.Effect<A, E> =>
   Effect.acquireUseRelease(
     Effect.forkDetach(effect),

@@ -232,7 +232,10 @@ const find = Effect.fnUntraced(function*(whole: Part, fileBytes: number) {
   return finder.place() ?? (yield* failed(whole.path, ofEtcd(whole.path)))
 })
 
-/** A container with a read-only root has no temporary folder, but may have `spare`. */
+/**
+ * Creates a temporary folder. Falls back to the folder `spare`, because a container with a
+ * read-only root can't write to the system's temporary folder.
+ */
 const makeTemporary = (spare: string | undefined): Promise<string> =>
   mkdtemp(Path.join(tmpdir(), "titan-backup-")).catch(({ message }: Error) => {
     if (spare !== undefined) return mkdtemp(Path.join(spare, ".titan-backup-"))
@@ -273,7 +276,8 @@ const openShared = Effect.fnUntraced(function*(path: string): Effect.fn.Return<B
   }
   const identify = (): number | undefined => statSync(path, { throwIfNoEntry: false })?.ino
   const inode = identify()
-  // Only the server itself knows who reads its pages, so it may write over them.
+  // A running server doesn't know that this process reads its pages, and may overwrite them. So a
+  // bad page only means damage if the snapshot file has not been replaced meanwhile.
   const unusable = (problem: string): StorageError =>
     identify() === inode
       ? new StorageError({ reason: "Corrupt", path, message: `${problem}. ${repair}` })

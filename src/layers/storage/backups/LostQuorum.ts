@@ -284,7 +284,10 @@ const planRecovered = Effect.fnUntraced(function*(directory: string, held: Held,
   return { alone: soleMember(held), term, movesTo } satisfies Beginning
 })
 
-/** Notes in a closed log that it must move. */
+/**
+ * Records in the header of the last segment that the log must continue at index `movesTo` when the
+ * server starts.
+ */
 const awaitMove = Effect.fnUntraced(function*(directory: string, movesTo: LogIndex) {
   const path = (yield* Segment.list(directory)).segments.at(-1)
   if (path === undefined) return yield* refused(directory, `the log in ${directory} has disappeared`)

@@ -188,8 +188,9 @@ export const deriveClusterId = (
   { levelMin = 0, restoredAtMs, urls }: Pick<Options, "levelMin" | "restoredAtMs" | "urls">
 ): string => {
   const servers = Array.from(urls, ([id, url]) => `${id}=${url}`).toSorted()
-  // With a time, `last.index` says nothing about the state. Earlier versions hash only that,
-  // and all versions must agree on the backups that all of them can restore.
+  // With a restore time, `last.index` comes from the clock and doesn't identify the state. So also
+  // hash the source's last index, but only for sources that earlier versions can't restore. Those
+  // versions hash only `last.index`, and must derive the same id from the same backup.
   const isNew = log !== undefined || needsLevel5(snapshot.level?.level, levelMin)
   const state = isNew ? [(log ?? snapshot).last.index, folder ?? ""] : []
   const what = ["restored", head.clusterId, last.term, last.index, servers, ...state]

@@ -3,9 +3,10 @@
  * so it must be above those of the clusters before it. A backup or a directory knows only its own
  * cluster, so the order comes from the time.
  *
- * Normally, the cluster begins at the index of the clock (`indexAt`). That is too close to a source
- * whose own cluster was restored or recovered in the last hours, because servers recognize lost
- * indices by a gap of `lostIndicesMax`. The new cluster then begins ahead of the clock:
+ * Normally, the cluster begins at the *clock's index*, which is computed from the present time
+ * (`indexAt`). That is too close to a source whose own cluster was restored or recovered in the
+ * last hours, because servers recognize lost indices by a gap of `lostIndicesMax`. The new cluster
+ * then begins ahead of the clock:
  *
  * ```
  *   index
@@ -22,8 +23,9 @@
  * That index rises more slowly than the clock's index, so that clusters return to the clock, and
  * restores use up no indices.
  *
- * Until then, a source from before B leads to lower indices, and nothing in it shows that. An
- * archive does (`UsedRevisions.ts`). Otherwise only the operator knows, and gets a warning.
+ * Until the clock has caught up, a source from before B leads to lower indices than such a cluster
+ * has, and the source itself doesn't reveal that. An archive does reveal it (`UsedRevisions.ts`).
+ * Without an archive only the operator can know, so the operator gets a warning.
  */
 import type { EntryId, LogIndex } from "../../../domain/Entry.ts"
 import { firstIndexAt, indicesPerMs, indicesPerTerm, lostIndicesMax, termAt } from "../../../domain/Numbering.ts"

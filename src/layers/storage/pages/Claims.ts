@@ -1,6 +1,7 @@
 /**
- * Keeps pages for a snapshot that a leader is about to send: those that the leader has asked for,
- * and those of interrupted transfers. A restart keeps only the pages that `KeptFile.ts` lists.
+ * Keeps a follower's database pages from being freed while a leader is about to send it a snapshot,
+ * so that the leader need not send them. These are the pages that the leader has asked about, and
+ * those of interrupted transfers. A restart keeps only the pages that `KeptFile.ts` lists.
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
@@ -19,7 +20,10 @@ import { pageBytes } from "./Slots.ts"
 /** So many slots are looked at between two yields. */
 const sliceSlots = 16 << 10
 
-/** A transfer still counts as running for so long after a question, an interruption or a start. */
+/**
+ * A transfer still counts as running for this long after the leader has asked about pages, after an
+ * interruption, or after the server has started.
+ */
 const pauseMsMax = 10_000
 
 const nowMs = Effect.clockWith((clock) => Effect.succeed(monotonicMs(clock)))
@@ -62,7 +66,9 @@ export class Claims {
     yield* this.#list(this.#received)
   }))
 
-  /** Leaves out the pages of failed syncs, which count as damaged. */
+  /**
+   * Adds synced slots to `KeptFile`. Leaves out the pages of failed syncs, which count as damaged.
+   */
   #list(synced: ReadonlyArray<number>): Effect.Effect<void> {
     const { slots } = this.#store
     return this.#file.add(synced.filter((slot) => !slots.damaged.has(slot)), slots)
@@ -122,7 +128,10 @@ export class Claims {
     this.#store.slots.pin(slot, this.#transfer.number)
   }
 
-  /** The pages stay if their list can't be deleted. */
+  /**
+   * Frees the pages that only transfers before number `transfer` have kept. Frees none if
+   * `KeptFile` can't be deleted, because that file must never list a free slot.
+   */
   #dropBefore(transfer: number): Effect.Effect<void> {
     const { slots } = this.#store
     const dropping = Effect.gen({ self: this }, function*() {

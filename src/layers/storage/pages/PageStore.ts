@@ -21,10 +21,15 @@ export const fileName = "pages"
 /** So many pages are handled between two system calls, which takes about a millisecond. */
 export const slicePages = 64
 
-/** Reading so many slots in vain costs less than another system call. */
+/**
+ * One read may span a gap of this many unneeded slots, which costs less than another system call.
+ */
 const gapMax = 4
 
-/** Each call waits for a turn of a busy server, but more at once would delay the log's writes. */
+/**
+ * Runs several system calls at once, because on a busy server each one waits for a turn of the
+ * event loop. More than this would delay the writes of the log.
+ */
 const together = { concurrency: 8, discard: true } as const
 
 export const pageIn = <B extends Uint8Array>(pages: B, i: number): B =>
@@ -137,7 +142,10 @@ export class PageStore {
     if (this.#unsynced.length * pageBytes >= unsyncedBytesMax) yield* this.sync(fd)
   })
 
-  /** After a failed sync the system may show pages that the disk lacks, so none is trusted. */
+  /**
+   * Syncs the written pages. If that fails, they all count as damaged, because the page cache may
+   * show bytes that the disk lacks.
+   */
   sync(fd: number): Effect.Effect<void, StorageError> {
     return this.#writing.withPermit(Effect.uninterruptible(Effect.suspend(() => {
       const written = this.#unsynced.splice(0)

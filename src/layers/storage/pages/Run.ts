@@ -1,6 +1,7 @@
 /**
- * A run is a piece of a snapshot that is stored as pages. Zeros before its first byte fill the
- * first page, because the pages of a database are at the end of their piece.
+ * A run is a piece of a snapshot that is stored as pages. If its length is no multiple of the page
+ * size, it is padded with zeros at the front. A database's pages are at the end of their piece, so
+ * they then line up with the stored pages.
  */
 import * as Effect from "effect/Effect"
 import { Buffer } from "node:buffer"
@@ -107,7 +108,8 @@ export const fill = Effect.fnUntraced(function*(run: Run, bytes: Uint8Array, fil
     { length: pagesFor(run.bytes) },
     (_, i) => i > 0 ? pageIn(whole, i - 1) : Buffer.concat([new Uint8Array(run.padding), bytes.subarray(0, leading)])
   )
-  // One more, so that the usual piece of a database is one slice.
+  // A batch has one page more than `slicePages`, so that the usual piece of a database fits into
+  // one batch.
   for (let first = 0; first < pages.length; first += slicePages + 1) {
     yield* fillSlice(run, pages.slice(first, first + slicePages + 1), filling)
   }

@@ -18,22 +18,30 @@ export const keyOf = (page: Uint8Array, crc: number = crc32(page)): Buffer => {
 }
 
 /**
- * This process has neither written nor read a page that is `Unverified` or `Listed`. The key of the
- * first is from a snapshot, and the second's from `KeptFile.ts`, which may be outdated.
+ * The states of a slot. `Unverified` and `Listed` both mean that this process has not yet written
+ * or read the page. An `Unverified` slot has its key from a snapshot. A `Listed` slot has it from
+ * `KeptFile.ts`, which may be outdated.
  */
 const states = ["Empty", "Unverified", "Listed", "Verified", "Damaged"] as const
 export type State = typeof states[number]
 
-/** The number is fixed, because enlarging a hash table of millions would block the server. */
+/**
+ * The number of buckets of the hash table. It is fixed, because enlarging a hash table of millions
+ * would block the server.
+ */
 const buckets = 1 << 20
 
-/** The slots are in groups of this many, because copying one large array would block it too. */
+/**
+ * Slots are allocated in groups of 2^`groupBits`, because growing one large array would block the
+ * server while it is copied.
+ */
 const groupBits = 14
 const groupSlots = 1 << groupBits
 
 /**
- * The numbers of a slot. `pin` is the number of the transfer for which its page stays, or 0, and
- * counts as one user. `next` continues a chain of the hash table, with a slot plus 1, or 0.
+ * The positions of the four numbers that each slot has. `pin` is the number of the snapshot
+ * transfer that keeps the page, or 0; a pin counts as one user. `next` is the next slot in the same
+ * hash bucket plus 1, or 0 at the end of the chain.
  */
 const fields = { state: 0, users: 1, pin: 2, next: 3 } as const
 type Field = typeof fields[keyof typeof fields]
@@ -49,7 +57,7 @@ export class Slots {
   readonly #groups: Array<Group> = []
   /** The beginning of each chain of the hash table. */
   #first: Uint32Array | undefined
-  /** No slot below the first of these is free, and none from the second on is in use. */
+  /** No slot below `#lowestFree` is free, and no slot from `#end` on is in use. */
   #lowestFree = 0
   #end = 0
   readonly damaged = new Set<number>()

@@ -8,7 +8,10 @@ import { pageBytes } from "./Slots.ts"
 
 type Members = Omit<PageStorage, "isDifference">
 
-/** Gaps are closed without a lack of room if they exceed this and half of the snapshot's pages. */
+/**
+ * While the disk has room, gaps are closed only if they exceed both this size and half the size of
+ * the snapshot's pages.
+ */
 const largeGapsBytes = 128 << 20
 
 /** Smaller gaps are not worth closing, even on a full disk. */
@@ -43,7 +46,10 @@ export const membersOf = (store: PageStore, latest: () => Shared | undefined): O
   }
 }
 
-/** Returns `Storage.pages` for a storage that gets its members with its recovery. */
+/**
+ * Returns `Storage.pages` for a storage whose implementation of it exists only after recovery.
+ * Until then, `members` returns `undefined`, and the functions do nothing.
+ */
 export const pagesOnceOpen = (members: () => Members | undefined): PageStorage => ({
   isDifference,
   claim: (transfer, keys) => Effect.suspend(() => members()?.claim(transfer, keys) ?? Effect.undefined),

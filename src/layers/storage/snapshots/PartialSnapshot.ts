@@ -26,7 +26,10 @@ import { type Layout, remove } from "./SnapshotRecovery.ts"
 /** The size of one write. Each one wakes a thread, which takes longer than copying 64 KiB. */
 const writeBytes = 1 << 18
 
-/** The plan only chooses the file for each byte, so no mistake in it can change a snapshot. */
+/**
+ * Decides which bytes of a snapshot go to the file `pages`, and which to its own file. A mistake
+ * here can't corrupt a snapshot, because it only changes where the bytes are stored.
+ */
 function* plan(): Plan<"Plain" | "Pages"> {
   yield* SnapshotFormat.skipHead()
   yield* findPages({ bytesMin: pageBytes, bytesMax: runBytesMax })

@@ -101,7 +101,7 @@ interface State {
    * follow in the log depend on the snapshot.
    */
   readonly whileFull?: WhileFull
-  /** Ends the log, because a write or a sync has failed in the background. */
+  /** Makes the log fail, because a write or a sync has failed in the background. */
   readonly fail?: (error: StorageError) => Effect.Effect<never, StorageError>
   /** True if the storage verifies blocks as they are read. */
   readonly isInBlocks?: boolean
@@ -177,7 +177,10 @@ const keepReceived = Effect.fnUntraced(function*(state: State, from: string, com
   return snapshot
 })
 
-/** Renames a complete file. Unless the disk has refused that, it may have either name. */
+/**
+ * Renames a complete file. After an error other than a full disk, the file may have either name, so
+ * it is not deleted and its pages are not freed.
+ */
 const rename = (state: State, name: typeof publish, file: PartialSnapshot.PartialSnapshot, complete: Complete) =>
   Effect.suspend(() => {
     file.isThere = false
@@ -187,7 +190,10 @@ const rename = (state: State, name: typeof publish, file: PartialSnapshot.Partia
     )
   })
 
-/** The log and the databases need the room more than a transfer does. */
+/**
+ * Runs `work`. If the disk is full, frees the pages that are kept for a transfer, because the log
+ * and the databases need the room more.
+ */
 const freeingIfFull = <A, R>({ claims, store }: State, work: Effect.Effect<A, StorageError, R>) =>
   Effect.tapError(
     work,
@@ -210,7 +216,10 @@ const saveBy = (state: State, name: typeof publish): Snapshots["save"] =>
     (saving) => freeingIfFull(state, saving)
   )
 
-/** Ends the log if the disk fails in work that has no caller to tell. */
+/**
+ * Runs background work, which has no caller to report an error to. If the disk fails, this makes
+ * the log fail, so that the failure is noticed.
+ */
 const inBackground = ({ fail }: State, work: Effect.Effect<void, StorageError>): Effect.Effect<void> =>
   Effect.ignore(
     Effect.tapError(work, (error) => error.reason === "Failed" ? fail?.(error) ?? Effect.void : Effect.void)

@@ -98,7 +98,8 @@ const sharedReader = Effect.fnUntraced(function*(source: SharedSnapshot.Source, 
     Effect.suspend(() => isOpen ? all.read(offset, length) : Effect.fail(failed(path, `${path} was closed`)))
   SharedPages.attachList(read, () => Difference.listOf(source))
   const end = all.sizeBytes - trailerBytes
-  // A start reads no page beyond those that it needs, because one of them may be damaged.
+  // Never read ahead beyond the present part. A starting server must read only the pages that it
+  // needs, because another one may be damaged.
   const endOfPiece = (at: number): number => Math.min(all.endOfPart(at), at + 2 * pieceBytes)
   const readPiece: Read = (at, length) =>
     Effect.flatMap(SharedPages.Substitute, (substitute) => {

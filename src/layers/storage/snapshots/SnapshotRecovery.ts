@@ -110,8 +110,9 @@ export interface Incomplete {
 }
 
 /**
- * Adds the pages of a shared file. A start that may skip them does so, because it can repair a
- * damaged one later from the database's file.
+ * Loads the page table of a snapshot whose pages are in the file `pages`, and verifies the pages.
+ * With `maySkip`, they are not verified, because the server can repair a damaged page later from
+ * the database's file.
  */
 const withPages = Effect.fnUntraced(
   function*(path: string, read: SnapshotBlocks.Read, file: Examined, layout: Layout, maySkip: boolean) {

@@ -1,4 +1,7 @@
-/** Writes a snapshot of this server's own state, and reuses the runs that have not changed. */
+/**
+ * Writes a snapshot of this server's own state. A piece that has not changed since an earlier
+ * snapshot is not written again: its stored pages, a *run* (`pages/Run.ts`), are reused.
+ */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import * as SharedPages from "../../../services/snapshot-content/SharedPages.ts"
@@ -10,7 +13,10 @@ import type { PartialSnapshot } from "./PartialSnapshot.ts"
 /** The runs of earlier snapshots, by the names of their pieces. */
 export type KnownRuns = WeakMap<object, Run>
 
-/** The memory of all stand-ins. Nobody touches it, so the system doesn't have to provide it. */
+/**
+ * The memory of all *stand-ins*: placeholders that the state machine yields instead of an unchanged
+ * piece. Nobody reads or writes it, so the system never has to provide real memory for it.
+ */
 let unread: ArrayBuffer | undefined
 
 class Reusing implements SharedPages.Reuse {

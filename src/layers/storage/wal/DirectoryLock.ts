@@ -65,13 +65,19 @@ const silent = (directory: string): StorageError =>
 
 const shared: Record<symbol, Set<string> | undefined> = globalThis as never
 
-/** The sockets of this thread. `titan-raft/promise` has another copy of this module. */
+/**
+ * The lock sockets of this thread. The set is global, because `titan-raft/promise` has another copy
+ * of this module.
+ */
 const own = shared[Symbol.for("titan-raft/lockedDirectories")] ??= new Set()
 
 /** The sockets of this thread whose servers have begun to stop. */
 const stopping = shared[Symbol.for("titan-raft/stoppingDirectories")] ??= new Set()
 
-/** Follows the pid in the answer of such a server. Earlier versions show it as part of the pid. */
+/**
+ * A server that is stopping appends this to the pid in its answer. Earlier versions show it as part
+ * of the pid.
+ */
 const stoppingMark = " (stopping)"
 
 interface Holder {
@@ -80,8 +86,9 @@ interface Holder {
 }
 
 /**
- * Containers that share a network also share the names of sockets, and each can have a process with
- * this pid. Another thread has this pid too.
+ * Describes the holder of the lock for a message. A holder with this process's pid may still be
+ * another one: a thread, or a process in a container that shares the network and thus the socket
+ * names.
  */
 const describeHolder = (address: string, pid: string): string =>
   own.has(address)
@@ -112,7 +119,7 @@ const askHolder = (address: string): Effect.Effect<Option.Option<Holder>> =>
     return Effect.sync(() => socket.destroy())
   })
 
-/** Does the same, and fails if the holder neither answers nor ends. */
+/** Like `askHolder`, but fails if the holder neither answers nor ends. */
 const findHolder = (directory: string, address: string): Effect.Effect<Option.Option<Holder>, StorageError> =>
   Effect.raceFirst(
     askHolder(address),

@@ -18,7 +18,10 @@ type Failure = NodeJS.ErrnoException | null
 
 const advice = "The node must stop: the contents of the disk are unknown until the next start reads them"
 
-/** Deno's error for a missing permission has its own advice. The lock's address contains a NUL. */
+/**
+ * Returns the text for a failed system call. Deno's error for a missing permission already has
+ * advice, so it gets none. The NUL in the address of the lock socket is shown as `@`.
+ */
 const explain = ({ message, name }: Error): string =>
   name === "NotCapable" ? `Deno denies it: ${message.replaceAll("\0", "@")}` : `${message}. ${advice}`
 
@@ -40,7 +43,8 @@ export const refused = (path: string, message: string): StorageError =>
 /** Returns the reason why this process may not sync files, if there is one. */
 export const permissionProblem = (): string | undefined => {
   try {
-    // Node checks the permission first, and no file has this descriptor.
+    // Probe with a descriptor that no file has. Node checks the permission before the descriptor,
+    // so the error code shows whether syncs are allowed.
     if (process.permission !== undefined) Fs.fsyncSync(2 ** 31 - 1)
     return undefined
   } catch (error) {

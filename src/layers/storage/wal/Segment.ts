@@ -17,8 +17,8 @@
  * Version 5 is version 4 with another field in the header's last 6 bytes before the closing: the
  * first index of a recovered cluster, u48 (`LostQuorum.ts`). Programs that don't know this index
  * would continue the log at indices that lost servers may have used. The field of the last segment
- * counts, as long as the log begins before that index. Segments that are created later have version
- * 4 again.
+ * counts, as long as the log begins before that index. Segments that are created after the log has
+ * moved there have version 4 again.
  *
  * Version 6 is version 5 whose entries may open sessions with owners. Its field is 0 unless the log
  * has to move. The version changes in place before the first such entry. Later segments keep it.

@@ -161,8 +161,8 @@ const advance = (state: State, record: Record.Unplaced, { configuration, entries
 }
 
 /**
- * The reserve at the end of a segment, in bytes. Client commands leave it to votes, terms and new
- * starts of the log, because on a full disk these may be what frees space.
+ * The reserve at the end of a segment, in bytes. Commands of clients may not use it. It is kept for
+ * votes, terms and new starts of the log, because on a full disk those may be needed to free space.
  */
 const spareBytes = (sizeBytes: number): number => Math.min(64 << 10, (sizeBytes - Segment.headerBytes) >> 3)
 

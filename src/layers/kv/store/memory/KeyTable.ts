@@ -8,8 +8,8 @@
  * from, to ── tree ──► keys and slots, in order
  * ```
  *
- * A view costs nothing at first. Afterwards, the first write to a block of slots, or to a node of
- * the tree, copies that block or node.
+ * A view is a copy-on-write snapshot of the table. After one is taken, the first write to a block
+ * of slots, or to a node of the tree, copies that block or node.
  */
 import type { ByteKey } from "../ChangeLog.ts"
 import type { StoredValue } from "../StoredValue.ts"

@@ -22,13 +22,19 @@ const pageBytes = 1 << 16
 /** Longer values have pages of their own, so that little of a page is wasted. */
 const sharedBytesMax = pageBytes / 8
 
-/** The unused bytes in pages that don't matter. */
+/** This many unused bytes in pages are tolerated before values are moved. */
 const wasteBytesMax = 16 << 20
 
-/** Each change looks at one value for so many bytes that it writes or removes, and at one more. */
+/**
+ * While pages are sparse, a change checks one value, and another one for each so many bytes that it
+ * writes or removes.
+ */
 const bytesPerLook = 256
 
-/** The time to pass a free slot, in looks. Most slots are free after most keys were deleted. */
+/**
+ * The cost of skipping a free slot, relative to checking a value. Most slots are free after most
+ * keys were deleted.
+ */
 const freeSlotLooks = 1 / 32
 
 const makePage = (bytes: number, usedBytes = 0): Page => ({ bytes: Buffer.allocUnsafeSlow(bytes), usedBytes })
@@ -110,7 +116,10 @@ export class ValueMemory {
     if (page.usedBytes === 0) this.#heldBytes -= page.bytes.length
   }
 
-  /** Makes sparse pages free, a little with each change, which writes or removes so many bytes. */
+  /**
+   * Moves a few values out of sparse pages, so that these can be freed. It is called for each
+   * change of a key, and does more work the larger `changedBytes` is.
+   */
   tidy(keys: Slots, changedBytes: number): void {
     if (this.#heldBytes <= 2 * this.#usedBytes + wasteBytesMax) return
     // Long values make no page sparse, and looking at thousands of values would block the process.
