@@ -1,4 +1,7 @@
-/** The pace and the sizes of uploads to an archive. */
+/**
+ * The intervals and sizes of uploads to an archive. A "base" is a snapshot in the archive, and a
+ * "log" is an object with committed entries (`formats/ObjectNames.ts`).
+ */
 
 /** The shortest time between two uploads of the leader. Each is a request that S3 charges for. */
 export const uploadEveryMs = 800
@@ -9,19 +12,27 @@ export const uploadEveryMs = 800
  */
 export const followerEveryMs = 60_000
 
-/** A leader lists before each of its first uploads, because a copy may have started beside it. */
+/**
+ * A leader lists the archive before this many of its first uploads, because a copy of the cluster
+ * may have started at the same time and be writing to the same folder.
+ */
 export const earlyLists = 8
 
 /** A follower waits longer for a missing base, because the leader may still be uploading it. */
 export const followerBaseMs = 3_600_000
 
-/** A follower looks this often while it keeps many entries, so that it can release them. */
+/**
+ * A follower lists the archive this often while it keeps many compacted entries in memory, so that
+ * it can free those that the archive has.
+ */
 export const releaseEveryMs = 5000
 
 /** A server that uploads deletes what has expired this often, and looks for gaps. */
 export const expireEveryMs = 3_600_000
 
-/** Followers fill a gap within this time if they can, so a server checks a new gap again. */
+/**
+ * A server checks a new gap again after this time, by which followers have filled it if they can.
+ */
 export const gapCheckMs = 3 * followerEveryMs
 
 /** The longest pauses after failed uploads. Each attempt at a base may take a snapshot. */
@@ -31,16 +42,20 @@ export const baseRetryMsMax = 600_000
 /** The time that a stopping server spends on its last entries. */
 export const stopMsMax = 2000
 
-/** The memory for entries that the log has dropped and the archive may lack. */
+/**
+ * The memory for entries that compaction has dropped from the log and the archive may still lack.
+ */
 export const keptBytesMax = 128 << 20
 
-/** A server searches so many entries for the time of a batch, because a log may have none. */
+/** The most entries that a server searches for a batch's timestamp, because a log may have none. */
 export const timeSearchMax = 1 << 18
 
-/** Beyond this number of marks, a server keeps only half of them. */
+/** The most commit times that `CommittedLog.ts` remembers. At this number, it keeps only half. */
 export const marksMax = 1 << 16
 
-/** The entries that a server encodes without a pause, and those of one upload. */
+/**
+ * The limits of a batch, which a server encodes without yielding. `logBytesMax` limits an upload.
+ */
 export const batchLimits = { entriesMax: 4096, bytesMax: 1 << 20 }
 export const logBytesMax = 8 << 20
 
@@ -50,16 +65,23 @@ export const mergedCount = 60
 export const mergesMax = 2
 
 /**
- * A base shortens a restore once this much log follows the latest one, or half of its size if that
- * is more. The pause limits the number of bases under heavy load.
+ * A new base is due once this many bytes of log follow the latest base, or half of that base's size
+ * if that is more. It shortens the replay of a restore. `baseEveryMsMin` limits the number of bases
+ * under heavy load.
  */
 export const logBytesPerBase = 256 << 20
 export const baseEveryMsMin = 600_000
 
-/** Servers list the logs after the latest base, and these pile up if they can't be merged. */
+/**
+ * A new base is also due after this many logs. Servers list all logs after the latest base, and
+ * those logs pile up if they can't be merged.
+ */
 export const logsPerBaseMax = 10_000
 
-/** A server lists so many of the latest bases. Of the others it remembers samples. */
+/**
+ * A server lists this many of the latest bases. Of the older ones, it remembers `samplesPerKeep`
+ * for each retention period (`KnownBases.ts`).
+ */
 export const latestBases = 100
 export const samplesPerKeep = 100
 

@@ -24,7 +24,9 @@ import * as Proof from "./Proof.ts"
 export interface Mark {
   readonly index: LogIndex
   readonly timeMs: number
-  /** True if the real times may be much earlier, because the log lacks them. */
+  /**
+   * True if the entries may be much older than `timeMs`, because their leader recorded no times.
+   */
   readonly isLate?: true
 }
 

@@ -1,6 +1,6 @@
 /**
  * The names of the objects in an archive. They sort by index, and say enough to plan a restore from
- * a list alone.
+ * a list alone. A snapshot in the archive is called a base.
  *
  * ```
  * HISTORY/base/INDEX-TIME.snapshot                         a backup, as `titan snapshot save` writes it
@@ -11,8 +11,9 @@
  * HISTORY is the cluster's id and its timeline, so a restored or recreated cluster has a folder of
  * its own. Times are milliseconds since 1970. Logs may overlap, because several servers upload.
  *
- * From `archiveProofs` on, a base's name ends with `-CHAIN-HASH`, and a log's name
- * with `-CHAIN-BEFORE-AFTER` (`Proof.ts`). Servers then move to `HISTORY-fork-ID`, without a note.
+ * From the feature `archiveProofs` on, a base's name ends with `-CHAIN-HASH`, and a log's name with
+ * `-CHAIN-BEFORE-AFTER` (`Proof.ts`). Servers that must leave their folder then move to
+ * `HISTORY-fork-ID`, and write no `moved/next`.
  */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
@@ -47,7 +48,7 @@ export interface LogDescription extends Range {
 
 export interface LogPart extends Listed, LogDescription {}
 
-/** Returns the index that an object continues. A base counts as a log without entries. */
+/** Returns the index before the object's first entry. A base counts as a log without entries. */
 export const startOf = (object: Base | LogPart): LogIndex => "index" in object ? object.index : object.first - 1
 
 export const endOf = (object: Base | LogPart): LogIndex => "index" in object ? object.index : object.last
@@ -60,7 +61,7 @@ export const history = (clusterId: string, timeline: string | undefined): string
 
 const digits = (value: number): string => String(value).padStart(15, "0")
 
-/** The empty history is for a location that is the folder of one history. */
+/** `history` is empty if the archive's location is itself the folder of one history. */
 const folder = (history: string, kind: "base" | "log" | "moved"): string => history === "" ? kind : `${history}/${kind}`
 
 const suffix = (hashes: ReadonlyArray<number> = []): string => hashes.map((hash) => `-${Proof.toText(hash)}`).join("")
@@ -86,7 +87,7 @@ const highestNumber = (folders: ReadonlyArray<string>, first: string): number =>
   folders.filter((name) => name.startsWith(first))
     .reduce((highest, name) => Math.max(highest, Number(/^-(\d{1,6})$/.exec(name.slice(first.length))?.[1] ?? 1)), 1)
 
-/** Returns the folder in which the servers of a cluster go on. Earlier ones may be deleted. */
+/** Returns the folder to which a cluster uploads now. Its earlier folders may have been deleted. */
 export const current = Effect.fnUntraced(function*(
   archive: Archive["Service"],
   clusterId: string,

@@ -2,9 +2,10 @@
  * The hashes with which an object proves what came before it. A copy of a server has the same
  * cluster id, timeline and terms as the original, so only the entries tell them apart.
  *
- * The hash at an index is the sum of the hashes of all entries of its chain up to there. So it
- * doesn't depend on where logs are cut, and a server computes it from any object that its entries
- * touch, in both directions. It detects accidents, and is no signature.
+ * A chain is a sequence of entries without a gap. The hash at an index is the sum of the hashes of
+ * the chain's entries up to that index, so it doesn't depend on where logs are cut. A server
+ * computes it from any object that its own entries touch, by adding or subtracting their hashes.
+ * The hash detects accidents, and is no signature.
  */
 import { crc32 } from "node:zlib"
 import { type Entry, type LogIndex, noop } from "../../../domain/Entry.ts"
@@ -29,11 +30,13 @@ const modulus = 2 ** 48
 
 export const add = (a: number, b: number): number => (a + b + modulus) % modulus
 
-/** Leaves out a configuration, because another version may write other JSON for it. */
+/** Returns an entry's CRC. It omits a configuration, whose JSON may differ between versions. */
 export const crcOf = (entry: Entry): number =>
   crc32(EntryCodec.encodeEntries([entry.payload._tag === "Configuration" ? { ...entry, payload: noop } : entry]))
 
-/** Commands are not encoded, because every server hashes all of them. */
+/**
+ * Returns the numbers to hash. Encoding a command would cost too much, as every server hashes all.
+ */
 const wordsOf = (entry: Entry): ReadonlyArray<number> => {
   const { index, payload, term } = entry
   if (payload._tag === "Command") return [index, term, crc32(payload.bytes)]

@@ -27,7 +27,7 @@ import * as Subfolders from "./Subfolders.ts"
 export interface Options {
   /** If the archive is on the disk of this directory, it leaves room for the server's data. */
   readonly dataDirectory?: string | undefined
-  /** The names that a list keeps from one pass over a folder. */
+  /** The most names that a listing keeps in memory from one pass over a folder. */
   readonly namesPerPass?: number
 }
 
@@ -39,13 +39,13 @@ const unsyncedBytesMax = 8 << 20
 /** A partial file that has not changed for this long has no writer any more. */
 const leftoverMs = 3_600_000
 
-/** The number of files that a list examines in one turn. */
+/** The files that a listing examines before other calls get to run (`DirectoryCalls.ts`). */
 const statsPerCall = 100
 
-/** The number of names that are read from a folder in one turn. */
+/** The names that a listing reads from a folder before other calls get to run. */
 const namesPerCall = 4096
 
-/** A folder has no order, so a list passes over all of it for each so many names. */
+/** A folder returns its names unsorted, so a listing reads it all again for each so many names. */
 const namesPerPassDefault = 200_000
 
 /** A list repeats a pass while files vanish, up to this number of rounds. */
@@ -167,7 +167,8 @@ const makePut = (place: Place, { dataDirectory }: Options): Archive["Service"]["
     yield* Effect.ignore(deleteLeftovers(place, folder, nowMs))
   })
 
-  // A small log says nothing about the size of the next snapshot, but the data directory does.
+  // The disk must keep room for the server's next snapshot. The size of a small log object says
+  // nothing about that snapshot, so estimate it from the data directory.
   const dataBytes = Effect.runSync(Effect.cachedWithTTL(
     Effect.promise(() =>
       dataDirectory === undefined ? Promise.resolve(0) : sizeOf(Path.resolve(dataDirectory), location).catch(() => 0)
@@ -290,7 +291,8 @@ const list = Effect.fnUntraced(function*(place: Place, folder: string, start: st
 /** Lists the files that are `depth` levels below `folder`, and enters no folder before `after`. */
 const walk = (place: Place, folder: string, after: string, depth: number): Stream.Stream<Listed, ArchiveError> => {
   if (depth === 0) return Stream.unwrap(list(place, folder, after, namesPerPassDefault))
-  // The folder is read again at its end, because a merge may have moved entries to a new subfolder.
+  // Read the folder again after its last subfolder, because a merge may have moved entries to a new
+  // subfolder meanwhile.
   const subfolders = Stream.paginate(
     "",
     (visited) =>

@@ -45,7 +45,8 @@ export const layer = (
     const parsed = parse(location, env)
     if ("problem" in parsed) return yield* Objects.failed(parsed.problem)
     if ("directory" in parsed) return ArchiveDirectory.layer(parsed.directory, options)
-    // The code loads at the start, because another version may replace the package later.
+    // Load the S3 code now, and not at its first use, because an upgrade may replace the package's
+    // files while the server runs.
     const ArchiveS3 = yield* Effect.promise(() => import("./ArchiveS3.ts"))
     return ArchiveS3.layer(parsed.bucket, options)
   }))

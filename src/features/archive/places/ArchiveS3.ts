@@ -53,7 +53,7 @@ const makeLists = ({ location, prefix }: Bucket, requests: Requests.Requests): L
       })
     })
 
-  // SeaweedFS lists nothing if the text is the folder itself.
+  // SeaweedFS lists nothing if `start-after` is the folder itself.
   const startAfter = (folder: string, after: string): Query =>
     after.startsWith(`${folder}/`) && after !== `${folder}/` ? { "start-after": prefix + after } : {}
 
@@ -115,7 +115,8 @@ const make = (bucket: Bucket, requests: Requests.Requests): Archive["Service"] =
         )
       )
   }
-  // Only the copy of a directory has subfolders, so one request for each folder is enough.
+  // A bucket has subfolders only if it was copied from a directory. Servers add none, so one
+  // request for each folder is enough.
   const hasObjects = new Map<string, boolean>()
   return Subfolders.including(flat, {
     exists: Effect.fnUntraced(function*(root) {

@@ -1,8 +1,9 @@
 /**
  * Runs the system calls of an archive in a directory, which may be a share that hangs.
  *
- * A call can't be interrupted, and blocks one of the four threads that the write-ahead log needs
- * too. So only one call runs at a time, and its caller can leave without it.
+ * A system call can't be interrupted, and blocks one of Node's four I/O threads, which the
+ * write-ahead log needs too. So only one call runs at a time, and its caller can stop waiting while
+ * the call goes on.
  */
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -13,7 +14,9 @@ import type { ArchiveError } from "../Archive.ts"
 import * as Objects from "../Objects.ts"
 
 export interface DirectoryCalls {
-  /** Runs `call` in its turn. If the caller leaves before that, the call never starts. */
+  /**
+   * Runs `call` after earlier calls. If the caller is interrupted before, the call never starts.
+   */
   readonly run: <A>(call: Effect.Effect<A, StorageError>) => Effect.Effect<A, ArchiveError>
   /** Runs `call` after the current call, however long that takes, but waits only briefly for it. */
   readonly cleanUp: (call: Effect.Effect<void, StorageError>) => Effect.Effect<void>

@@ -2,8 +2,9 @@
  * Spreads bases and logs over subfolders, because a directory can't be read from a given name on.
  * The object `log/004131446161416-…` is the file `log/by-index/00413/144/616/004131446161416-…`.
  *
- * Only names with hashes go there, because 0.3.0 must find the others. Buckets need no subfolders.
- * Both places read both layouts, because operators copy archives between them.
+ * Only objects with hashes in their names go into subfolders, because release 0.3.0 must still find
+ * the others. Buckets need no subfolders. Directories and buckets both read both layouts, because
+ * operators copy archives between them.
  */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
@@ -38,7 +39,7 @@ interface Cursor {
   hasEnded: boolean
 }
 
-/** Takes the names that no later page of any list can precede. */
+/** Returns the next page of the merged lists: the names that no list's later page can precede. */
 const nextPage = Effect.fnUntraced(function*(cursors: ReadonlyArray<Cursor>) {
   for (const cursor of cursors) {
     if (cursor.hasEnded || cursor.waiting.length > 0) continue
@@ -59,7 +60,7 @@ const inOrder = (lists: ReadonlyArray<List>): List =>
     return Stream.paginate(cursors, nextPage)
   }))
 
-/** The access of a place to a folder `by-index`. */
+/** The operations that a directory or bucket provides for a folder `by-index`. */
 export interface Tree {
   readonly exists: (root: string) => Effect.Effect<boolean, ArchiveError>
   /** Lists the paths in all its subfolders that sort after `after`, in order. */

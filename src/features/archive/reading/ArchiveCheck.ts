@@ -16,7 +16,7 @@ export interface Report {
   readonly history: string
   /** The location that contains only this history. */
   readonly location: string
-  /** These need no damaged object. */
+  /** The periods that can be restored without any damaged object. */
   readonly periods: ReadonlyArray<Periods.Period>
   /** The indices after the first period that can't be restored. */
   readonly gaps: ReadonlyArray<Range>
@@ -68,7 +68,7 @@ const checkHistory = Effect.fnUntraced(function*(
       )
       foldedLast = rest.last
     }
-    // A running cluster has merged or expired an object.
+    // An object has vanished, so a running cluster has merged or expired it. List again.
     if (missing.size > missingBefore) continue
     const hasUnread = (run: Range): boolean => unread.some((log) => Runs.overlap(run, log))
     const listing = Periods.without(yield* Runs.unfold(archive, history, folded, hasUnread), missing)

@@ -32,10 +32,13 @@ import * as Runs from "./Runs.ts"
 export type Moment = RestorePlan.Moment
 
 export interface Opened extends Restore.Source {
-  /** Present even without entries, so that a restore doesn't depend on the choice of the base. */
+  /** Present even without entries, so that a restore behaves the same whichever base was chosen. */
   readonly log: NonNullable<Restore.Source["log"]>
   readonly history: string
-  /** Is the same for `LOCATION` and `LOCATION/HISTORY`, unlike `history`. */
+  /**
+   * The name of the history's folder. Unlike `history`, it is the same whether the caller gave
+   * `LOCATION` or `LOCATION/HISTORY`.
+   */
   readonly folder: string
   /** A time by which the last entry was committed. */
   readonly timeMs: number
@@ -57,20 +60,26 @@ export const aheadFor = (logs: ReadonlyArray<LogPart>): number => {
 interface State {
   readonly archive: Archive["Service"]
   listing: Periods.Listing
-  /** A later base would leave out entries that the caller wants. */
+  /** The highest index of a usable base. A later one would skip entries that the caller wants. */
   readonly baseMax: LogIndex
   /** True if an object has disappeared since the list was made. */
   isStale: boolean
   readonly missing: Set<string>
   /** The message for each damaged object. */
   readonly damage: Map<string, string>
-  /** The logs that could not be read. A plan can avoid them only outside of a run. */
+  /**
+   * The logs that could not be read. A run (`Runs.ts`) that contains one must be unfolded, so that
+   * the plan can avoid that log.
+   */
   readonly unread: Array<Range>
   /** The download of the base that has begun and not ended. */
   unverified: Stream.Stream<Uint8Array, ArchiveError> | undefined
 }
 
-/** Rises with each object that is ruled out. A new attempt follows only then, so attempts end. */
+/**
+ * Counts the missing and damaged objects. The reader plans again only if this number has risen, so
+ * it can't retry forever.
+ */
 const ruledOut = ({ damage, missing }: State): number => damage.size + missing.size
 
 const note = (state: State, name: string) => ({ message, reason }: ArchiveError): Effect.Effect<void> =>
@@ -81,7 +90,7 @@ const note = (state: State, name: string) => ({ message, reason }: ArchiveError)
     state.isStale = true
   })
 
-/** Brings the listing up to date, with single logs around `moment` and around unread logs. */
+/** Updates the listing, and unfolds the runs around `moment` and around unreadable logs. */
 const refresh = Effect.fnUntraced(function*(state: State, moment: Moment = {}): Effect.fn.Return<void, ArchiveError> {
   const { archive, isStale, listing: { history }, unread } = state
   const { index = -1 } = moment
@@ -122,7 +131,10 @@ const indicesAt = Effect.fnUntraced(function*(state: State, period: Periods.Peri
   return CommitTimes.indicesAt(spans, { first: start + 1, last: period.last }, timeMs)
 })
 
-/** Fails if entries after `index` may be earlier than the moment, despite their later marks. */
+/**
+ * Fails if the entries after `index` have late marks (`Mark.isLate`), because they may then have
+ * been committed before the moment.
+ */
 const checkDated = Effect.fnUntraced(
   function*(state: State, { logs }: Periods.Period, index: LogIndex, moment: Moment) {
     let undated = index

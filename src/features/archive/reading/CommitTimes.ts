@@ -1,8 +1,9 @@
 /**
  * Finds the index of a time from the marks of logs.
  *
- * A mark says that entries were committed by its time, so the earliest time of an entry is the best
- * one. Times need not rise with the index, because they come from the clocks of several servers.
+ * A mark says that entries were committed by its time. So if several logs have an entry, its
+ * earliest time is the most exact. Times need not rise with the index, because they come from the
+ * clocks of several servers.
  */
 import type { LogIndex } from "../../../domain/Entry.ts"
 import type { Mark } from "../formats/LogObject.ts"

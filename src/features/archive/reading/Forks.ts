@@ -1,6 +1,9 @@
 /**
- * Keeps readers on one side of a fork. The location `HISTORY@SIDE` is a view of the folder without
- * the objects of the other sides, so the rest of a restore sees an ordinary history.
+ * Keeps readers on one side of a fork. A history forks if a cluster and its copy both upload to it,
+ * and the objects of each form a side (`Sides.ts`).
+ *
+ * The location `HISTORY@SIDE` is a view of the folder without the objects of the other sides, so
+ * the rest of a restore sees an ordinary history.
  */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
@@ -95,7 +98,7 @@ export const side = Effect.fnUntraced(function*(
 const isLater = (name: string, { tip }: Sides.Side): boolean =>
   Number(/^(?:log|base)\/(\d{15})-/.exec(name)?.[1] ?? 0) > ObjectNames.endOf(tip)
 
-/** Follows the hash through a replay, so that it crosses no fork, wherever that lies. */
+/** Checks that each log of a replay continues the hash before it, so that it crosses no fork. */
 export class Seams {
   readonly #location: string
   #proof: Pick<Proof.Proof, "chain" | "after"> | undefined
@@ -105,7 +108,7 @@ export class Seams {
     this.#proof = base.proof
   }
 
-  /** The replay takes the entries of `log` from `first` on. */
+  /** Checks the next log. The replay takes the entries of `log` from `first` on. */
   pass(log: ObjectNames.LogPart, content: LogObject.Content, first: LogIndex): Effect.Effect<void, ArchiveError> {
     const previous = this.#proof
     this.#proof = log.proof

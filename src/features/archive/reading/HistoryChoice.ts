@@ -1,6 +1,7 @@
 /**
- * Leaves the choice between histories to the operator. A moment can't decide it: the only history
- * that covers a time may belong to a test copy, while the wanted cluster was idle or cut off.
+ * Makes the operator choose if a location has several histories. The requested moment can't decide:
+ * the only history that covers it may belong to a test copy, while the wanted cluster was idle or
+ * cut off.
  */
 import * as Effect from "effect/Effect"
 import { type Archive, ArchiveError } from "../Archive.ts"

@@ -12,7 +12,7 @@ export interface Listing {
   readonly history: string
   /** Ordered by index. */
   readonly bases: ReadonlyArray<Base>
-  /** A long history has runs among them (`Runs.ts`). */
+  /** In a long history, some items are runs, each of which stands for many logs (`Runs.ts`). */
   readonly logs: ReadonlyArray<LogPart>
 }
 

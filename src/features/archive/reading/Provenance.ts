@@ -19,7 +19,7 @@ export interface Provenance {
   readonly servers: ReadonlyArray<string> | undefined
   readonly restoredAt: string | undefined
   readonly restoredFrom: { readonly history: string; readonly revision: number } | undefined
-  /** The first history of a cluster whose servers have gone on in this one. */
+  /** If this history is a fork, the first history of its cluster. */
   readonly forkedFrom: string | undefined
 }
 

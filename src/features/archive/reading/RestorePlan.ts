@@ -103,7 +103,7 @@ export const choosePeriods = (
   return others.every(({ fromMs }) => first.toMs - fromMs <= skewMsMax) ? [first] : fitting
 }
 
-/** The error for a time that the marks pass more than once. */
+/** Returns the error for a time that matches several revisions, because clocks went back. */
 export const ambiguous = (location: string, moment: Moment, indices: ReadonlyArray<LogIndex>): ArchiveError => {
   const shown = indices.length > listedMax ? [...indices.slice(0, listedMax - 1), ...indices.slice(-1)] : indices
   return notRestorable(

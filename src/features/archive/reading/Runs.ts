@@ -55,7 +55,7 @@ const fold = (logs: ReadonlyArray<LogPart>, bases: ReadonlyArray<Base>): Readonl
     folded.push(previous === undefined ? log : join(previous, log))
     canGrow = isInner
   }
-  // A name may be a slice that holds the whole page of its list.
+  // Copy the names, because a substring can keep the whole page of the listing in memory.
   return structuredClone(folded)
 }
 

@@ -1,6 +1,9 @@
 /**
- * Sorts the objects of a folder into sides, within which all objects agree. There are several if
- * a cluster and its copy have both uploaded. Names decide, unless an object ends within a log.
+ * Sorts the objects of a folder into sides. A side is a set of objects whose hashes agree, so there
+ * are several if a cluster and its copy have both uploaded.
+ *
+ * The hashes in the names usually decide. A log is downloaded only if another object ends within
+ * it.
  */
 import * as Effect from "effect/Effect"
 import type { LogIndex } from "../../../domain/Entry.ts"
@@ -14,7 +17,7 @@ export type Proven = (Base | LogPart) & { readonly proof: Proof.Proof }
 export interface Side {
   readonly tip: Proven
   readonly objects: ReadonlySet<Proven>
-  /** A log of another side, whose entries up to `last` are the only copy for this side. */
+  /** A log of another side that has the only copy of this side's entries up to `last`. */
   readonly shared: { readonly log: LogPart; readonly last: LogIndex } | undefined
 }
 
@@ -42,7 +45,10 @@ const hashAt = (sum: Sum, object: Proven, index: LogIndex): Effect.Effect<number
     (part) => part === undefined ? undefined : Proof.add(object.proof.before, part)
   )
 
-/** The objects touch or overlap, and `later` doesn't end before `earlier`. */
+/**
+ * Returns true if two objects have different entries. They must touch or overlap, and `later` must
+ * not end before `earlier`.
+ */
 const contradict = Effect.fnUntraced(function*(sum: Sum, earlier: Proven, later: Proven) {
   const end = endOf(earlier)
   if (earlier.proof.chain === later.proof.chain) return differ(earlier.proof.after, yield* hashAt(sum, later, end))

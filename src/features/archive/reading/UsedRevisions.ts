@@ -39,9 +39,10 @@ const isOf = ({ history }: Used, idPrefix: string): boolean =>
 /**
  * Returns how many indices a restore of `index` must skip to pass the histories.
  *
- * Servers are restored one by one and must agree, while the archive grows. So the new cluster's own
- * history doesn't count, and the others are rounded up to a billion. Histories that the clock has
- * passed don't count either, so that restores stay with the clock wherever they can.
+ * Servers are restored one by one and must all compute the same number, although the archive grows
+ * meanwhile. So the new cluster's own history doesn't count, and the others are rounded up to a
+ * billion. Histories below the index that the clock gives (`indexAt`) don't count either, so that
+ * revisions follow the clock wherever they can.
  */
 export const toSkip = (used: ReadonlyArray<Used>, index: LogIndex, restoredAtMs: number): number =>
   used.filter((one) => one.last >= indexAt(restoredAtMs) && !isOf(one, RestoredId.make(restoredAtMs, "")))

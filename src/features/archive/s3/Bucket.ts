@@ -123,7 +123,7 @@ export const parse = (location: string, env: Environment): Bucket | string => {
     return `${endpoint.name} is not the URL of a server. Write it as https://HOST, http://HOST:PORT or https://{bucket}.HOST`
   }
   const server = `${url.origin}${url.pathname.replace(/\/+$/, "")}`
-  // A host's name loses its capitals, and would then name another bucket.
+  // Host names are converted to lower case, so a name with capitals would become another bucket's.
   const fitsHost = place.name === place.name.toLowerCase()
   if (isVirtual) {
     return fitsHost

@@ -76,7 +76,7 @@ export const needsVirtualHost = ({ code = "" }: Failure): boolean =>
 export const inOneLine = (text: string): string =>
   text.replaceAll(/[\s\p{Cc}]+/gu, " ").slice(0, 300).replace(/[. ]+$/, "")
 
-/** Some servers repeat the credentials. */
+/** Quotes a server's text without the credentials, which some servers repeat in their errors. */
 const quoted = (credentials: Credentials, text: string): string =>
   inOneLine(
     Object.values(credentials)

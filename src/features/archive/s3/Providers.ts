@@ -21,11 +21,14 @@ interface Packages {
 
 const ignore = (): void => {}
 
-/** The providers would write to the console. Other programs may replace the keys in the files. */
+/**
+ * The logger keeps the providers from writing to the console. The cache is off, because other
+ * programs may replace the keys in the files.
+ */
 const options = { logger: { debug: ignore, info: ignore, warn: ignore, error: ignore }, ignoreCache: true }
 
 const load = (region: string): Packages => {
-  // Bundlers don't follow these calls, so they work without the optional packages.
+  // Bundlers don't follow these calls, so a program can be bundled without the optional packages.
   const from = process.getBuiltinModule("node:module").createRequire(`${import.meta.dirname ?? __dirname}/`)
   const config: typeof Config = from("@smithy/core/config")
   const ini: typeof Ini = from("@aws-sdk/credential-provider-ini")
@@ -34,7 +37,7 @@ const load = (region: string): Packages => {
   const instance: typeof Instance = from("@smithy/credential-provider-imds")
   // AWS's clients ask the metadata service for the region if they get none.
   const caller = { callerClientConfig: { region: () => Promise.resolve(region) } }
-  // Each call makes a new provider, because a provider keeps its answer. `Renewal.ts` does that.
+  // A provider caches its answer, so each call makes a new one. `Renewal.ts` does the caching.
   return {
     readProfiles: () => config.parseKnownFiles(options),
     providers: {

@@ -43,8 +43,9 @@ export interface Requests {
 
 export interface Options {
   /**
-   * Makes every request wait minutes for the end of an outage, and reports that one does. Commands
-   * need this, because they would lose their work. Servers report the failure and try again later.
+   * If set, every request waits minutes for an outage to end, and calls this to report the wait.
+   * CLI commands set it, because they would lose their work. Servers don't: they report the failure
+   * and try again later.
    */
   readonly onOutage?: (problem: string) => Effect.Effect<void>
 }

@@ -15,7 +15,7 @@ export interface Target {
   readonly call: Call
   readonly name: string
   readonly sizeBytes: number
-  /** Only the request that creates the object has them, because S3 refuses them on a part. */
+  /** Headers for the request that creates the object. S3 refuses them on the upload of a part. */
   readonly headers: Readonly<Record<string, string>>
   readonly failed: (failure: Failure) => ArchiveError
 }

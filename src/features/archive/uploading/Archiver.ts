@@ -61,7 +61,7 @@ class Archiver {
   readonly #folder: OwnFolder
   readonly #jobs: Readonly<Record<"logs" | "base" | "housekeeping", Job>>
   readonly wake: Latch.Latch = Latch.makeUnsafe(true)
-  /** These keep an operator's request apart from a round, and from another base. */
+  /** These keep an operator's `uploadBase` from overlapping a round, or another base's upload. */
   readonly #oneRound = Semaphore.makeUnsafe(1)
   readonly #oneBase = Semaphore.makeUnsafe(1)
   #uploads: Uploads | undefined
@@ -78,8 +78,8 @@ class Archiver {
   /** True until the first list, if the log shows that this cluster has had an archive. */
   #expectsBase: boolean
   /**
-   * The entries up to here precede this process, or the latest switch of a machine's version. A
-   * server that joins learns that later.
+   * An earlier program may have applied the entries up to here: they precede this process, or the
+   * latest switch of a machine's version. A server that joins learns this index later.
    */
   #startIndex: LogIndex | undefined
   #versionSum: number
@@ -88,7 +88,7 @@ class Archiver {
     const { clocks, watching } = parts
     const state = watching.state()
     this.#parts = parts
-    // A small heap gets a small log, and so must get few kept entries.
+    // The log's limit follows the size of the heap, so it also limits the entries kept here.
     this.#committed = new CommittedLog(state, clocks, Math.min(Limits.keptBytesMax, state.settings.logBytesMax / 2))
     this.#expectsBase = !mustMove(state) && this.#committed.endsWithTime
     this.#startIndex = isUnknown(state.configuration.latest) ? undefined : this.#committed.recovered
@@ -117,7 +117,7 @@ class Archiver {
     return this.#committed.keptBytes > Limits.keptBytesMax / 4
   }
 
-  /** The server that has uploaded of late also merges and deletes. */
+  /** True if this server merges and deletes objects: it leads, or has uploaded recently. */
   get #isInCharge(): boolean {
     const { clocks, watching } = this.#parts
     return leads(watching.state()) || clocks.now() - this.#uploadedMs < 2 * Limits.followerEveryMs
@@ -148,7 +148,7 @@ class Archiver {
     return (isBehind || this.#isFailing) && ageMs >= Limits.followerEveryMs
   }
 
-  /** Returns the folder to go on with. */
+  /** Lists the archive, and returns the folder for the next uploads, which may be another one. */
   readonly #list = Effect.fnUntraced({ self: this }, function*(uploads: Uploads) {
     const { clocks, watching: { state } } = this.#parts
     const listed = { atMs: clocks.now(), term: leads(state()) ? state().term : undefined }
@@ -179,7 +179,7 @@ class Archiver {
     // Without a base, the archive is still going to need entries that are kept now.
     if (this.#restorable === undefined && !leads(this.#parts.watching.state())) return
     const stored = (uploads.findMissing()?.first ?? Infinity) - 1
-    // The marks after a gap tell the lag.
+    // Keep the commit times after a gap, because the reported lag is computed from them.
     this.#committed.release(stored, Math.min(stored, this.#restorable ?? stored))
   }
 
@@ -197,7 +197,8 @@ class Archiver {
   #present(): Holdings.Present {
     const { clocks, keepMs, watching } = this.#parts
     const state = watching.state()
-    // A restore would otherwise run the conversion again, which may have been edited or removed.
+    // A switch of a machine's version needs a new base. Otherwise a restore would run the
+    // conversion again, although the program may have edited or removed it.
     const versionSum = watching.versionSum()
     if (versionSum !== this.#versionSum) this.#startIndex = undefined
     this.#versionSum = versionSum
@@ -307,7 +308,10 @@ class Archiver {
     return { location: Objects.locate(archive, name), index, sizeBytes }
   })
 
-  /** A program may stop before its first round, or during the upload of its base. */
+  /**
+   * Uploads the entries up to `index` when the server stops. It adds a base if one is needed,
+   * because a program may stop before its first round, or during the upload of its base.
+   */
   readonly #putRest = Effect.fnUntraced({ self: this }, function*(index: LogIndex) {
     const needsBase = (uploads: Uploads): boolean => Holdings.baseReason(uploads, this.#present()) !== undefined
     const known = this.#listed?.isValid === true ? this.#uploads : undefined
@@ -345,7 +349,7 @@ class Archiver {
     // Only a server that looks for gaps learns that one has closed.
     const found = this.#isInCharge ? this.#gap : undefined
     const loss = this.#uploads?.loss
-    // The latest one counts, because the alert ends by its age.
+    // Report the later of the loss and the gap, because the alert ends when that is old enough.
     const known = loss !== undefined && loss.timeMs > (found?.timeMs ?? -Infinity) ? loss : found
     const gap = known && { afterIndex: known.afterIndex, ageMs: Math.max(0, clocks.timeMs() - known.timeMs) }
     return {
@@ -378,7 +382,7 @@ export const run = Effect.fnUntraced(function*(
   const named = Effect.annotateLogs({ node: watching.state().id })
   const next = Effect.gen(function*() {
     yield* Effect.timeoutOption(archiver.wake.await, Limits.followerEveryMs)
-    // The node's turn has opened the latch, and must end first.
+    // The node has opened the latch in the middle of its work. Let it finish first.
     yield* Effect.yieldNow
     const beganMs = clocks.now()
     yield* archiver.round

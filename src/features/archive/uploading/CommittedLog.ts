@@ -2,8 +2,9 @@
  * The committed entries that a server can upload, with their times.
  *
  * Compaction doesn't wait for the archive, because the archive must never delay a write or fill
- * the disk. But a `Log` never changes, so this keeps the logs from before each compaction, in
- * bounded memory. Followers do so too, because the leader may die before it has uploaded.
+ * the disk. But a `Log` value is immutable, so this class keeps the value from before each
+ * compaction, in bounded memory. Followers do so too, because the leader may die before it has
+ * uploaded.
  */
 import { type Entry, type LogIndex, sizeBytes } from "../../../domain/Entry.ts"
 import * as Log from "../../../domain/Log.ts"
@@ -33,7 +34,10 @@ export class CommittedLog {
   readonly recovered: LogIndex
   #state: Observed
   #kept: Array<Source & { readonly bytes: number }> = []
-  /** The latest time among the entries that were freed last. Its batch may go on after `last`. */
+  /**
+   * The latest timestamp in the freed entries, which end at `last`. Later entries of the same batch
+   * still need it.
+   */
   #freed: { readonly last: LogIndex; readonly time: Marks.BatchTime | undefined } | undefined
   /** When this server learned of commits, for the lag. The last one has the highest index. */
   #marks: Array<{ readonly index: LogIndex; readonly atMs: number }>
@@ -61,7 +65,7 @@ export class CommittedLog {
     const bytes = log.bytes - Log.countBytes(log, { from: last + 1, to: log.lastIndex })
     this.#kept.push({ log, first, last, bytes })
     this.keptBytes += bytes
-    // The latest one stays at any size, because the log has just held it.
+    // Keep the latest one whatever its size, because it was in memory until now anyway.
     while (this.keptBytes > this.#bytesMax && this.#kept.length > 1) this.#dropOldest()
   }
 
@@ -127,7 +131,9 @@ export class CommittedLog {
     return this.#batchFrom(index, index)[0]
   }
 
-  /** Returns the nearest time in one direction. A later one need not be committed yet. */
+  /**
+   * Returns the nearest timestamp in the log, in direction `step`. It need not be committed yet.
+   */
   #findTime(from: LogIndex, step: 1 | -1): Marks.BatchTime | undefined {
     for (let index = from; Math.abs(index - from) < timeSearchMax; index += step) {
       if (step === -1 && index === this.#freed?.last) return this.#freed.time

@@ -39,8 +39,8 @@ export class GapSearch {
   }
 
   /**
-   * Returns the latest known gap that `available` can't fill. Each call examines the next part of
-   * the history, the logs after the last base but one, and the place of the gap.
+   * Returns the latest known gap that `available` can't fill. Each call examines three ranges: the
+   * next part of the history, the logs between the last two bases, and the place of the gap.
    */
   find(
     bases: ReadonlyArray<Base>,
@@ -63,9 +63,9 @@ export class GapSearch {
   }
 
   /**
-   * Returns the first index that is certainly of the cluster of the base at `index`. Clusters
-   * without a timeline share a folder if they have the same id, and only a gap separates them.
-   * Only the first call lists the whole history.
+   * Returns the first index that certainly belongs to the same cluster as the base at `index`.
+   * Clusters without a timeline share a folder if they have the same id, and only a gap separates
+   * them. Only the first call lists the whole history.
    */
   findOwnBeginning(index: LogIndex): Effect.Effect<LogIndex, ArchiveError> {
     return Effect.gen({ self: this }, function*() {

@@ -1,4 +1,4 @@
-/** What a server knows of its history in the archive, and what it should upload next. */
+/** A server's knowledge of its history in the archive, and the choice of its next upload. */
 import type { LogIndex } from "../../../domain/Entry.ts"
 import { type Base, covered, type LogPart, type Range, reach } from "../formats/ObjectNames.ts"
 import { baseEveryMsMin, logBytesPerBase, logsPerBaseMax } from "../Limits.ts"
@@ -73,7 +73,8 @@ export const baseReason = (
   if (latest === undefined) return "First"
   if (commitIndex <= latest.index) return undefined
   if (reach([...logs, ...available], latest.index) < commitIndex) return "Gap"
-  // A base from the future would otherwise stay the latest one until the clock gets there.
+  // Use the absolute age. Otherwise a base whose time is in the future would stay the latest one
+  // until the clock gets there.
   const ageMs = Math.abs(timeMs - latest.timeMs)
   const later = logs.filter(({ last }) => last > latest.index)
   const logBytes = later.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)

@@ -14,16 +14,19 @@ interface Folder {
   readonly keepMs: number
 }
 
-/** A sample is the first base of its slot of time, so it stays one when later bases arrive. */
+/**
+ * Keeps the latest bases, and samples of the others. A sample is the first base of its time slot,
+ * so it remains a sample when later bases arrive.
+ */
 const thin = (bases: ReadonlyArray<ObjectNames.Base>, keepMs: number): ReadonlyArray<ObjectNames.Base> => {
   const slots = bases.map(({ timeMs }) => Math.floor(timeMs * samplesPerKeep / keepMs))
   const [first, ...samples] = bases.slice(0, -latestBases).filter((_, i) => slots[i] !== slots[i - 1])
   if (first === undefined) return bases
-  // A name may be a slice that holds the whole page of its list.
+  // Copy the names, because a substring can keep the whole page of the listing in memory.
   return structuredClone([first, ...samples.slice(-2 * samplesPerKeep), ...bases.slice(-latestBases)])
 }
 
-/** Brings `known` up to date. It passes over a long history only if it knows none of its end. */
+/** Brings `known` up to date. It lists a long history in full only if its known end is gone. */
 export const list = Effect.fnUntraced(function*(
   { archive, history, keepMs }: Folder,
   known: ReadonlyArray<ObjectNames.Base>

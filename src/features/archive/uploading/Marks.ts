@@ -1,8 +1,9 @@
 /**
  * Takes the marks of an upload from the times in the log (`BatchTimes.ts`).
  *
- * A command has the latest time of its own term. All other entries get the next time in the log, by
- * which they existed. For a command, whose leader then wrote no times, that mark is late.
+ * A command gets the latest time that the leader of its own term wrote. Every other entry gets the
+ * next time in the log, by which it certainly existed. So does a command whose leader wrote no
+ * times, and its mark then has `isLate`.
  */
 import type { Entry, Term } from "../../../domain/Entry.ts"
 import { timeIn } from "../../../services/node/own-entries/BatchTimes.ts"

@@ -23,7 +23,7 @@ export class OwnChain {
   readonly #committed: CommittedLog
   /** The names of the objects that need no further comparison. */
   #settled = new Set<string>()
-  /** The latest result of `pointAt`, because its object may still be on its way. */
+  /** The latest result of `pointAt`, because the upload of its object may not have ended yet. */
   #latest: Proof.Point | undefined
   /** The highest index at which the history is known to have this server's entry, or 0. */
   provenIndex: LogIndex = 0

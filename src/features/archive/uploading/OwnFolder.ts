@@ -1,6 +1,9 @@
 /**
- * Chooses the folder of a server. A cluster that meets the objects of its copy leaves the folder as
- * it is, and its leader begins a new one. The other servers recognize that one by their entries.
+ * Chooses the folder of the archive to which a server uploads.
+ *
+ * If a cluster finds objects that a copy of it has written, it leaves that folder as it is, and its
+ * leader begins a new one. The other servers recognize the new folder by comparing it with their
+ * own entries.
  */
 import * as Effect from "effect/Effect"
 import * as Random from "effect/Random"
@@ -50,7 +53,10 @@ export class OwnFolder {
 
   readonly #hasProofs = (): boolean => hasFeature({ level: this.#parts.watching.level() }, "archiveProofs")
 
-  /** A leader has all committed entries. A replaced one may lack some, until it learns so. */
+  /**
+   * Returns the highest index that can be committed. Only a leader knows it, because it has all
+   * committed entries. A deposed leader that hasn't noticed yet may return too low an index.
+   */
   readonly #lastIndex = (): LogIndex => {
     const state = this.#parts.watching.state()
     return this.#parts.leads(state) ? state.log.lastIndex : Infinity
@@ -61,7 +67,10 @@ export class OwnFolder {
     return new Uploads({ ...this.#parts, history, hasTimeline, hasProofs: this.#hasProofs })
   }
 
-  /** Returns true if no other server can remove the doubt, or none has within `patienceMs`. */
+  /**
+   * Returns true if this leader may give up a doubtful folder: it has no peer that could clear up
+   * the doubt, or it has waited for `patienceMs`.
+   */
   #hasWaited(patienceMs: number): boolean {
     const { clocks, watching } = this.#parts
     const state = watching.state()
@@ -79,7 +88,8 @@ export class OwnFolder {
     for (const history of [...forks, first].filter((name) => name !== this.#left)) {
       const uploads = this.#uploadsTo(history)
       const isOwn = (yield* uploads.list(this.#lastIndex)) === "Own"
-      // `check` reports a contradiction. A copy whose log begins after the archive would meet none.
+      // Without forks, take the only folder, because `check` reports any contradiction. But it
+      // would find none for a copy whose log begins after the archive ends, so refuse that here.
       if (forks.length === 0) return isOwn && uploads.isOutOfReach ? undefined : uploads
       if (isOwn && uploads.chain.provenIndex > (best?.chain.provenIndex ?? 0)) best = uploads
       if (isOwn && uploads.mayBeOwn) best ??= uploads
@@ -110,13 +120,14 @@ export class OwnFolder {
   }
 
   /**
-   * Returns the folder in which the cluster goes on, which is usually the same. A server
-   * that was away while its leader moved meets no contradiction, only a folder that falls behind.
+   * Returns the folder to which the cluster uploads now, which is usually that of `uploads`. If the
+   * leader moved to a fork while this server was away, this server finds no contradiction. It only
+   * sees that its folder falls behind.
    */
   follow(uploads: Uploads): Effect.Effect<Uploads, ArchiveError> {
     return Effect.gen({ self: this }, function*() {
       const reached = Holdings.restorable(uploads) ?? 0
-      // A follower must look before it uploads the late entries itself.
+      // Look for forks early, before a follower uploads the overdue entries to the old folder.
       if (this.#parts.committed.ageAfter(reached) < followerEveryMs / 2) return uploads
       const first = ObjectNames.forkedFrom(uploads.history) ?? uploads.history
       const forks = yield* this.#forksOf(first)
@@ -127,7 +138,7 @@ export class OwnFolder {
     })
   }
 
-  /** Lists the folder, and fails if it has other entries. `onLeft` means that it is given up. */
+  /** Lists the folder, and fails if it has foreign entries. Calls `onLeft` if it gives it up. */
   check(uploads: Uploads, onLeft: () => void): Effect.Effect<void, ArchiveError> {
     return Effect.gen({ self: this }, function*() {
       const verdict = yield* uploads.list(this.#lastIndex)

@@ -50,11 +50,14 @@ export class Uploads implements Holdings.Holdings {
   readonly #parts: Parts
   readonly chain: OwnChain
   readonly #gaps: GapSearch = new GapSearch((from) => this.#intactLogs(from))
-  /** These are separate, because a retention lock protects only young objects. */
+  /** Each kind pauses separately, because a retention lock protects only young objects. */
   readonly #deleting: Readonly<Record<"merged" | "expired", Deleting>>
   /** The names of logs that count as missing, so that a log or a base replaces them. */
   readonly #damaged = new Set<string>()
-  /** The index of a first base on its way. Its upload may take longer than entries are kept. */
+  /**
+   * The index of the first base while it is being uploaded. The logs after it must not wait,
+   * because that upload may take longer than entries stay in memory.
+   */
   #firstBase: LogIndex | undefined
   /** The time at which the latest successful list began. */
   #listedMs: number | undefined
@@ -87,8 +90,8 @@ export class Uploads implements Holdings.Holdings {
   }
 
   /**
-   * Lists the history, and compares it with this server's entries. `lastIndex` is asked after the
-   * lists, and returns an index beyond which nothing can be committed.
+   * Lists the history, and compares it with this server's entries. `lastIndex` returns an index
+   * beyond which nothing can be committed, and is called after the listing.
    */
   list(lastIndex: () => LogIndex): Effect.Effect<"Own" | "Ahead" | "Forked", ArchiveError> {
     return Effect.gen({ self: this }, function*() {
@@ -116,7 +119,10 @@ export class Uploads implements Holdings.Holdings {
     })
   }
 
-  /** Without a timeline, a late mount can put a predecessor's folder in the place of this one. */
+  /**
+   * Returns true if the listed bases belong to another cluster. Without a timeline, an earlier
+   * cluster with the same id has the same folder, which can appear when a disk is mounted late.
+   */
   #areForeign(bases: ReadonlyArray<ObjectNames.Base>, logs: ReadonlyArray<ObjectNames.Range>): boolean {
     const { committed, hasTimeline } = this.#parts
     const index = bases.at(-1)?.index ?? Infinity
