@@ -95,7 +95,10 @@ const create = (client: Access.Client, name: string): Database => {
   }
 }
 
-/** The users of one client share what it knows about statements, and their turns. */
+/**
+ * One `Database` for each client and name, so that its users share what it has learned about their
+ * statements, and one queue for the write lock.
+ */
 const made = new WeakMap<Access.Client, Map<string, Database>>()
 
 const databasesMax = 1000
@@ -126,7 +129,7 @@ export const make = (client: Access.Client, name: string): Database => {
   const message = nameProblem(name)
   if (message !== undefined) throw new SettingsError({ message })
   const databases = made.get(client) ?? new Map<string, Database>()
-  // Names can come from requests.
+  // Bound the cache, because a program may take the names from its own users' requests.
   if (databases.size >= databasesMax) databases.clear()
   const database = databases.get(name) ?? StatementSpans.add(create(client, name))
   made.set(client, databases.set(name, database))

@@ -1,4 +1,9 @@
-/** Sends the requests of one database, and decodes their replies. */
+/**
+ * Sends the requests of one database, and decodes their replies.
+ *
+ * A "turn" is the leader's id for an open transaction, which the client sends with its next
+ * statements. While a transaction holds its turn, other writes wait.
+ */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -62,13 +67,17 @@ const secureSeed = (): Uint8Array => {
 }
 
 /**
- * Most requests share batches. The holder of a turn must wait for no other request, because that
- * may be waiting for the turn. A request for a turn must get its answer at once. A write whose
- * result has no rows may also share its command and its revision (`WriteBatching.ts`).
+ * Says how a request is batched.
+ *
+ * `shared` requests travel in common batches. `grouped` is for a write whose result has no rows,
+ * which may also share its command and its revision (`WriteBatching.ts`).
+ *
+ * A `holder` has the turn, and must not queue behind other requests, because those may be waiting
+ * for that turn. A `waiter` asks for the turn, and must get its answer as soon as it is granted.
  */
 export type Way = "grouped" | "shared" | "holder" | "waiter"
 
-/** Names the servers to upgrade, if the leader is too old to do so. */
+/** Names the servers to upgrade, if the leader is too old to name them itself. */
 const explainUnreadable = (
   { status = Effect.succeed([]) }: Client,
   error: Malformed
@@ -179,7 +188,8 @@ const direct = (client: Client, name: string): Access => {
       const asked = local === undefined
         ? SlowQueries.ask((one) => read(one, reading), query)
         : Effect.flatMapEager(local, (answer) => answer instanceof Uint8Array ? decode(answer) : Effect.succeed(answer))
-      // The leader's answer satisfies every consistency, and a leader with a full disk hands over.
+      // If the server can't use its file, ask the leader. Its answer satisfies every consistency,
+      // and a leader with a full disk hands its leadership over.
       return Effect.catchEager(
         asked,
         (error) =>

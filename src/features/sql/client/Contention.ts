@@ -1,9 +1,10 @@
 /**
- * Decides whether transactions take the write lock in their first attempt. A client has one for
- * each first statement, so that conflicts between its writers don't give the lock to its reports.
+ * Decides whether transactions take the write lock in their first attempt. A client keeps one
+ * `Contention` for each text of a first statement, so that conflicts between its writing
+ * transactions don't make its read-only ones take the lock.
  */
 
-/** Under contention, one of so many transactions tries without the lock, to see if it has ended. */
+/** Under contention, one transaction in this many tries without the lock, as a probe. */
 const probeEvery = 32
 
 export class Contention {

@@ -54,7 +54,7 @@ export type SqlFailure = DatabaseError | ProposeError | ReadError | Malformed | 
 /** Web pages and word processors insert these. SQLite takes them as letters of a name. */
 const lookalike = /[\u00a0\u200b\u202f\u2018\u2019\u201c\u201d]/
 
-/** Advice for those messages of SQLite whose remedy is another one in Titan. */
+/** Advice for those errors of SQLite that have a different remedy in Titan. */
 const remedies: ReadonlyArray<readonly [RegExp, string]> = [
   [/^cannot VACUUM from within/, "run vacuum alone, because a batch, migration or file is one transaction"],
   [/^string or blob too big/, "a text, blob or row has at most 32 MiB, or 8 MiB before feature level 5"],

@@ -1,9 +1,8 @@
 /**
  * Uploads a SQLite file to the leader, which then imports it as one transaction.
  *
- * A new leader gets the upload again, and an abandoned upload is deleted after a minute. The
- * command needs space in `TMPDIR` for a dump, and for a copy of a file that has a WAL or mostly
- * free pages.
+ * A new leader gets the upload again, and an abandoned upload is deleted after a minute. The CLI
+ * needs space in `TMPDIR` to import a dump, and to copy a file that has a WAL or mostly free pages.
  */
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"

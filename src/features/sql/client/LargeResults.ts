@@ -10,7 +10,7 @@ import { DatabaseError, type SqlFailure } from "./DatabaseError.ts"
 /** Other writes wait at most so many milliseconds while the rows travel. */
 const holdMs = 5000
 
-/** The leader takes the statements back when it changes, or when the commit is late. */
+/** The leader rolls the statements back if the leadership changes, or if the commit is late. */
 const attemptsMax = 3
 
 const again: Outcome = { _tag: "Again" }

@@ -1,6 +1,7 @@
 /**
- * Records the transactions whose callbacks enclose the running code. A transaction must not wait
- * for their lock, because they may be waiting for it, and all other writes would stall.
+ * Records the transactions whose callbacks enclose the running code. An inner transaction must not
+ * wait for the lock of an outer one, because the outer one may be waiting for the inner one. That
+ * deadlock would stall all other writes.
  */
 import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
@@ -36,7 +37,9 @@ export const inside = (enclosing: ReadonlyArray<Outer>, tx: Marked): ReadonlyArr
 export interface Nesting {
   /** True if an enclosing transaction has taken the lock. A new one then begins without it. */
   readonly isNested: boolean
-  /** Ignores a reserved lock, because that expires soon. */
+  /**
+   * True while an enclosing transaction holds the lock. A reservation expires soon, and is ignored.
+   */
   readonly isLockedOut: () => boolean
 }
 
@@ -47,17 +50,24 @@ export const of = (access: Access): Effect.Effect<Nesting> =>
     return { isNested: has("Held") || has("Reserved"), isLockedOut: () => has("Held") }
   })
 
-/** Waits half a second at most. An outer transaction that doesn't await the inner one ends soon. */
+/**
+ * Returns true if the lock is still held after half a second. That is enough for an outer
+ * transaction to end, unless it awaits the inner one.
+ */
 export const staysLockedOut = (isLockedOut: () => boolean): Effect.Effect<boolean> =>
   Effect.repeat(Effect.delay(Effect.sync(isLockedOut), 20), { times: 24, while: (stays): boolean => stays })
 
-/** Programs often don't await a single write, such as of a log, so the outer one gets more time. */
+/**
+ * A single write fails once the outer transaction has been idle this long. It waits longer than an
+ * inner transaction, because programs often don't await such a write, as for a log.
+ */
 const idleMsMax = 3000
 
 /** Refuses single writes that an idle outer transaction locks out. Keeps the order of writes. */
 export const guard = (access: Access, write: Write): Write => {
   const order = new CallOrder()
-  // Only the first write in the order polls, so all share the time of the latest statement.
+  // When the outer transaction was last active. Only the first waiting write polls, so all share
+  // it.
   let activeMs = -Infinity
   const wait = Effect.fnUntraced(function*(holder: Outer | undefined, turn: Effect.Effect<void>) {
     const clock = yield* Clock.Clock

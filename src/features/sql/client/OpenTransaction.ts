@@ -1,7 +1,10 @@
 /**
- * Sends the statements of one transaction to the leader, which keeps it open between them. If the
- * leader has taken it back, all statements go there again, with the results that the program has
- * seen. The transaction goes on only if they are the same, so it is serializable either way.
+ * Sends the statements of one transaction to the leader, which keeps it open between them. The
+ * leader identifies the open transaction by a "turn".
+ *
+ * The leader may take the transaction back, which means that it rolls it back. The client then
+ * sends all statements again, with the results that the program has seen. The transaction goes on
+ * only if the results are the same, so it is serializable either way.
  *
  * The leader also takes a transaction back when the time limit, a full database or a full disk
  * stops a statement. Before a planned stop or transfer, it grants no new lock or read snapshot, and
@@ -26,7 +29,7 @@ export interface Options {
    * The first `State.holdMs`. With `lockHoldMs`, the first request to the writer takes the lock.
    */
   readonly holdMs: number
-  /** Gets the first statement, and may return a `holdMs` with which that takes the lock. */
+  /** Called with the first statement. If it returns a `holdMs`, that statement takes the lock. */
   readonly onFirst?: ((statement: Statement) => number | undefined) | undefined
   /** Reads one snapshot until the first write. */
   readonly usesSnapshot?: boolean
@@ -39,9 +42,9 @@ export interface Options {
    * `confirm`.
    */
   readonly acceptsTentative?: boolean
-  /** Gives the statements the time of a migration. */
+  /** Gives the statements the longer time limit of a migration. */
   readonly isLong?: boolean
-  /** The holder of a turn forgets its statements beyond this size. */
+  /** A transaction that holds its turn stops keeping statements for a replay beyond this size. */
   readonly keptBytes?: number
 }
 
@@ -61,7 +64,7 @@ interface Request {
   readonly isLast: boolean
 }
 
-/** A short transaction holds no turn, and sends all its statements each time. */
+/** Up to these limits, a transaction blocks no other writes, and resends all its statements. */
 const shortSteps = 4
 const shortBytes = 16 << 10
 
@@ -160,9 +163,11 @@ export class OpenTransaction {
       return { kind: "Commit", run: staysOpen ? { ...run, staysOpen } : run, way, store: end.store, sent, isLast }
     }
     const way = isHeld ? "holder" : this.#state.holdMs > 0 ? "waiter" : "shared"
-    // The client may vanish while it waits, so only its subscription makes a new lock last.
+    // The client may vanish while it waits for the lock. So it asks for a short hold, which only
+    // its subscription (`LockConnection.ts`) extends.
     const holdMs = this.#connection !== undefined && !isHeld ? firstLockHoldMs : this.#state.holdMs
-    // A transaction that only reads and has no lock would need a further request at its end.
+    // A transaction that only reads and has no lock asks for no tentative results, because it would
+    // need a further request at its end to confirm them.
     const isTentative = this.#options.acceptsTentative === true && !this.isTentativeRefused && to < shortSteps
       && added.some(({ sql }) => holdMs > 0 || changesRows(sql))
     return {
@@ -260,8 +265,9 @@ export class OpenTransaction {
   }
 
   /**
-   * Reads can differ in each run, for example by the clock or by a view with `random()`. They are
-   * still valid if nobody has written since.
+   * Sends `end` without replaying the earlier reads, if nobody has written since them. A replay can
+   * fail although they are still valid, for example if they use the clock or a view with
+   * `random()`.
    */
   readonly #sendIfCurrent = Effect.fnUntraced(function*(this: OpenTransaction, end: End, reads: SnapshotReads) {
     if (!(yield* reads.isCurrent)) return conflict
@@ -277,7 +283,8 @@ export class OpenTransaction {
     if (this.lockState === "Held" && !this.transcript.isDeterministic && (yield* reads.isCurrent)) {
       return yield* this.#sendIfCurrent(end, reads)
     }
-    // The conflict of a commit enters the log, and would then look like another's write.
+    // Replay the reads before the commit. A commit that conflicts enters the log, and
+    // `#sendIfCurrent` would mistake it for a write of another transaction.
     const first = end._tag === "Commit" && this.#state.holdMs > 0 && this.transcript.steps.length > 0
       ? noStatements
       : end
@@ -307,7 +314,8 @@ export class OpenTransaction {
   }
 
   #onError(end: End, cause: Cause.Cause<SqlFailure>, reads?: SnapshotReads): Effect.Effect<void> {
-    // After an error or an interruption, the leader may have run a statement that is no step.
+    // After an error or an interruption, the leader may have run a statement that the transcript
+    // lacks, so give up the turn.
     if (end._tag === "Commit" || !cause.reasons.every(hasNotRun)) return this.release
     // A refused request leaves a transaction as it was: with its lock, or reading without one.
     if (reads === undefined || !isRepeatable(this.#state.phase)) return Effect.void
@@ -348,7 +356,7 @@ export class OpenTransaction {
   readonly migrate: Effect.Effect<void> = Effect.suspend(() => {
     if (this.#circumstances.isMigration === true) return Effect.void
     this.#circumstances = { ...this.#circumstances, isMigration: true }
-    // A leader of level 4 can't begin again under the same lock.
+    // A leader at feature level 4 can't restart the transaction under the same lock.
     if (this.#state.phase._tag !== "Holding" || this.#circumstances.keepsResults !== true) return this.release
     this.#state = step(this.#state, { _tag: "Rewound" })
     return Effect.void

@@ -1,4 +1,4 @@
-/** Warns a program whose write waits for its own idle `begin`, because that looks like a hang. */
+/** Warns if a write waits for an idle `begin` of the same program, which looks like a hang. */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import type { Access } from "./Access.ts"

@@ -1,4 +1,7 @@
-/** Waits for statements that take longer than a request may. The server gives them a ticket. */
+/**
+ * Waits for a read that takes longer than a request may. The server answers such a read with a
+ * ticket, with which the client polls for the result.
+ */
 import * as Effect from "effect/Effect"
 import type { Outcome, Query } from "../model/Messages.ts"
 import { DatabaseError, type SqlFailure } from "./DatabaseError.ts"
@@ -8,7 +11,10 @@ type Read = (query: Query) => Effect.Effect<Outcome, SqlFailure>
 /** The longest pause between two requests for a ticket, in milliseconds. */
 const pauseMsMax = 100
 
-/** Reads that any server may answer visit the servers in turn, and only one has the ticket. */
+/**
+ * The client gives up a ticket after this many servers in a row didn't know it. A read that any
+ * server may answer goes to each server in turn, and only one of them has the ticket.
+ */
 const missesMax = 32
 
 /**

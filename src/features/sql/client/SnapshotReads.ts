@@ -1,6 +1,7 @@
 /**
  * Sends the reads of a batch, or of a transaction before its first write. They see one state of the
- * database, and take no lock. The result `undefined` leaves them to the writer, as at level 4.
+ * database, and take no lock. A result of `undefined` tells the caller to send them to the leader's
+ * writer instead, as at feature level 4.
  *
  * A snapshot ends after `transactionIdleMs` without a read. Without one, each read repeats the
  * earlier ones, and has a conflict if their results have changed. The writer answers if that
@@ -18,10 +19,12 @@ import { isAsSeen, isSetting, type Step, unrepeatable } from "./Transcript.ts"
 type Reads = Omit<Extract<Query, { readonly _tag: "Reads" }>, "_tag">
 type Reading<A> = Effect.Effect<A | undefined, SqlFailure>
 
-/** Each statement is a call of a process, so the writer is much faster with more. */
+/**
+ * Readers need one call to a process for each statement, so beyond this the writer is much faster.
+ */
 const statementsMax = 1000
 
-/** Spares a request to readers for statements that seldom read. SQLite tells if it writes. */
+/** Returns true for a statement that is worth sending to a reader. SQLite reports if it writes. */
 const isQuery = ({ sql }: Statement): boolean => /^(?:select|with|values)$/.test(keywordOf(sql))
 
 /** Returns true for a read that may differ in a second run, or that needs its own connection. */
@@ -30,7 +33,7 @@ const needsSnapshot = (statement: Statement): boolean =>
     ? unrepeatable.test(statement.sql)
     : /^(?:explain|pragma|savepoint)$/.test(keywordOf(statement.sql))
 
-/** A failure names no revision. This one is never current. */
+/** Stands for the revision of a failed read, which reports none. It never counts as current. */
 const unknownRevision = -1
 
 const conflict: Outcome = { _tag: "Conflict" }
@@ -64,9 +67,9 @@ export const batch = (access: Access, statements: ReadonlyArray<Statement>): Rea
 export class SnapshotReads {
   readonly #access: Access
   /**
-   * Gives every statement to a snapshot, until SQLite finds a write. Otherwise only queries go to
-   * readers, and a write between the first ones can conflict. It becomes true with the first
-   * statement that needs a snapshot.
+   * If true, every statement goes to a snapshot until SQLite finds a write. If false, only queries
+   * go to readers, and another client's write between the first queries can cause a conflict. It
+   * becomes true with the first statement that needs a snapshot.
    */
   isEager: boolean
   #snapshot: string | undefined

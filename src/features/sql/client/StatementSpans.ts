@@ -31,13 +31,13 @@ const ofBatch = (statements: ReadonlyArray<Statement>): Call => {
   return { operation: "BATCH", text: [...texts].join("; ").slice(0, charactersMax), batchSize: all.length }
 }
 
-/** Returns the end for the tracer. It has no message, because SQLite's can quote values. */
+/** Returns the exit for a span. It omits the error's message, in which SQLite can quote values. */
 const endOf = (span: Tracer.Span, exit: Exit.Exit<unknown, unknown>, text?: string): Exit.Exit<void, string> => {
   const type = Spans.errorType(exit)
   if (type === undefined) return Exit.void
   const error = Option.getOrUndefined(Exit.findErrorOption(exit))
   span.attribute("error.type", type)
-  // Only success shows that double quotes hold names, and no values by mistake.
+  // Hide text in double quotes. In a statement that has failed, it may be a misquoted value.
   if (text !== undefined) span.attribute("db.query.text", text.replaceAll(/(?:"[^"]*"?)+/g, "?"))
   if (!(error instanceof DatabaseError)) return Exit.fail(type)
   if (error.code !== undefined) span.attribute("db.response.status_code", String(error.code))

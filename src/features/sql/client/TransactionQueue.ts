@@ -1,6 +1,7 @@
 /**
- * Lets one transaction of a program at a time ask for the turn, in order. The next one asks when
- * that one has got it. So a thousand waiting transactions cost the leader as much as one.
+ * Queues the transactions of a program that want the write lock, so that only one at a time asks
+ * the leader. The next one asks when the previous one has got the lock. So a thousand waiting
+ * transactions cost the leader as much as one.
  */
 import * as Effect from "effect/Effect"
 import { CallOrder } from "./CallOrder.ts"
@@ -20,7 +21,10 @@ export class TransactionQueue {
   #asked = 0
   #outage: { readonly asked: number; readonly error: SqlFailure } | undefined
 
-  /** A transaction that has waited through a whole request without an answer shares its error. */
+  /**
+   * Runs `ask` after the earlier requests. If one of them began and timed out while this one was
+   * queued, this one fails with the same error instead of waiting for another deadline.
+   */
   run<A>(ask: Effect.Effect<A, SqlFailure>): Effect.Effect<A, SqlFailure> {
     return this.#order.run((turn) => {
       const before = this.#asked

@@ -1,6 +1,9 @@
 /**
  * The states of a client's transaction, and their transitions as a pure function. The phase says
  * which statements the leader has, and so which ones the next request repeats.
+ *
+ * A turn is the leader's id for the open transaction. The writer is the leader's SQLite connection
+ * that runs writes.
  */
 import { lockHoldMs, longHoldMs } from "../model/Limits.ts"
 import type { Outcome, Version } from "../model/Messages.ts"
@@ -23,7 +26,9 @@ export type Phase =
 
 export interface State {
   readonly phase: Phase
-  /** The time for which others wait for the next statement. With 0, they don't. */
+  /**
+   * The time for which other writes wait for this transaction's next statement. With 0, none wait.
+   */
   readonly holdMs: number
   /** A revision that the database has had since the transaction began. */
   readonly revision: number | undefined
@@ -50,7 +55,7 @@ export type Event =
   | { readonly _tag: "NeedsLock" }
   /** `sent` counts the statements of this request and all before them. */
   | { readonly _tag: "Answered"; readonly kind: RequestKind; readonly sent: number; readonly outcome: Outcome }
-  /** The holder must send all statements that it keeps. */
+  /** The transaction still holds its turn, but must send all kept statements again. */
   | { readonly _tag: "Rewound" }
   /** The client no longer keeps all statements. */
   | { readonly _tag: "Forgot" }

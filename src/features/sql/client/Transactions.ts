@@ -1,10 +1,15 @@
 /**
- * Transactions. The first attempt of a short one holds no turn, because most touch different rows.
- * After a conflict it holds the turn from its first statement on. `begin` takes the write lock.
+ * Runs the attempts of a transaction, and decides when it takes the write lock. `begin` takes the
+ * lock at once.
+ *
+ * The first attempt of a short transaction takes no lock, because most transactions touch different
+ * rows. After a conflict, the next attempt takes the lock at its first statement. Other writes then
+ * wait 0.5 seconds for each of its statements. That time doubles with each attempt, up to 5
+ * seconds.
  *
  * A first attempt that has written takes the lock if it exceeds 4 statements, 16 KiB or 100 ms in
- * SQLite. It also does if it uses time or random numbers. Others then wait 1 second for its next
- * statement. After a conflict they wait 0.5 seconds, doubling with each attempt up to 5.
+ * SQLite, or if it uses time or random numbers. Other writes then wait 1 second for each of its
+ * statements.
  *
  * Reads begin without a snapshot, and the attempt runs again with one if a write changes their
  * results. Time, random numbers, pragmas, `explain` and `savepoint` get a snapshot at once. If five
@@ -40,7 +45,7 @@ const takenBack = "a rollback to an earlier savepoint, or a release, has ended t
 
 interface Savepoint {
   readonly name: string
-  /** Its position in the part of the store. */
+  /** The number of operations in `StorePart` when the savepoint was created. */
   readonly mark: number
 }
 
@@ -130,7 +135,7 @@ class Attempt {
     return fromFailure({ ...failure, message })
   }
 
-  /** Does to jobs and keys what a statement does to rows. */
+  /** Applies a savepoint statement to the collected jobs and keys, as SQLite does to the rows. */
   #follow({ kind, name }: SavepointStatement): void {
     if (kind === "savepoint") return this.#savepoints.add({ name, mark: this.#store.mark() })
     const savepoint = this.#savepoints.unwind(kind, name)
@@ -141,7 +146,8 @@ class Attempt {
     const control = savepointOf(statement.sql)
     if (control !== undefined) this.#follow(control)
     const step = this.#steps.transcript.addResult(statement, result)
-    // Every other insert changes the rowid, so it counts only if the program looks at it.
+    // Inserts of other clients change the rowid, so a replay compares it only if the program read
+    // it.
     return Object.defineProperty(Statements.toResult(result, 0), "lastInsertRowid", {
       get: () => {
         step.seen = { ...step.seen, lastInsertRowid: step.rowid ?? 0 }
@@ -171,7 +177,9 @@ class Attempt {
     )
   }
 
-  /** Adds to the part of the store, at the place of this call, however long `make` takes. */
+  /**
+   * Adds an operation to `StorePart`. It keeps the order of the calls, however long `make` takes.
+   */
   include<A, E>(
     make: Effect.Effect<A, E>,
     toTxn: (made: A) => Txn.Operation<unknown>
@@ -268,7 +276,7 @@ const secondHoldMs = 500
 /** A function that can't keep a snapshot in so many attempts would starve without the lock. */
 const readingAttemptsMax = 5
 
-/** So many attempts ask for no tentative results after a leader of level 4 has refused them. */
+/** After a leader at feature level 4 refuses tentative results, this many attempts ask for none. */
 const plainAttemptsMax = 1000
 
 /**
@@ -287,7 +295,10 @@ export const beginAs = ({ begin }: Service.Database, mode: Mode): Begin => Effec
 
 export const beginDeferred = (database: Service.Database): Begin => beginAs(database, "Snapshot")
 
-/** A token for reading gets a snapshot, because libraries begin all their transactions alike. */
+/**
+ * Begins a transaction. A client with a read-only token gets a snapshot instead of the lock,
+ * because libraries begin reading and writing transactions in the same way.
+ */
 const beginOnce: (access: Access, wanted: Mode, observe: UnusedLockWarning.Observe) => Begin = Effect.fnUntraced(
   function*(access, wanted, observe) {
     const { isLockedOut, isNested } = yield* Nesting.of(access)
@@ -309,7 +320,8 @@ export const make = (access: Access, name: string): Pick<Service.Database, "tran
   const contentions = new TextCache<Contention>()
   const attempts: Service.Database["attempts"] = Effect.fnUntraced(function*(body) {
     const { isLockedOut, isNested } = yield* Nesting.of(access)
-    // A replay may never have the same results, and must not hide the error of the function.
+    // After a failed confirmation, accept no more tentative results. Otherwise a function whose
+    // replay always differs would end with a conflict that hides its own error.
     let hasFailedToConfirm = false
     // A function that meets a conflict before its first write may never need the lock.
     let attemptsWithoutLock = 1

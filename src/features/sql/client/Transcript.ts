@@ -28,7 +28,10 @@ export const sizeOf = ({ sql, values }: Statement): number =>
 
 const mayDiffer = ({ seen, statement }: Step): boolean => seen.digest !== undefined && unrepeatable.test(statement.sql)
 
-/** Times don't count, because tools store one for each migration, and read only the names. */
+/**
+ * Returns true for a write with random numbers. Writes with times don't count, because migration
+ * tools store a time for each migration, but read back only the names.
+ */
 const storesRandom = ({ statement: { sql } }: Step): boolean => changesRows(sql) && /\brandom(?:blob)?\s*\(/i.test(sql)
 
 /** Returns true for a step before the first write that later steps need, such as a savepoint. */

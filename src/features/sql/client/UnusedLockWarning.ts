@@ -1,4 +1,6 @@
-/** Warns a program whose report has delayed writes, because it has not said that it only reads. */
+/**
+ * Warns if a transaction has held the write lock for long without writing, and so delayed others.
+ */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import { longHoldMs } from "../model/Limits.ts"

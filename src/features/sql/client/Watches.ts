@@ -85,7 +85,7 @@ interface Piece extends Run {
   readonly ended: number
 }
 
-/** A position within a revision also has the number of its transactions that are delivered. */
+/** Splits a position. Within a revision, it begins with the count of delivered transactions. */
 const withinRevision = /^(?:(\d{1,4}):)?([^]*)$/
 
 interface Beginning {

@@ -18,7 +18,7 @@ import type { SqlFailure } from "./DatabaseError.ts"
 /** Without an outcome, the write has not run, and its caller sends it alone. */
 type Answer = Effect.Effect<Outcome | undefined, SqlFailure>
 
-/** Returns the group anew if a caller has given up. See `Revise` of `RequestKinds.ts`. */
+/** Encodes the group again without callers that gave up. See `Revise` of `RequestKinds.ts`. */
 export type Revise = (encode: (run: Run) => Uint8Array) => Uint8Array | undefined
 
 type Send = (run: Run, revise?: Revise) => Effect.Effect<Outcome, SqlFailure>
@@ -37,7 +37,10 @@ const isAwaited = (member: Member): boolean => member.isAwaited
 
 const memberBytesMax = 16 << 10
 
-/** Further writes travel alone, so that the client's limit of waiting requests applies to them. */
+/**
+ * The most groups in flight. Further writes are sent singly, so that the client's limit of waiting
+ * requests applies to them.
+ */
 const underWayMax = 64
 
 const outcomeAt = (outcome: Outcome | undefined, position: number): Outcome | undefined => {
@@ -75,7 +78,7 @@ export class WriteBatching {
     const sent = Effect.catchTag(traced, "TooLarge", () => Effect.undefined)
     this.#underWay++
     return Effect.map(Effect.forkDetach(sent, { startImmediately: true }), (fiber) => {
-      // A command that nobody waits for is withdrawn, unless it has left.
+      // Withdraw the command when its last caller gives up, unless it has already been sent.
       for (const member of members) member.onLeave = () => members.some(isAwaited) || fiber.interruptUnsafe()
       fiber.addObserver((exit) => {
         this.#underWay--

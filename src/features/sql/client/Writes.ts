@@ -21,7 +21,10 @@ export type Write = (
 
 type Sent = Effect.Effect<Extract<Outcome, { readonly _tag: "Done" }>, SqlFailure>
 
-/** Other statements get a revision alone, because a watch may begin behind their rows. */
+/**
+ * Returns true for a write that returns no rows. Only these may share a revision with other writes,
+ * because a program that gets rows may start a watch right after their revision.
+ */
 const hasNoRows = ({ sql }: Statement): boolean => changesRows(sql) && !/\breturning\b/i.test(sql)
 
 export const send = (access: Access, statements: ReadonlyArray<Statement>, options?: Options): Sent =>

@@ -125,11 +125,11 @@ const withTransactionOf = (
   { transactionService }: SqlClient.SqlClient,
   spanAttributes: ReadonlyArray<readonly [string, unknown]>
 ): SqlClient.SqlClient["withTransaction"] => {
-  // Effect's part keeps track of nesting, spans, `afterCommit` and reactivity.
+  // Effect's implementation keeps track of nesting, spans, `afterCommit` and reactivity.
   const withTransaction = SqlClient.makeWithTransaction<SqlClient.TransactionConnection, InTransaction>({
     transactionService: transactionService as never,
     spanAttributes,
-    // Only this part may be interrupted, so it waits for the lock. Its scope rolls back.
+    // Wait for the lock here, because only this step can be interrupted. Its scope rolls back.
     acquireConnection: Effect.fnUntraced(function*(restore) {
       const titan = yield* restore(beginAs(database, modeOf(yield* SqlClient.BeginTransaction)))
       yield* Effect.addFinalizer(() => titan.rollback)
@@ -145,7 +145,8 @@ const withTransactionOf = (
       }),
     rollbackSavepoint: ({ savepoints }, depth) =>
       (savepoints.get(depth)?.rollback ?? Effect.void).pipe(
-        // Effect would make a defect of it. After a conflict, all statements and the commit fail.
+        // Ignore a conflict, which Effect would turn into a defect. It isn't lost, because all
+        // later statements and the commit fail with it.
         Effect.catchIf((error) => error._tag === "DatabaseError" && error.reason === "Conflict", () => Effect.void),
         Effect.mapError(toSqlError("rollback"))
       )

@@ -23,7 +23,9 @@ export const isOwn = (name: string | null): boolean =>
 
 export const setOf = (names: string): ReadonlySet<string> => new Set(names.trim().split(/\s+/))
 
-/** The argument of these names a part of the database, or is stored in it. */
+/**
+ * Pragmas that may have an argument, because it names a part of the database or is stored in it.
+ */
 const pragmasOfDatabase = setOf(`
   table_info table_xinfo table_list index_list index_info index_xinfo foreign_key_list
   foreign_key_check quick_check integrity_check user_version application_id incremental_vacuum
@@ -114,7 +116,7 @@ export class Authorizer {
   observe: ((action: number, first: string, context: string | null) => void) | undefined
   /** Can refuse a statement that SQLite has compiled. */
   afterCompile: ((seen: Sightings, keyword: string) => void) | undefined
-  /** True if the connection serves one transaction, whose end takes its settings back. */
+  /** True if the connection serves one transaction, and its settings are reset when that ends. */
   isInTransaction: boolean
 
   constructor(isWriter: boolean) {
@@ -171,7 +173,7 @@ export class Authorizer {
       case constants.SQLITE_PRAGMA:
         return this.#pragma(first?.toLowerCase() ?? "", second, database === "temp")
       case constants.SQLITE_SAVEPOINT:
-        // The connection would stay in that transaction, and never see a later write.
+        // On a shared reader, a savepoint would open a transaction that hides all later writes.
         return this.isInTransaction ? undefined : "a savepoint is possible only in a transaction or batch"
       case constants.SQLITE_FUNCTION:
         return this.#function(second?.toLowerCase() ?? "")

@@ -1,4 +1,7 @@
-/** The functions that a brief read may call. */
+/**
+ * The SQL functions that a brief read, whose cost must be predictable (`StatementCost.ts`), may
+ * call.
+ */
 import { setOf } from "./Authorizer.ts"
 
 export const linear = `
@@ -12,5 +15,5 @@ export const linear = `
   subtype tan tanh time timediff trunc typeof unicode unistr unistr_quote unixepoch unlikely upper
   zeroblob`
 
-/** These take time in proportion to their values. Some do so only with one argument. */
+/** Functions whose time is linear in their arguments' size. `(1)` means only with one argument. */
 export const linearFunctions = setOf(`${linear} trim(1) ltrim(1) rtrim(1) unhex(1)`)

@@ -1,6 +1,7 @@
 /**
- * Packs recorded rows in the format of `RecentBytes.ts`. A packer refers only to its own parts,
- * which all servers apply in the same order, so a new writer needs nothing from earlier ones.
+ * Compresses recorded rows by references to earlier bytes, in the format of `RecentBytes.ts`. A
+ * packer refers only to parts that it has packed itself, which all servers apply in the same order.
+ * So a new writer needs nothing from earlier writers.
  */
 import { Buffer } from "node:buffer"
 import { crc32, deflateRawSync } from "node:zlib"
@@ -11,16 +12,20 @@ import { distanceMax, RecentBytes } from "../pages/RecentBytes.ts"
 /** The shortest reference, and the number of bytes in a hash. */
 const matchBytes = 12
 
-/** The table has only every so many positions. A search tries all, so it meets one of them. */
+/**
+ * Only every fourth position is hashed into the table. A search tries each position, so it still
+ * finds a repetition.
+ */
 const gridBytes = 4
 
 const hashBits = 19
 
-/** Starting zlib would take longer than fewer bytes are worth. */
+/** Smaller pieces aren't deflated, because the saving isn't worth the time to start zlib. */
 const deflatedBytesMin = 1024
 
 /**
- * Returns longer steps in bytes that don't repeat. They are odd, so that they still meet the grid.
+ * Returns how far the search advances. The step grows while it finds no repetition. It is odd, so
+ * that the search still meets the positions in the table.
  */
 const stepAfter = (missedBytes: number): number => Math.min(missedBytes >> 7, 30) | 1
 

@@ -2,10 +2,12 @@
  * Records the rows that a command changes, with temporary triggers that call a function. SQLite's
  * session extension would skip rows without a primary key, and has no limit on its memory.
  *
- * Node keeps the arguments of each call in memory until the statement ends. So the number in a
- * temporary table becomes negative when the record is full, and triggers then only clear the bit of
- * their table in it. For a statement that may keep some rows when it fails, the number is the
- * length of the record, which SQLite rolls back together with the rows.
+ * Node keeps the arguments of each call in memory until the statement ends, so the calls must stop
+ * when the record is full. A number in a temporary table signals that by becoming negative. Each
+ * trigger then only clears its table's bit in that number, to show which tables have lost changes.
+ *
+ * Some statements keep a part of their rows when they fail. For these, the number is the length of
+ * the record, which SQLite rolls back together with the rows.
  */
 import { Output } from "../../../layers/wire/MessageBytes.ts"
 import { kinds, noRows, type Recorded, type Shape } from "../model/Changes.ts"
@@ -48,7 +50,7 @@ const triggerOf = (id: number, { columns, table }: Shape, kind: number): string 
   const values = [...kinds[kind] === "insert" ? [] : of("old"), ...kinds[kind] === "delete" ? [] : of("new")]
   const calls: Array<string> = []
   for (let at = 0; at < values.length; at += valuesMax) {
-    // A real arrives as a number, which needs no memory, unlike a `bigint`.
+    // `.0` makes it a real, which arrives as a number. An integer would allocate a `bigint`.
     calls.push(`${recorderName}(${4 * id + (at === 0 ? kind : continued)}.0, ${values.slice(at, at + valuesMax)})`)
   }
   return `create temp trigger ${recorderName}_${id}_${kind} after ${kinds[kind]} on main.${quoted(table)}
@@ -107,7 +109,9 @@ export class ChangeRecorder {
     if (last !== undefined && last.end > length) last.end = length
   }
 
-  /** Returns 1 if the trigger must change the number in the table. */
+  /**
+   * Records a changed row. Returns 1 if the trigger must update the number in the temporary table.
+   */
   #record(code: number, values: ReadonlyArray<Value>): number {
     const shape = this.#shapes[code >> 2] as Shape
     const kind = code & 3
@@ -126,7 +130,9 @@ export class ChangeRecorder {
     return Number(!this.#hasRoom || this.#mayKeepRows)
   }
 
-  /** Returns the new number for the table, after a change of the shape `id`. */
+  /**
+   * Returns the new number for the temporary table, after a change to a table of the shape `id`.
+   */
   #note(id: number): bigint {
     this.#isNoted = true
     return this.#hasRoom ? BigInt(this.#out?.length ?? 0) : ~bitOf(id)
@@ -167,7 +173,7 @@ export class ChangeRecorder {
     }
   }
 
-  /** Called before each transaction. One that has a single statement ends if that fails. */
+  /** Called before each transaction. Without `hasSeveral`, it ends if its only statement fails. */
   begin(hasSeveral: boolean): void {
     this.#hasSeveral = hasSeveral
     this.#savepoints = []
@@ -231,7 +237,10 @@ export class ChangeRecorder {
     }
   }
 
-  /** Leaves the triggers that a restart would create, because they can make `alter table` fail. */
+  /**
+   * Updates the triggers to exactly those that a restart would create, because a leftover trigger
+   * can make `alter table` fail.
+   */
   #adapt(before: ReadonlyMap<string, number>, installed: ReadonlyMap<string, number>): void {
     const after = this.#tables()
     // A new name also changes the definitions of the tables that refer to it.
@@ -242,7 +251,8 @@ export class ChangeRecorder {
       this.#gaps.add(table)
       this.onLoss?.(table)
     }
-    // A table has rows from its beginning after `rename to` and `create table … as select`.
+    // After `rename to` and `create table … as select`, a new table has rows that were never
+    // recorded.
     for (const table of after.keys()) {
       if (before.has(table)) continue
       if (this.#connection.database.prepare(`select 1 from main.${quoted(table)}`).get()) this.#gaps.add(table)

@@ -95,8 +95,9 @@ export const countersTable = `${ownPrefix}_reset`
 const reserved = new RegExp(recorderName, "i")
 
 /**
- * Only a full garbage collection frees a statement, and V8 doesn't see SQLite's memory. An unused
- * buffer of about the same size makes it collect in time if a program has ever new texts.
+ * Makes V8 see the memory of a compiled statement. Only a full garbage collection frees a
+ * statement, and V8 doesn't count SQLite's memory. An unused buffer of about the same size makes V8
+ * collect in time if a program keeps sending new texts.
  */
 const weigh = (compiled: StatementSync, sql: string): void =>
   void Object.assign(compiled, {
@@ -124,7 +125,7 @@ export class Connection {
   /** Called before a statement of a program is compiled. */
   beforeCompile: (() => void) | undefined
 
-  /** A connection with `settings` can write. They are its first statements. */
+  /** A connection with `settings` can write, and runs them as its first SQL. */
   constructor(path: string | URL, authorizer: Authorizer, settings?: string, additions?: Additions) {
     this.database = openWith(path, { readOnly: settings === undefined, timeout: busyMs }, additions)
     this.authorizer = authorizer
@@ -178,7 +179,7 @@ export class Connection {
     this.forget()
   }
 
-  /** Calls SQLite for a program. */
+  /** Calls SQLite with the authorizer on, as every statement of a program needs. */
   authorized<A>(call: () => A, isPragma = false): A {
     const { authorizer } = this
     authorizer.isOn = true
@@ -245,8 +246,8 @@ export class Connection {
     if (known !== undefined) return known
     const [prepared, rest] = this.prepareFirst(sql)
     if (rest !== "") throw new Refusal("Statement", "the text has several statements; use batch or migrate for them")
-    // SQLite decides a pragma while it compiles it, and the authorizer does so by the kind of
-    // command.
+    // Don't cache pragmas, because SQLite evaluates them while it compiles. Don't cache the
+    // statements of a migration either, because the authorizer has other rules for them.
     return prepared.keyword === "pragma" || this.authorizer.isMigration ? prepared : this.#prepared.set(sql, prepared)
   }
 
@@ -287,8 +288,9 @@ export class Connection {
   }
 
   /**
-   * Returns all rows, in less than half the time of an iterator. Nothing can stop that early, so it
-   * fails and returns `undefined` if a value is longer than its share of the largest answer.
+   * Returns all rows, in less than half the time of an iterator. This call can't stop early, so it
+   * limits each value to its share of the largest answer. Returns `undefined` if the statement
+   * fails, for example at that limit.
    */
   #allAtOnce(compiled: StatementSync, values: ReadonlyArray<SQLInputValue>, cells: number): Array<unknown> | undefined {
     this.database.limits.length = Math.floor(answerBytesMax / cells)

@@ -99,7 +99,7 @@ export abstract class Execution {
     return noResult
   }
 
-  /** Returns the result of a statement, or `undefined` if it is not the one that was seen. */
+  /** Runs a statement. Returns `undefined` if its result differs from the client's `seen`. */
   #checked(statement: Statement, budget: Budget): StatementResult | undefined {
     const { seen, sql } = statement
     if (seen === undefined) {

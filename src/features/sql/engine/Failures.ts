@@ -1,4 +1,4 @@
-/** Tells the errors of a statement from those of a machine. */
+/** Tells errors that a statement has caused from errors of the host, such as a full disk. */
 import type { Failure } from "../model/Messages.ts"
 
 /** A statement that Titan refuses. */
@@ -14,7 +14,9 @@ export class Refusal extends Error {
 export const missingRow = (table: unknown, parent: unknown): Refusal =>
   new Refusal("Constraint", `a row of ${table} refers to a missing row of ${parent}`)
 
-/** Ends a whole call, as the end of a process does. See `ThreadTimeLimit.ts`. */
+/**
+ * Aborts a whole call in a test cluster, as killing its process would. See `ThreadTimeLimit.ts`.
+ */
 export class TimeLimitReached extends Error {}
 
 /** SQLite's primary result codes for faults of a statement or its data. */

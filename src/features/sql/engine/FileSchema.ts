@@ -72,8 +72,9 @@ export const problemOf = (use: () => unknown): string | undefined => {
 }
 
 /**
- * Names the cause of a probe's failure. SQLite doesn't tell which trigger it was compiling, so this
- * drops all that make no difference. The caller must roll back.
+ * Names the definitions that make `probe` fail. SQLite doesn't tell which trigger it was compiling,
+ * so this drops each trigger in turn, and blames those whose removal changes the error. The caller
+ * must roll back.
  */
 export const blame = (database: DatabaseSync, definition: Definition, probe: () => string | undefined): string => {
   const problem = probe()

@@ -23,7 +23,7 @@ const select = (database: DatabaseSync, sql: string, ...values: Array<string>): 
   }
 }
 
-/** Returns the functions of `object` that aren't deterministic; the program's first. */
+/** Returns the non-deterministic functions that `object` calls, with built-in ones last. */
 const findChanging = (database: DatabaseSync, object: string): ReadonlyArray<string> => {
   const [definition] = select(database, "select sql from sqlite_schema where name = ? and type <> 'trigger'", object)
   const called = new Set(definition?.toLowerCase().match(calls))
@@ -53,7 +53,9 @@ export const withSchema = <A>(database: DatabaseSync, load: () => A, replaced: R
     const suspects = problem.startsWith("non-deterministic")
       ? findChanging(database, object)
       : problem.match(/\w+(?=["`\]]?\(\))/) ?? []
-    // The first replacement spares the built-in function for other tables. The second one doesn't.
+    // The first replacement of a name leaves the built-in function in place for its own numbers of
+    // arguments, because other tables may use it. If that doesn't help, the second replaces it
+    // fully.
     const name = suspects.find((suspect) => replaced.filter((one) => one === suspect).length < 2)
     if (name === undefined) throw error
     const spared = replaced.includes(name) ? [] : builtInCounts(database, name)

@@ -1,4 +1,4 @@
-/** Reads the committed pages from the writer's WAL, and compares them with those before. */
+/** Reads the committed pages from the writer's WAL, and compares each with its previous content. */
 import { Buffer } from "node:buffer"
 import { closeSync, fstatSync, ftruncateSync, openSync, readSync } from "node:fs"
 import {
@@ -133,7 +133,7 @@ export class PageDiff {
   }
 
   /**
-   * Adds the pages up to frame `last`. Yields the finished share of them whenever a part is full.
+   * Adds the pages up to frame `last`. Whenever a part is full, yields the fraction of pages done.
    */
   *#addAll(last: number): Generator<number> {
     const first = this.#frames + 1
@@ -167,9 +167,9 @@ export class PageDiff {
   }
 
   /**
-   * Yields the parts of the commits since the previous call, and returns the last part. A part has
-   * at most one piece of `changes`. The pieces keep pace with the pages, to which the packer
-   * refers.
+   * Yields the parts for the commits since the previous call, and returns the last part. A part has
+   * at most one piece of `changes`. The pieces are spread evenly over the parts, because the packer
+   * compresses them by references to recent pages.
    */
   *parts(changes: ReadonlyArray<Uint8Array>, end: End, hasSeveral: boolean): Generator<Uint8Array, Uint8Array> {
     const last = this.#lastFrame(hasSeveral)

@@ -6,7 +6,7 @@ import { syncCodes, TimeLimitReached } from "./Failures.ts"
 export interface Call {
   readonly method: string
   readonly values: ReadonlyArray<unknown>
-  /** The process passes over such a call if those before it have taken long. */
+  /** If earlier calls have taken long, the process skips this one, and answers `isPassedOver`. */
   readonly canWait?: boolean
 }
 
@@ -27,7 +27,7 @@ export interface Trouble {
 /** `ms` is the time that the call has taken. */
 export type Answer = ({ readonly value: unknown } | { readonly trouble: Trouble }) & { readonly ms?: number }
 
-/** Calls that take so many milliseconds hold up those behind them. */
+/** After this many milliseconds of calls, the process skips further ones that have `canWait`. */
 export const holdUpMs = 50
 
 export const passedOver: Answer = { trouble: { message: "other calls took long", isFatal: false, isPassedOver: true } }

@@ -31,7 +31,7 @@ export type Counters = NonNullable<Work["stream"]>
 /** Returns the time and the seed of the next read. */
 export type Seeding = (revision: number) => Pick<Work, "timeMs" | "seed">
 
-/** The readers of a database share one, so that no two reads get the same random numbers. */
+/** Returns a `Seeding`. A database's readers share it, so that all reads get different seeds. */
 export const seedingOf = (nowMs: () => number): Seeding => {
   let reads = 0
   return (revision) => ({ timeMs: nowMs(), seed: Buffer.from(`${revision} ${reads++}`) })
@@ -40,13 +40,16 @@ export const seedingOf = (nowMs: () => number): Seeding => {
 export interface Options {
   readonly path: string
   readonly additions?: Additions | undefined
-  /** Set for the server's own thread. A range that isn't brief fails with the reason `Limit`. */
+  /**
+   * Set for a reader in the server's own thread. There, a range query (`Cost.isRange`) whose result
+   * exceeds `briefRange` fails with the reason `Limit`.
+   */
   readonly isInServer?: boolean
   /** Set in a test cluster. With it, `'now'` and `random()` repeat in every run. */
   readonly seeding?: Seeding | undefined
 }
 
-/** The largest result with which a range is brief. */
+/** The largest result with which a range query may still run in the server's thread. */
 const briefRange = { rows: 100, bytes: 256 << 10 } as const
 
 /** `estimate` counts the rows of a table up to here. */
@@ -112,7 +115,7 @@ export class Reader {
       if (statement.isDescribed === true) {
         return [{ _tag: "Done", revision, results: [describe(prepared, statement)] }, false]
       }
-      // The program of such a statement doesn't show its write.
+      // The bytecode of such a statement doesn't show that it writes, so `costOf` would miss it.
       if (prepared.mayWrite && (prepared.keyword === "pragma" || prepared.keyword === "select")) {
         return [{ _tag: "IsWrite" }, false]
       }
@@ -150,8 +153,8 @@ export class Reader {
   }
 
   /**
-   * Lets the reads of this tick share a transaction, whose locks take longer than a brief read.
-   * A read of a later revision gets a new one.
+   * Lets the reads of this tick share one SQLite transaction, because taking its locks costs more
+   * than a brief read. A read of a later revision gets a new transaction.
    */
   holdForTick(revision: number): void {
     const connection = this.#connection
@@ -168,7 +171,7 @@ export class Reader {
 
   /**
    * Keeps the present state of the file for all further reads, and returns its `Head.schema`. Only
-   * a libSQL stream has `counters`. It leaves savepoints and settings to the writer.
+   * a libSQL stream passes `counters`. Its savepoints and settings must then go to the writer.
    */
   beginSnapshot(counters: Counters | undefined): number {
     const { authorizer, database } = this.#connection

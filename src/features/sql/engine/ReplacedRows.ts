@@ -9,7 +9,7 @@ import { ownPrefix } from "./Authorizer.ts"
 import type { Connection, Prepared } from "./Connection.ts"
 
 interface Plan {
-  /** The value of the pragma, unless both have the same effect. */
+  /** The value that `recursive_triggers` needs, or `undefined` if it makes no difference. */
   readonly isOn: boolean | undefined
   /** The tables in which the statement may replace rows unseen. */
   readonly gaps: ReadonlyArray<string>
@@ -50,7 +50,8 @@ export class ReplacedRows {
 
   constructor(connection: Connection) {
     this.#connection = connection
-    // Otherwise earlier statements would decide which triggers compile, and which errors occur.
+    // Compile with the pragma off. Otherwise its value from an earlier statement would decide which
+    // triggers compile, and which errors occur.
     connection.beforeCompile = () => {
       if (this.#isOn && this.#definitions().some(({ type }) => type === "trigger")) this.turn(false)
     }

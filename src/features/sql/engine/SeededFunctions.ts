@@ -134,9 +134,10 @@ const clockFaultsOf = (connection: Connection, prepared: Prepared): ReadonlySet<
 }
 
 /**
- * An index with the present time would no longer match its table, which SQLite reports as damage.
- * The replaced functions can't see their caller, so a statement fails if that may be an index.
- * `names` are the functions that have read the clock.
+ * Refuses a statement that may have put the present time into an index. Such an index would no
+ * longer match its table, which SQLite reports as damage. The replaced functions can't see their
+ * caller, so the statement fails if the caller may be an index. `names` are the functions that have
+ * read the clock.
  */
 export const checkClock = (connection: Connection, prepared: Prepared, names: ReadonlySet<string>): void => {
   const { compiled, keyword } = prepared

@@ -13,7 +13,7 @@ import type { PageDiff } from "./PageDiff.ts"
 export const diskFull =
   "the leader's disk has no room for this write; delete rows in smaller steps, drop tables, or free some space on every server"
 
-/** The node's `Budget`, and the sizes of the database from which it was computed. */
+/** The node's `Budget` of disk space, and the sizes of the database from which it was computed. */
 export const budget = struct({
   heldBytes: count,
   reserveBytes: count,
@@ -24,13 +24,13 @@ export const budget = struct({
 })
 type Budget = TypeOf<typeof budget>
 
-/** A larger database must be emptied in several steps. */
+/** The largest reserve for deletes. A database that needs more must be emptied in several steps. */
 const reserveBytesMax = 384 << 20
 
 /**
- * Returns the room to keep for deletes. One that changes every page needs three copies of them, and
- * a fourth in SQLite's statement journal. It borrows the snapshot's room for one. Free pages lower
- * the reserve, so that deletes make room.
+ * Returns the disk space to reserve for deletes. A delete that changes every page needs three
+ * copies of the pages, and a fourth in SQLite's statement journal. For one of these, it borrows the
+ * space that is held for the snapshot. Free pages lower the reserve, so that deletes make room.
  */
 export const reserveOf = (usedBytes: number, fileBytes: number): number =>
   Math.min(3 * usedBytes, Math.max(reserveBytesMax - (fileBytes - usedBytes), reserveBytesMax / 2))
@@ -41,7 +41,10 @@ const slackBytes = 64 << 10
 /** Even a delete leaves so much of the disk to the server's copy and to the store. */
 const spareBytes = 2 << 20
 
-/** Changed pages in SQLite's cache can't be counted, so it holds only few when room is short. */
+/**
+ * With less room than this, SQLite's cache is made small, because the changed pages in it can't be
+ * counted.
+ */
 const tightBytes = 128 << 20
 const tightCachePages = 128
 
@@ -51,7 +54,7 @@ const copies = 3
 /** A quick transaction can't use so much room, so it needs no check. */
 const ampleBytes = 512 << 20
 
-/** SQLite itself stops a statement so far beyond the room, which is more than its cache holds. */
+/** SQLite's `max_page_count` is this far beyond the available room, more than its cache holds. */
 const overrunBytes = 64 << 20
 
 const growing = /\b(?:insert|update|create|analyze|replace\s+into)\b/i
@@ -60,7 +63,7 @@ const growing = /\b(?:insert|update|create|analyze|replace\s+into)\b/i
 const isAdding = ({ isMigration, statements }: Work): boolean =>
   isMigration !== true && statements.some(({ sql }) => growing.test(codeOf(sql)))
 
-/** The client has the words for this failure, because it knows the name of the database. */
+/** Has no message. The client writes it, because it knows the name of the database. */
 const overLimit = (): Refusal => new Refusal("Full", phrases.overLimit)
 
 export class SpaceLimit {

@@ -1,4 +1,4 @@
-/** Reads from the program of a statement whether it writes, and how long it can take. */
+/** Reads from a statement's bytecode, its "program", whether it writes and how long it can take. */
 import { linearFunctions } from "./BriefFunctions.ts"
 
 /** An instruction, as `explain` lists it. */
@@ -88,7 +88,7 @@ const isBrief = (program: Program, sequenceRoot: number): boolean => {
 /** In these instructions, the second operand is no address. In all others it may be one. */
 const neverJumps = /^(?:Column|Rowid|IdxRowid|DeferredSeek|S?Copy|Integer|String8|Null|Variable|Affinity)$/
 
-/** These leave the order of a program in ways that `isRange` doesn't follow, or do unknown work. */
+/** Opcodes that jump in ways that `isRange` doesn't follow, or do an unknown amount of work. */
 const obscure = /^(?:Yield|Gosub|RowSetRead|Jump|Function|PureFunc|Concat|Agg\w+)$/
 
 const isRange = (program: Program): boolean => {

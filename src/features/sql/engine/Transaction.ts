@@ -38,8 +38,9 @@ const checkNewName = ({ compiled: { sourceSQL } }: Prepared): void => {
 }
 
 /**
- * Tools send `pragma foreign_keys = off` before they rebuild a table, but some on another stream.
- * The drop of the old table would then delete the rows that refer to it.
+ * Refuses to drop a table if that would delete or change rows that refer to it. Tools send
+ * `pragma foreign_keys = off` before they rebuild a table, but some send it on another libSQL
+ * stream, where it doesn't apply to the drop.
  */
 const checkReferringRows = (connection: Connection, table: string): void => {
   const referring = `select name, "from" from sqlite_schema, pragma_foreign_key_list(name)
@@ -53,8 +54,9 @@ const checkReferringRows = (connection: Connection, table: string): void => {
 }
 
 /**
- * The last step of `RowImport.ts` answers for the rows of the earlier steps too. Released clients
- * mark it only by this statement. Other migrations end with a script, or a step that has `seen`.
+ * Returns true for the last step of `RowImport.ts`, which must also check the foreign keys of the
+ * rows from earlier steps. Released clients mark that step only by a final `select 1`. Other
+ * migrations end with a script, or with a statement that has `seen`.
  */
 const endsRowImport = (statements: Work["statements"]): boolean => {
   const last = statements.at(-1)
@@ -95,7 +97,7 @@ export class Transaction extends Execution {
   /** True if the transaction consists of one statement. */
   readonly #isSingle: boolean
   readonly #stream: Work["stream"]
-  /** True if it is a savepoint. See `SharedCommit.ts`. */
+  /** True if it runs as a savepoint in a transaction that a group shares. See `SharedCommit.ts`. */
   readonly #sharesCommit: boolean
   /** True for a migration whose commit checks the foreign keys. */
   readonly #checksKeys: boolean
@@ -135,8 +137,9 @@ export class Transaction extends Execution {
   }
 
   /**
-   * SQLite changes all rows before it returns the first, and may keep the earlier rows when a value
-   * is too large. Only a savepoint takes them back.
+   * Runs a statement so that it can be undone if a limit stops it. SQLite changes all rows before
+   * it returns the first, and may keep the earlier rows when a value is too large. Only a savepoint
+   * takes them back.
    */
   protected override undoable<A>(prepared: Prepared, statement: Statement, run: () => A): A {
     this.isUndone = false
@@ -157,7 +160,10 @@ export class Transaction extends Execution {
     }
   }
 
-  /** A savepoint makes full-text tables flush their index, which changes the counters. */
+  /**
+   * Runs a savepoint statement, and restores `changes()` and `last_insert_rowid()`. A savepoint
+   * makes full-text tables flush their index, which changes both.
+   */
   #controlSavepoint(action: string): void {
     const { connection } = this
     if (!connection.database.isTransaction) return
@@ -196,7 +202,10 @@ export class Transaction extends Execution {
     this.#checkCounters(callsOf(this.connection, prepared))
   }
 
-  /** Before a write, only a stream has counters. A trigger gets 0, as on a new connection. */
+  /**
+   * Refuses `changes()` and `last_insert_rowid()` before the transaction's first write, unless a
+   * libSQL stream has supplied their values. A trigger gets 0, as on a new connection.
+   */
   #checkCounters({ all, own }: Calls): void {
     const { connection } = this
     if (all.has("total_changes")) throw new Refusal("Refused", totalChanges)
@@ -239,7 +248,8 @@ export class Transaction extends Execution {
 
   #dropTemporary(): void {
     const { connection } = this
-    // Triggers, views and virtual tables have no root page. The last take their own tables along.
+    // Drop triggers, views and virtual tables first, which have no root page. Dropping a virtual
+    // table also drops the tables that store its data.
     const own = `select type, name from temp.sqlite_schema where type <> 'index' and ${nameLacksPrefix(ownPrefix)}
       order by rootpage > 0, rowid desc`
     connection.database.exec("pragma defer_foreign_keys = on")

@@ -50,9 +50,9 @@ const task = struct({ work: bytes }, {
   /** Takes the statements back, and replies as servers of level 3 do. */
   isRehearsal: flag,
   hasStorePart: flag,
-  /** Holds for this task and the later ones. */
+  /** The budget of disk space, for this task and the later ones. */
   budget,
-  /** `work` is a group, which begins no further write after so many milliseconds. */
+  /** `work` is a group of writes. The writer begins none of them after this many milliseconds. */
   groupMs: count
 })
 export type Task = TypeOf<typeof task>
@@ -70,7 +70,9 @@ export type Answer = TypeOf<typeof answer>
 
 export const tasks = codecOf(1, list(task))
 
-/** With `isWorn`, the server should give the writer a new WAL. */
+/**
+ * `isWorn` means that the writer's WAL has grown large, and the server should give it a new one.
+ */
 export const answers = codecOf(1, struct({ answers: list(answer), isWorn: flag }))
 
 export interface Options {
@@ -92,7 +94,7 @@ export interface Options {
 const callMs = 10
 const callBytes = 1 << 20
 
-/** A transaction keeps its turn once it has taken so long, because a second run would too. */
+/** A transaction gets the lock once it has taken this long, because a replay would be as slow. */
 const slowMs = 100
 
 /** The WAL is replaced when it has grown by so much, or earlier if room is short. */
@@ -121,7 +123,9 @@ export class Writer {
   readonly #options: Options
   readonly #parts: Parts
   readonly #differences: PageDiff
-  /** Has the position of the running task, so that the server knows which one was too slow. */
+  /**
+   * A file with the position of the running task. After a timeout, it tells the server which one.
+   */
   readonly #progress: number
   readonly #firstBytes: number
   #open: Transaction | undefined
@@ -204,7 +208,8 @@ export class Writer {
       return this.#abandon(executed, work, skip)
     }
     const { failure } = executed
-    // The client of a stream is a server, whose heartbeats would wait for the hash of many rows.
+    // Hash the rows here for a libSQL stream. Its client is a server, whose heartbeats would wait
+    // while it hashed many rows.
     const results = executed.results.map((one, i) => work.stream ? withDigest(one, work.statements[skip + i]) : one)
     // A program can catch the error of a statement, and go on.
     if (failure !== undefined && !goesOnAfter(failure, transaction)) return this.#abandon(executed, work, skip)
@@ -383,7 +388,8 @@ export class Writers {
       if (difference === undefined) this.#present = new Writer(options, this.#additions)
       return difference
     } catch (error) {
-      // The garbage collector closes the connection, which then must find nothing to copy.
+      // The garbage collector will close the connection, and SQLite then copies the WAL into the
+      // main file. So empty the WAL first.
       truncateSync(`${options.path}-wal`)
       throw error
     }

@@ -1,6 +1,7 @@
 /**
- * Proves that a new writer begins from the ledger's database. SQLite silently ends a WAL at its
- * first damaged frame. The writer would then change an older database than all servers have.
+ * Checks that a new writer starts from the database that `PageLedger` describes. SQLite silently
+ * ends a WAL at its first damaged frame. The writer would then change an older database than all
+ * servers have.
  */
 import { closeSync, openSync } from "node:fs"
 import { type Stamp, stampOf } from "../pages/PageLedger.ts"

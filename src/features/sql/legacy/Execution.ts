@@ -1,4 +1,4 @@
-/** Runs the statements of one command under the rules that make all servers compute the same. */
+/** Runs the statements of one command under rules that give all servers the same result. */
 import { ownPrefix } from "../engine/Authorizer.ts"
 import type { ChangeRecorder } from "../engine/ChangeRecorder.ts"
 import type { Connection, Prepared } from "../engine/Connection.ts"

@@ -19,8 +19,9 @@ const format = 1
 const entries = codecOf(format, list(entry))
 
 /**
- * Returns the number of the schema after a change. A count would recur with another schema in a
- * restored or new cluster, where the proofs of a running client would then pass.
+ * Returns the schema's number after a change. It depends on the seed, because a plain counter would
+ * repeat for another schema in a restored or new cluster. The outdated `Proof` of a running client
+ * would then be accepted.
  */
 export const nextSchema = (schema: number, { seed }: Work): number =>
   (schema + 1 + seed.subarray(8, 11).reduce((number, byte) => 256 * number + byte, 0)) % 2 ** 28
@@ -65,7 +66,7 @@ export class Journal {
     this.#size = { revision, bytes: before + encoded.length + rowOverhead }
   }
 
-  /** Returns the size of the rows. `revision` is the last one, and reveals a rollback. */
+  /** Returns the size of the rows. Pass the last revision, so that a rollback causes a recount. */
   bytesAt(revision: number): number {
     if (this.#size?.revision !== revision) {
       const row = this.#connection.own(`select total(${rowBytes}) as bytes from ${table}`).get()

@@ -14,8 +14,8 @@ export const unlimited = <A>({ database }: Connection, call: () => A): A => {
 }
 
 /**
- * Decides whether statements write nothing to a disk before their transaction ends. This drops
- * everything temporary, so it creates that again.
+ * Sets whether statements keep everything in memory until their transaction ends. The change makes
+ * SQLite drop all temporary tables, views and triggers, so this creates them again.
  */
 export const setInMemory = (connection: Connection, isOn: boolean): void => {
   const temporary = connection.own("select type, name, sql from temp.sqlite_schema where sql is not null").all().map(
@@ -34,6 +34,6 @@ export const setInMemory = (connection: Connection, isOn: boolean): void => {
   }
 }
 
-/** `pragma table_list` shows the order in which Titan has created its temporary tables. */
+/** Creates the counters' table again, because `pragma table_list` shows the order of creation. */
 export const listCountersLast = ({ database }: Connection): void =>
   database.exec(`drop table temp.${countersTable}; create temp table ${countersTable} (id integer primary key)`)

@@ -135,8 +135,9 @@ export class Writer {
   }
 
   /**
-   * Deletes the file if `error` is a failed sync. The system may have dropped pages that it still
-   * shows, and the next sync would succeed without them, also after a restart of the server.
+   * Deletes the file if `error` is a failed sync. The operating system may have discarded the
+   * unwritten pages while reads still return them. The next sync would succeed without them, even
+   * after a restart of the server.
    */
   #checkSync(error: unknown): void {
     if (!syncCodes.has(codeOf(error))) return
@@ -249,8 +250,9 @@ export class Writer {
   }
 
   /**
-   * Throws the error, unless it may have another cause than a full disk. The caller then tries
-   * again in memory: if a statement has the same error there, it has it on every server.
+   * Switches to memory if a statement may have caused the error "database or disk is full", and
+   * throws in all other cases. The caller then tries again: if a statement has the same error in
+   * memory, it has it on every server.
    */
   #suspectStatement(error: unknown): void {
     this.#checkSync(error)
@@ -389,9 +391,12 @@ export class Writer {
     return this.#progress(this.#syncing(() => applying.next(reply)))
   }
 
-  /** Leaves the files as the end of a process does, because a snapshot may be reading them. */
+  /**
+   * Closes without changing the files, as if the process had died. A snapshot may be reading them.
+   */
   close(): void {
-    // The last connection would copy the log into the main file, unless it can only read.
+    // SQLite copies the WAL into the main file when the last connection closes, unless that one is
+    // read-only. So close a read-only connection last.
     const last = orUndefined(() => new Connection(this.#path, new Authorizer(false)))
     orUndefined(() => last?.own("pragma schema_version").get())
     this.#functions.close()

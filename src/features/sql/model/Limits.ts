@@ -1,4 +1,6 @@
-/** The limits of statements. Those of rows, bytes and batches also decide what old logs compute. */
+/**
+ * The limits of statements. Changing those of rows, bytes and batches changes how old logs replay.
+ */
 
 /** The most rows that one statement returns. */
 export const rowsMax = 100_000
@@ -64,7 +66,7 @@ export const transactionAttemptsMax = 10
 /** A transaction forgets its statements beyond this size, and then can't be repeated. */
 export const keptBytesMax = 64 << 20
 
-/** The turn of a transaction that has become long, in milliseconds between two statements. */
+/** How long other writes wait for the next statement of a long transaction, in milliseconds. */
 export const longHoldMs = 1000
 
 /** A client without a connection keeps the write lock for so many idle milliseconds. */
@@ -73,7 +75,9 @@ export const reconnectMs = 1000
 /** This `holdMs` asks for the write lock. A leader of level 4 grants its longest turn instead. */
 export const lockHoldMs = 2 ** 31 - 1
 
-/** This `holdMs` asks for the write lock too, which lasts only once its owner has subscribed. */
+/**
+ * This `holdMs` asks for the write lock too, but the lock expires soon unless its owner subscribes.
+ */
 export const firstLockHoldMs = reconnectMs + 1
 
 /** The most small writes in one command. More would leave the writer idle during their commit. */

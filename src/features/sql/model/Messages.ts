@@ -25,7 +25,7 @@ import {
 import { Input, malformed, Output } from "../../../layers/wire/MessageBytes.ts"
 import { value } from "./Values.ts"
 
-/** The result that the function of a transaction has got. The statement must have it again. */
+/** The result that a transaction's callback has seen. A replay must get the same result. */
 const seen = struct({}, {
   digest: bytes,
   changes: count,
@@ -75,14 +75,19 @@ const work = struct({ timeMs: count, seed: bytes, statements: list(statement) },
 })
 export type Work = TypeOf<typeof work>
 
-/** Logs of level 3 have this format, so a command with a later field must stay unreadable. */
+/**
+ * The format of `Work` in logs of level 3. A command with a newer field must stay unreadable there.
+ */
 const workOfLevel3: Format<Work> = struct({
   timeMs: count,
   seed: bytes,
   statements: list(struct({ sql: text, values: list(value) }, statementOptions))
 }, workOptions)
 
-/** The circumstances of a rehearsal, on which a write relies up to feature level 3. */
+/**
+ * Describes the database in which a write was rehearsed (see `Rehearse`). Up to feature level 3,
+ * the write relies on it.
+ */
 const proof = struct({
   /** A number that changes with the schema. */
   schema: count,
@@ -104,9 +109,12 @@ export const isSame = (a: Version, b: Version | undefined): boolean => a.serial 
 const run = struct({ work: bytes }, {
   /** Leaves the transaction open. Others wait for its next statement for so many milliseconds. */
   holdMs: count,
-  /** The turn in which the earlier statements of the transaction have run. */
+  /** The leader's id for the open transaction, from its reply to the earlier statements. */
   turn: version,
-  /** `work` has all statements, and so many ran in `turn`. Without it, it has only new ones. */
+  /**
+   * If present, `work` has all statements of the transaction, and this many of them have already
+   * run in `turn`. If absent, `work` has only the new statements.
+   */
   skip: count,
   /** A revision that the database has had since the transaction began. */
   revision: count,
@@ -128,7 +136,10 @@ const command = union({
   Write: struct({ work: workOfLevel3, proof }),
   /** Asks the leader to run statements. The log never has it. */
   Run: run,
-  /** Only leaders write it (`ChangedPages.ts`). Its version is `serial` with its entry's term. */
+  /**
+   * Changed pages, which only leaders write (`ChangedPages.ts`). They apply to the version `base`.
+   * The new version consists of `serial` and the term of the log entry.
+   */
   Pages: struct({ base: version, serial: count, part: bytes }, { isForLevel3: flag })
 })
 export type Command = TypeOf<typeof command>
@@ -179,7 +190,10 @@ export const reasons = ["Statement", "Constraint", "Refused", "Limit", "TimeLimi
 
 const messageBytes = 400
 
-/** Sessions evict results by size, so the size must not depend on the wording of SQLite. */
+/**
+ * A message that is padded or cut to a fixed length. Sessions evict results by size, so the size
+ * must not depend on SQLite's wording.
+ */
 const fixedText: Format<string> = {
   write: (out, message) => {
     const padded = new Uint8Array(messageBytes).fill(0x20)

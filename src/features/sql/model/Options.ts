@@ -45,12 +45,14 @@ export interface DatabaseOptions {
   /**
    * The largest statement or batch, and the largest result. From 1 MiB to the default, 32 MiB.
    *
-   * Large requests wait for memory, while small ones pass. The leader admits new writes of over 1
-   * MiB while it holds less than 64 MiB. Each server holds 96 MiB of bodies over 2 MiB, and refuses
-   * a further one after 10 seconds. A client's requests share one connection, so give large
-   * statements their own client and a longer `deadlineMs` on a slow network. A value near 32 MiB
-   * can block the server's thread for about 150 ms at a time, which is an election timeout, and the
-   * leader can grow to roughly 1 GB of memory.
+   * Large requests wait for memory, while small ones pass. The leader admits a new write of over 1
+   * MiB only while it holds less than 64 MiB. Each server holds up to 96 MiB of request bodies that
+   * exceed 2 MiB, and refuses a further one after it has waited for 10 seconds.
+   *
+   * A client's requests share one connection. So give large statements their own client, and a
+   * longer `deadlineMs` on a slow network. A value near 32 MiB can block the server's thread for
+   * about 150 ms at a time, which is an election timeout. The leader can then grow to roughly 1 GB
+   * of memory.
    */
   readonly statementBytesMax?: number | string | undefined
   /**
@@ -64,9 +66,9 @@ export interface DatabaseOptions {
    * `deterministic: true`, whose result must depend on nothing but their arguments.
    *
    * A statement fails if its function throws, returns `undefined`, or is missing. You can still
-   * drop whatever uses a missing function. `count()`, `changes()` and `last_insert_rowid()` always
-   * mean the built-in functions, because Titan calls them. Your function of such a name takes 1 to
-   * 32 arguments.
+   * drop whatever uses a missing function. Without arguments, `count()`, `changes()` and
+   * `last_insert_rowid()` always mean the built-in functions, because Titan calls them. If you
+   * define a function with one of these names, it gets the calls with 1 to 32 arguments.
    */
   readonly functions?:
     | Readonly<Record<string, SqlFunction | { readonly call: SqlFunction; readonly deterministic?: boolean }>>

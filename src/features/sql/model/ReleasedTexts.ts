@@ -1,4 +1,4 @@
-/** Decodes the reasons that released servers send only as text, for databases. */
+/** Recognizes the reasons of database errors that released servers send only as text. */
 import { phrases as ofEngine } from "../../../services/errors/ReleasedTexts.ts"
 
 /** Never change one, because released clients search for them. */

@@ -46,7 +46,7 @@ export const wordAfter = (sql: string, keyword: string): string | undefined => {
   return found && /\w+/.exec(fromStatement(sql.slice(found.index + keyword.length)))?.[0]
 }
 
-/** The place of a reader within one pair of parentheses. */
+/** The position of `withStepCondition`'s scan within one pair of parentheses. */
 type Place = "Elsewhere" | "InTable" | "InStep" | "InWhere"
 
 /** Adds a condition to each `select` that follows a `union` in a table of `with`. */

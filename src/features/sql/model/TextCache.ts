@@ -1,4 +1,4 @@
-/** Keeps something for the texts of recent statements. */
+/** A bounded cache whose keys are the texts of recent statements. */
 import * as Keepable from "../../../support/Keepable.ts"
 
 const entriesMax = 1000

@@ -20,7 +20,7 @@ import { writeAll } from "./Wal.ts"
 
 const blockBytes = 32 << 10
 
-/** Leaves room for two of the largest blocks, so that none overwrites one that is kept. */
+/** The ring has spare room for two of the largest blocks, so that no kept block is overwritten. */
 const ringBytes = historyBytesMax + (16 << 20)
 
 /** Each chunk takes time to read, however small it is. */
@@ -102,7 +102,10 @@ export class ChangeHistory {
     return this.#inFile(span, file, at, bytes.length, crc32(bytes))
   }
 
-  /** Must not see the block's bytes, because all closures of a function share their variables. */
+  /**
+   * Returns a block that reads from the file. This is a separate method because all closures of a
+   * function share its variables. Inside `#store`, `read` would keep the block's bytes in memory.
+   */
   #inFile(span: Span, file: number, at: number, length: number, checksum: number): Block {
     const read = (): Uint8Array | undefined => {
       const stored = Buffer.allocUnsafe(length)
@@ -116,7 +119,7 @@ export class ChangeHistory {
     return this.#bytes
   }
 
-  /** Returns the room that `shorten` frees. It is 0 unless that is more than it must copy. */
+  /** Returns the bytes that `shorten` would free, or 0 if it would have to copy more than that. */
   excessOver(bytesMax: number): number {
     const bytes = Math.max(this.#fileBytes, this.#bytes)
     return bytes > 2 * bytesMax ? bytes - bytesMax : 0

@@ -20,8 +20,8 @@ const end = struct({ reply: bytes }, { size: count, freePages: count, isUnrecord
 export type End = TypeOf<typeof end>
 
 /**
- * `before` combines the previous checksums of the pages that are not new. With `isPacked`, `pages`
- * joins the `RecentBytes`, and `changes` has their format.
+ * `before` is the XOR of the previous checksums of the pages that are not new. With `isPacked`,
+ * `pages` is added to `RecentBytes`, and `changes` is compressed in the format of that module.
  */
 const part = struct({ pages: bytes, before: count, changes: list(bytes) }, { end, isPacked: flag })
 export type Part = TypeOf<typeof part>
@@ -30,7 +30,9 @@ export const parts = codecOf(1, part)
 
 export const emptyPart: Part = { pages: new Uint8Array(), before: 0, changes: [] }
 
-/** SQLite leaves these bytes of the first page unused. Each copy keeps its position in them. */
+/**
+ * SQLite leaves these bytes of the first page unused. Each server keeps the file's `Stamp` there.
+ */
 export const stampAt = 72
 export const stampBytes = 20
 

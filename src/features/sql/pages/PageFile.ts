@@ -2,8 +2,9 @@
  * A server's copy of a database: an ordinary SQLite file in WAL mode, which has only pages that the
  * log has committed. Commands patch pages in memory, and `flush` shows them to SQLite's readers.
  *
- * The first page has the `Stamp` of the file. SQLite recovers whole transactions after a power
- * loss, so the stamp always tells where in the log the file is.
+ * The first page has the file's `Stamp`, which names the last command that changed it. SQLite
+ * recovers whole transactions after a power loss, so the stamp always tells where in the log the
+ * file is.
  */
 import { Buffer } from "node:buffer"
 import { closeSync, fstatSync, openSync, statSync } from "node:fs"
@@ -56,7 +57,9 @@ export class PageFile {
    */
   readonly descriptors: { readonly main: number; readonly wal: number; readonly index: number }
   readonly #path: string
-  /** Keeps SQLite from rebuilding the index, and takes its lock for writing. */
+  /**
+   * An open connection keeps SQLite from rebuilding the WAL's index. It also takes the write lock.
+   */
   readonly #anchor: DatabaseSync
   readonly #wal: Wal
   /** The latest committed frame of each page. */
@@ -65,10 +68,12 @@ export class PageFile {
   readonly moved = new Uint32List()
   readonly #clean = new Map<number, Buffer>()
   readonly #dirty = new Map<number, Buffer>()
-  /** The pages of the unfinished transaction: those in memory follow those in the last frames. */
+  /**
+   * The unfinished transaction's pages in memory. Its earlier ones are the last `#stagedFrames`.
+   */
   readonly #staged = new Map<number, Buffer>()
   #stagedFrames = 0
-  /** The memory of staged pages that the WAL has, for the next part. */
+  /** Buffers of staged pages that are now in the WAL. The next part uses them again. */
   #spare: Array<Buffer> = []
   /** The stamp and the number of pages after the last commit, which `flush` may not have shown. */
   stamp: Stamp
@@ -258,7 +263,8 @@ export class PageFile {
       wal.publish(this.size)
       this.#isFlushed = true
     } finally {
-      // SQLite would keep its first page, and call the file damaged once that has become shorter.
+      // Free the cache. SQLite would keep the first page, and report damage once the file has
+      // shrunk.
       this.#anchor.exec("rollback; pragma shrink_memory")
     }
   }
@@ -288,7 +294,10 @@ export class PageFile {
     }
   }
 
-  /** The last connection would copy the WAL into the main file, unless it can only read. */
+  /**
+   * Closes the connection without a checkpoint. SQLite copies the WAL into the main file when the
+   * last connection closes, unless that one is read-only.
+   */
   disconnect(): void {
     const last = orUndefined(() => openPlain(this.#path, { readOnly: true }))
     orUndefined(() => last?.exec("pragma schema_version"))

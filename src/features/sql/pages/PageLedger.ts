@@ -50,7 +50,7 @@ export class PageLedger {
   /** By the numbers of the pages. */
   checksums = new Uint32List(Uint32Array.of(0, checksumOf(firstPage())))
   stamp: Stamp = { ...beginning, sum: this.checksums.get(1) }
-  /** False while each server still has the pages that it has made from statements. */
+  /** False after an old log of statements, until all servers have the leader's pages. */
   isShared = true
   staged: Staged | undefined
   recent = new RecentBytes()
@@ -69,7 +69,10 @@ export class PageLedger {
     return isSame(base, this.staged?.version)
   }
 
-  /** Returns the reason why a part must change nothing. "Damaged" blames its leader's file. */
+  /**
+   * Returns why a part can't be applied, if it can't. "Stale" means that it builds on another
+   * version. "Damaged" means that the leader's file had wrong pages.
+   */
   misfit(base: Version, { before }: Part, patches: ReadonlyArray<Patch>): "Stale" | "Damaged" | undefined {
     if (!isSame(base, this.version) && !this.continuesStaged(base)) return "Stale"
     const expected = patches.reduce((sum, { isNew, number }) => isNew ? sum : sum ^ this.checksums.get(number), 0)
@@ -82,7 +85,9 @@ export class PageLedger {
     return changes.map((packed) => this.recent.unpack(packed))
   }
 
-  /** Applies a part that fits. Returns the recorded changes if it ends its transaction. */
+  /**
+   * Applies a part that has passed `misfit`. Returns the recorded changes if it ends a transaction.
+   */
   apply(
     { index, term }: Position,
     { base, serial }: { readonly base: Version; readonly serial: number },

@@ -1,13 +1,19 @@
 /**
- * Knows which pages have changed since the last snapshot. It names each slice of pages, and a slice
- * keeps its name while none of them changes. So a snapshot reads only changes (`SharedPages.ts`).
+ * Tracks which pages have changed since the last snapshot, so that the next snapshot reads only
+ * those (`SharedPages.ts`).
+ *
+ * Consecutive pages form a slice. A slice's "name" is an object whose identity stays the same while
+ * none of its pages changes. A "capture" takes the names of all slices when a snapshot begins.
  */
 import { Uint32List } from "./Uint32List.ts"
 
 /** So many pages are read together, and are one piece of a snapshot. */
 export const slicePages = 64
 
-/** A smaller database takes its snapshots only when the log needs one. These pages have 128 MiB. */
+/**
+ * The fewest replaced pages (128 MiB) that make a snapshot due. A smaller database takes snapshots
+ * only when the log needs one.
+ */
 const replacedPagesMin = 32 << 10
 
 const isSet = (bits: Uint32List, page: number): boolean => (bits.get((page - 1) >>> 5) & (1 << (page - 1))) !== 0
@@ -43,7 +49,7 @@ export class PageVersions {
   /** The counts from before `onSaved` of the last capture. */
   #beforeSaved: { readonly size: number; readonly replaced: number } | undefined
 
-  /** A replaced page keeps its room until the next snapshot, so their number is limited. */
+  /** The replaced pages that make a snapshot due. Each takes disk space until the next snapshot. */
   get #replacedMax(): number {
     return Math.max(Math.ceil(this.#savedSize / 8), replacedPagesMin)
   }

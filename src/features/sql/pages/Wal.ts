@@ -197,7 +197,7 @@ export class Wal {
     this.#sum = this.#publishedSum
   }
 
-  /** Readers use a block meanwhile. Their entries get the same bytes again. */
+  /** Writes a block of the index. Readers may be using it, but their entries get the same bytes. */
   #writeBlock(block: number, frames = this.frames): void {
     const bytes = aligned(blockBytes)
     const pages = wordsOf(bytes)

@@ -24,7 +24,8 @@ const output = 4
 const lifeline = 5
 const callbacks = 6
 
-// A terminal and systemd send these to all processes, and the server still needs this one to stop.
+// A terminal and systemd send these signals to all processes. Ignore them, because the server still
+// needs this process while it shuts down.
 for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(signal, () => {})
 
 // Ends this process when the server has ended, even in the middle of a statement.

@@ -9,7 +9,10 @@ import type { Writes } from "./leader/Writes.ts"
 import type { Replica } from "./Replica.ts"
 import { delaySnapshot, type Phase } from "./SnapshotDelay.ts"
 
-/** The history is in its file, and the node holds room for its blocks in two snapshots. */
+/**
+ * Returns the disk space that a shorter history would free. The history counts once for its file,
+ * and twice for the snapshots in which the node holds room for its blocks.
+ */
 const looseHistoryBytes = (history: ChangeHistory, keptBytes: number): number => {
   const inFile = history.excessOver(keptBytes)
   return inFile === 0 ? 0 : inFile + 2 * Math.max(0, history.bytes - keptBytes)

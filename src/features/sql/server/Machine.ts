@@ -115,14 +115,14 @@ const answering = (
     const outcome = query._tag === "Read" ? replica.readAtOnce(query.statement) : undefined
     const reply = outcome && replies.encode(outcome)
     if (reply !== undefined && gate?.concerns(reply) !== true) return Effect.succeed(usage.count(reply, "reads"))
-    // A later state is as linearizable as the present one, because the caller is still waiting.
+    // A read of a later state is linearizable too, because the caller is still waiting.
     return Effect.andThen(context?.leave ?? Effect.void, () => {
       const answer = query._tag === "Read"
         ? counted(query.statement)
         : query._tag === "Reads"
         ? transactions.answer(query)
         : writes.rehearse(query.work)
-      // Real time decides about a ticket, so a test with one would not repeat.
+      // Whether a read gets a ticket depends on real time, so tests with tickets would not repeat.
       return options.isInThread === true ? answer : tickets.run(answer)
     })
   }
@@ -189,7 +189,8 @@ const make = Effect.fnUntraced(function*(options: Options) {
   })
   const health = new DatabaseHealth(replica, fork)
   let attached: NodeAccess | undefined
-  // The client then asks the node, which refuses, and goes on to another server.
+  // A diverged server reads nothing locally. The client then asks the node, which refuses, and so
+  // the client goes on to another server.
   const onLocalReads = (read: LocalReads.Read): void =>
     options.onLocalReads?.((statement, minIndex) => attached?.hasDiverged() ? undefined : read(statement, minIndex))
   const hasDiverged = (): boolean => attached?.hasDiverged() === true
@@ -223,7 +224,8 @@ const make = Effect.fnUntraced(function*(options: Options) {
       disk: diskUseOf(replica, writes),
       attach: (node) => {
         attached = node
-        // Each waiter runs this effect, so it gets the node that has replaced a replay's stand-in.
+        // During a replay, a stand-in is attached first. Each waiter runs this effect, so it gets
+        // the node that is attached by then.
         Deferred.doneUnsafe(replica.node, Effect.sync(() => attached ?? node))
       },
       canSnapshot: replica.canSnapshot,

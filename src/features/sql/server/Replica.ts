@@ -140,7 +140,10 @@ export class Replica {
       : Effect.succeed(this.problem ?? "")
   })
 
-  /** Changes to statements for an old log. A file of pages lacks the results that they need. */
+  /**
+   * Switches to a `StatementReplica` for an old log. It can't use a file that was made from pages,
+   * because that lacks the results of the commands (`legacy/Journal.ts`).
+   */
   readonly #useStatements: Effect.Effect<StatementReplica> = Effect.gen({ self: this }, function*() {
     const { current } = this
     if (current._tag === "Statements") return current
@@ -224,7 +227,10 @@ export class Replica {
     }
   })
 
-  /** No checkpoint runs during a snapshot, and the next one may follow at once. */
+  /**
+   * Prepares the file for a snapshot. It runs due checkpoints first, because none runs during a
+   * snapshot, and the next snapshot may follow at once.
+   */
   readonly canSnapshot: Effect.Effect<void> = Effect.suspend(() =>
     this.hasPages.isOpen() && this.current === this.pages
       ? Effect.all([this.open, this.pages.checkpointIfDue, this.#retryCheckpoint, this.present.await], {

@@ -2,7 +2,10 @@
 import * as Effect from "effect/Effect"
 import type { LogUse } from "../../../services/machine/interface/DiskUse.ts"
 
-/** A transaction is `Settling` until it has left the WAL, which a snapshot would delay. */
+/**
+ * A committed transaction is `Settling` until a checkpoint has moved it out of the WAL. A snapshot
+ * would delay that checkpoint.
+ */
 export type Phase = "Changing" | "Settling" | "Idle"
 
 /** A snapshot waits only if the log has at least this size. */

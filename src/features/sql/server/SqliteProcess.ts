@@ -23,7 +23,7 @@ import { processIdleMs } from "../model/Limits.ts"
 import { open, type Opened, type Opening, type Role } from "../process/ConnectionKinds.ts"
 import { source } from "./ProgramSource.ts"
 
-/** A call has failed for a reason of this machine. */
+/** A call has failed because of the host, such as a full disk, and not because of its statement. */
 export class HostError extends Data.TaggedError("HostError")<Trouble> {}
 
 /** The time limit of a call. `onTime` gets the time that it has taken. */

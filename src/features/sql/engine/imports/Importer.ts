@@ -5,8 +5,8 @@
  * It copies tables with their rowids, virtual tables, views, indexes, triggers, `autoincrement`
  * counters, statistics, `user_version` and `titan_migrations`. Other tables stay.
  *
- * A view, trigger or foreign key whose table is missing in the file too only causes a warning. So
- * do a missing column without quotes, and a foreign key whose parent columns are not unique
+ * These faults only cause a warning: a view, trigger or foreign key whose table the file lacks too,
+ * an unquoted name of a missing column, and a foreign key whose parent columns are not unique
  * ("foreign key mismatch").
  *
  * If `--overwrite` replaces the `content` of a full-text table that the file lacks, the import
@@ -61,7 +61,7 @@ const damaged = (fault: unknown): Refusal =>
 const unusable = (problem: string): Refusal =>
   new Refusal("Refused", `${problem} (change or drop it, or add what it needs to every server)`)
 
-/** Names the definition in a failure. Errors of the machine pass through. */
+/** Runs `work`, and names the definition if it fails. Errors of the host pass through unchanged. */
 const naming = <A>({ name, type }: Definition, work: () => A): A => {
   try {
     return work()
@@ -79,8 +79,9 @@ const describeViolation = ({ parent, rows, table }: Violation): string =>
 const keyCheckOf = (table: string): string => `pragma main.foreign_key_check(${quoted(table)})`
 
 /**
- * SQLite keeps a definition whose table or column was dropped, so exports can have one. It has
- * failed in the file too. Only the message tells this from a lack of the servers.
+ * Returns true if a definition was already broken in the uploaded file. SQLite keeps a definition
+ * whose table or column was dropped, so exports can have one. Only the message tells this case from
+ * a function or module that the servers lack.
  */
 const isOutdated = ({ sql }: Definition, problem: string): boolean => {
   if (isMismatch(problem)) return true
@@ -161,7 +162,9 @@ class Importer {
     }
   }
 
-  /** Drops the tables and views that the file has too. Returns the others that have worked. */
+  /**
+   * Drops the tables and views that the file also has. Returns the other definitions that worked.
+   */
   #dropTaken(present: ReadonlyArray<Definition>, mayOverwrite: boolean): ReadonlyArray<Definition> {
     const names = this.#names
     const taken = present.filter((one) => isRelation(one) && names.has(folded(one.name)))
@@ -329,7 +332,7 @@ export const importUpload = (
     source = new DatabaseSync(path, { readOnly: true })
     return new Importer(connection, recorder, source).run(path, mayOverwrite)
   } catch (error) {
-    // The server would otherwise suspect its own file.
+    // Blame the upload for the damage. Otherwise the server would suspect its own file.
     throw damagedCodes.has(codeOf(error) & 0xff) ? damaged(Object(error).message) : error
   } finally {
     source?.close()

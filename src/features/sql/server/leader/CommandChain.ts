@@ -1,6 +1,7 @@
 /**
- * The commands that a leader has appended for one WAL of its writer. Each builds on the one before.
- * If one takes no effect, the writer has pages that the log will never have: the chain is broken.
+ * The commands that a leader has appended since its writer got a new WAL. Each builds on the pages
+ * of the one before. If one takes no effect, the writer has pages that the log will never have: the
+ * chain is broken.
  */
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
@@ -88,7 +89,9 @@ export class CommandChain {
     )
   }
 
-  /** Appends parts together, and waits for them. So other commands pass between two calls. */
+  /**
+   * Appends parts together, and waits for them, so that other commands can pass between two calls.
+   */
   send(...parts: ReadonlyArray<Uint8Array>): Effect.Effect<void> {
     return Effect.suspend(() => {
       const all = parts.map((part) => {

@@ -7,7 +7,10 @@ import * as Timer from "../../../../services/time/Timer.ts"
 import type { State } from "./LeaderState.ts"
 import { asksForLock, type Request } from "./WriteQueue.ts"
 
-/** Commits wait only after so many in a row had a successor, because few callers would run dry. */
+/**
+ * Commits are held back only after this many in a row had a successor waiting. With few callers,
+ * all would soon be waiting for their held commits.
+ */
 const streakMin = 8
 
 const heldMax = 8

@@ -96,7 +96,8 @@ export class DatabaseLeader {
   add(request: Request): void {
     const { node } = this.#parts
     if (request.store === undefined) return void this.events.send({ _tag: "Arrived", request })
-    // A refusal by the store would cost the writer its WAL, and the later requests a second run.
+    // Check the store's conditions first. If the store refused the command later, the writer would
+    // have to discard its WAL, and run the later requests again.
     const ask = (query: Uint8Array) => Effect.orElseSucceed(node.askStore(query), () => Reply.unreadable)
     const checked = Effect.map(precheck(ask, request.store), (reply) => {
       if (reply !== undefined) request.reply = replies.encode({ _tag: "StoreRefused", reply })
@@ -135,7 +136,8 @@ export class DatabaseLeader {
     const isSeeded = this.#isSeeded
     const isPacked = hasPacking.isOpen()
     const options = { size, freePages, stamp, bytesMax, isRecorded, isPacked, isSeeded, isTimed: !isInThread }
-    // The deadlines of clients stand still while their requests wait here.
+    // Refuse the requests if opening takes long, because their clients' deadlines are paused
+    // meanwhile.
     const impatience = this.#parts.fork(Effect.delay(this.#refuseAll, handOverMs))
     const opened = Effect.map(this.#writer.open(copy, options, this.#parts.replica.shortenWal), (difference) => {
       // A late command of an earlier chain changes the files too.
@@ -161,7 +163,7 @@ export class DatabaseLeader {
     this.events.send({ _tag: "PassedOn" })
     const append = chain.end(request.append, part, store, request.old !== undefined)
     this.#commits.add(append, hasSuccessor(this.events.state))
-    // A refusal by the store takes all later transactions with it, so it must come early.
+    // If the store refuses this commit, all later transactions are lost too. So don't hold it back.
     if (store !== undefined) this.#commits.flush()
   }
 
@@ -171,8 +173,9 @@ export class DatabaseLeader {
   }
 
   /**
-   * A request that could have committed gets an entry all the same. Its session then decides
-   * between its copies. Another leader may have received one.
+   * Ends a request that has changed nothing. If it could have committed, it still gets a log entry.
+   * Another leader may have received a copy of the request, and the client's session then decides
+   * in the log which copy counts.
    */
   #endUnchanged(chain: CommandChain, request: Request, reply: Uint8Array, isCurrent: boolean): void {
     const canCommit = request.run.holdMs === undefined && request.old !== "Rehearsal"
@@ -213,7 +216,8 @@ export class DatabaseLeader {
   #toTask(request: Request, isContinued: boolean): Task {
     const { old, run: { holdMs, isGroup, skip = 0, work }, store } = request
     const { newVersion, replica } = this.#parts
-    // Clients that have given up would otherwise hold one turn each, while further ones give up.
+    // Grant no lock to a client that has given up. Otherwise each such client would block the queue
+    // until its hold expires, while further clients give up.
     const isHeld = (holdMs ?? 0) > 0 && request.isAwaited()
     // Clients of level 4 expect a refused statement to end their turn.
     const outlastsRefusal = holdMs === lockHoldMs || holdMs === firstLockHoldMs
@@ -239,7 +243,8 @@ export class DatabaseLeader {
     const room = answer._tag === "Unchanged" && answer.lacksRoom === true ? this.room.beforeRetry(request) : undefined
     if (room !== undefined) return this.#retryAfter(room, request)
     const { reply } = answer
-    // A deposed leader has old rows, unless the transaction has read a revision that it has too.
+    // A deposed leader could show old rows, so it must confirm that it still leads. That is
+    // needless if the transaction has already read a revision that this server has too.
     const isCurrent = old === "Rehearsal" || revision <= replica.revision
     if (isLong !== true && gate?.concerns(reply) === true) {
       return this.#endAtGate(chain, request, gate, reply, isCurrent)
@@ -340,7 +345,8 @@ export class DatabaseLeader {
     const waited = Effect.timeoutOption(present.await, pages.rebuildCause === undefined ? handOverMs : 0)
     return Effect.andThen(waited, () => {
       if (present.isOpen()) return Effect.void
-      // A check is no reason to hand over, which would delay the writes of keys too.
+      // If the file is only being checked, don't hand over, because that would delay writes of keys
+      // too.
       return pages.copy === undefined ? this.#giveWay(present.await) : Effect.asVoid(this.#refuseAll)
     })
   }

@@ -1,6 +1,9 @@
 /** Decides which work the files of a database need before its leader can run requests. */
 
-/** A writer that is `Worn` still ends its open transaction, but begins no other. */
+/**
+ * A writer is `Worn` if it must be reopened, as when its WAL is large. It still ends its open
+ * transaction, but begins no other.
+ */
 export type WriterState = "Closed" | "Fresh" | "Worn"
 
 export interface Facts {

@@ -5,7 +5,7 @@ import * as WriteLock from "./WriteLock.ts"
 import * as WriteQueue from "./WriteQueue.ts"
 import type { Request } from "./WriteQueue.ts"
 
-/** Work of the writer that belongs to no request. `Troubled` gives way after repeated errors. */
+/** The writer's work for no particular request. `Troubled` hands over after repeated errors. */
 export type Upkeep = Exclude<Phase, "Serving"> | "Troubled"
 
 /** A reply that needs no entry in the log. */

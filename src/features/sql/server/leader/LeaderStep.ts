@@ -98,7 +98,7 @@ const serve = (state: State, { hasChain, writer }: FileFacts): Step => {
   return to(next, { _tag: "Run", requests, isContinued })
 }
 
-/** Ends the first running requests. The owner's request is always the first of its batch. */
+/** Removes the first `count` running requests. The lock owner's is always first in its batch. */
 const leave = (state: State, count: number): State => {
   const next = { ...state, running: state.running.slice(count) }
   return state.lock.turn === undefined ? unlock(next) : next

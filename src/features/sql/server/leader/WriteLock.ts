@@ -1,4 +1,7 @@
-/** The write lock of a database. Each reply to its owner names the turn of the next request. */
+/**
+ * The write lock of a database. A turn is an id for an open transaction. Each reply to the lock's
+ * owner has a new turn, which the owner sends with its next request.
+ */
 import { lockHoldMs, migrationMsMax, reconnectMs } from "../../model/Limits.ts"
 import { isSame, type Version } from "../../model/Messages.ts"
 import type { Request } from "./WriteQueue.ts"
@@ -33,7 +36,9 @@ export type WriteLock = Free | Held
 
 export const free: Free = { _tag: "Free" }
 
-/** The limits of a short hold, which functions and clients of level 4 ask for, in milliseconds. */
+/**
+ * The limits of a short hold, in milliseconds. `transaction` and clients of level 4 ask for one.
+ */
 const holdMsMin = 500
 const holdMsMax = 5000
 

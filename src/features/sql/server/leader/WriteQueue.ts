@@ -14,12 +14,15 @@ export interface Request extends Pick<EarlyCommand, "append" | "answer" | "isAwa
   hasAwaitedMigrations?: boolean
 }
 
-/** Such a request can run only in the turn of its transaction. */
+/** Returns true if a request lacks the earlier statements, so it can only continue an open turn. */
 export const hasOnlyNewStatements = ({ run }: Request): boolean => run.skip === undefined
 
 export const asksForLock = ({ run }: Request): boolean => (run.holdMs ?? 0) > 0
 
-/** The log commits one group while the writer runs the next. */
+/**
+ * Returns true if a request gets its own call of the writer. A group does, so that the log commits
+ * one group while the writer runs the next.
+ */
 const isAlone = ({ reply, run }: Request): boolean => reply !== undefined || run.isLong === true || run.isGroup === true
 
 interface Link {

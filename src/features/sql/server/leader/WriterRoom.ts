@@ -60,7 +60,8 @@ export class WriterRoom {
       disk.onRefused()
       return undefined
     }
-    // The client would begin such a transaction anew, and never learn of the refusal.
+    // Don't retry a request that continues an open transaction. Its client would begin the
+    // transaction again, and never learn of the refusal.
     if (hasOnlyNewStatements(request)) {
       fork(reclaimed)
       return undefined

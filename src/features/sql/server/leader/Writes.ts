@@ -56,8 +56,8 @@ export class Writes implements EarlyWork {
   readonly resign: Effect.Effect<unknown> = Effect.suspend(() => this.#lead?.resign ?? Effect.void)
 
   /**
-   * The followers check their pages at the same time as this server, so they end at about the same
-   * time.
+   * Tells all servers to check their pages before a transfer, and waits for this server's check.
+   * The followers check at the same time, so they finish at about the same time.
    */
   readonly beforeTransfer = (): Effect.Effect<unknown> | undefined => {
     const { node, pages: { checks } } = this.#parts.replica

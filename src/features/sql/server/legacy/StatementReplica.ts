@@ -53,7 +53,7 @@ export class StatementReplica implements ReplicaKind {
   /** The positions of the last two snapshots. A restart may need the earlier one. */
   #snapshots: readonly [number, number] = [0, 0]
 
-  /** With `isOfPages`, the file has to go. */
+  /** `isOfPages` means that the present file was made from pages, so it must be deleted. */
   constructor(parts: Parts, isOfPages: boolean) {
     const { isInThread, path } = this.#parts = parts
     addStatements(Writer)

@@ -15,7 +15,7 @@ export interface Migration {
   readonly checksum: string
 }
 
-/** dbmate, goose and sql-migrate keep the way back in the same file, after such a line. */
+/** dbmate, goose and sql-migrate keep the down migration in the same file, after such a line. */
 const wayBack = /^--\s*(?:migrate:down|\+goose down|\+migrate down)\b/im
 
 /** Ignores the changes that Git and editors make by themselves: line endings, and the last one. */

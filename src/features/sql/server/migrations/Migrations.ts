@@ -130,7 +130,7 @@ export const apply = Effect.fnUntraced(function*(parts: Parts, given: ReadonlyAr
       readApplied(parts.local, consistency),
       (reason) => `cannot read titan_migrations: ${reason}. Repair it`
     )
-  // Tools create empty files for people to fill, and a row would forbid that.
+  // Skip empty files. Tools create them for people to fill, which a recorded checksum would forbid.
   for (const { source } of given.filter(isEmpty)) {
     yield* Effect.annotateLogs(Effect.logWarning("skips a migration that has no statements"), { migration: source })
   }

@@ -1,6 +1,6 @@
 /**
- * Answers the reads that Titan's clients need from one state of the database. They take no lock.
- * A snapshot needs a process, so a few reads first try without one.
+ * Answers reads that must all see one state of the database, as in a batch or a transaction. They
+ * take no lock. A snapshot needs a process, so a few reads first try without one.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -34,7 +34,10 @@ export interface Parts {
 interface Kept {
   readonly snapshot: Snapshot
   readonly expiry: Fiber.Fiber<unknown>
-  /** True if its transaction has come to a write. Before a transfer, it would wait in vain. */
+  /**
+   * True if its transaction has reached a write. A transfer doesn't wait for such a transaction,
+   * because the leader grants no lock before a transfer.
+   */
   readonly needsLock: boolean
 }
 
@@ -132,7 +135,8 @@ export class ReadTransactions {
     const { keeps, snapshot: known } = query
     const lent = known === undefined ? yield* local.snapshot(revision) : this.#take(known)
     if (lent !== "TooMany") return yield* this.#answerFrom(lent, query, keeps !== "Never")
-    // The client repeats its reads in each request, which delays no write.
+    // There are too many snapshots, so lend one for this request only. The client then repeats its
+    // reads in each request, which delays no write.
     return yield* this.#extras.withPermit(
       Effect.flatMap(local.snapshot(revision, undefined, true), (extra) => this.#answerFrom(extra, query, false))
     )
@@ -140,7 +144,7 @@ export class ReadTransactions {
 
   readonly answer = Effect.fnUntraced(function*(this: ReadTransactions, query: Reads): Effect.fn.Return<Uint8Array> {
     const { replica, transferEnd } = this.#parts
-    // A file that statements make can be ahead of its revision.
+    // In a `StatementReplica`, the file can be ahead of its revision.
     if (replica.current._tag === "Statements") return again
     const { revision } = replica
     const { keeps, snapshot: known, statements } = query

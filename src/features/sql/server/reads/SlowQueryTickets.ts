@@ -28,7 +28,7 @@ const tooMany = failed(
   `${ticketsMax} slow statements are waiting on this server; try again later, and send fewer at once`
 )
 
-/** Clients begin a slow query again after it. */
+/** The reply after which a client sends its slow query again. */
 export const noTicket = replies.encode({ _tag: "NoTicket" })
 
 interface Ticket {
@@ -71,7 +71,10 @@ export class SlowQueryTickets {
     return replies.encode({ _tag: "Slow", ticket })
   }
 
-  /** Clients of earlier versions understand `noTicket` only as the answer to a ticket. */
+  /**
+   * Replaces a first reply of `noTicket` by a ticket for that reply. Clients of earlier versions
+   * understand `noTicket` only when they fetch a ticket.
+   */
   #first(exit: Exit.Exit<Uint8Array>, fiber: Fiber.Fiber<Uint8Array>): Exit.Exit<Uint8Array> {
     return Exit.isSuccess(exit) && exit.value === noTicket ? Exit.succeed(this.#issue(fiber)) : exit
   }

@@ -17,13 +17,13 @@ import type { ReplicaFile } from "./ReplicaFile.ts"
 export const checkMs = 600_000
 const slicePauseMs = 20
 
-/** The time for which a check stands in for another one of the same purpose. */
+/** For this time after a check, no other check runs for the same purpose. */
 const trustMs = 60_000
 
 /** A database of this size is checked whenever its writer opens, which takes about 25 ms. */
 export const smallBytesMax = 32 << 20
 
-/** A new leader delays writes by at most so long, because the regular checks are recent. */
+/** A new leader delays writes for its check by at most this long. The regular checks are recent. */
 export const delayMsMax = 1500
 
 export interface Parts {

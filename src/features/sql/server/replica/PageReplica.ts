@@ -1,6 +1,7 @@
 /**
- * A database whose log has pages. Applying a command changes the ledger and the history, which
- * can't fail. The file follows, and is rebuilt in the background if it is missing or damaged.
+ * A database whose log has pages. Applying a command changes the `PageLedger` and the history of
+ * changes, which can't fail. The file is updated too, and is rebuilt in the background if it is
+ * missing or damaged.
  */
 import * as Cause from "effect/Cause"
 import * as Deferred from "effect/Deferred"
@@ -98,7 +99,7 @@ export class PageReplica implements ReplicaKind {
   show(): Head | undefined {
     const { copy, ledger: { revision } } = this
     if (!this.#parts.present.isOpen() || copy?.file.flush() !== true) return undefined
-    // The numbers of the two kinds of files must not meet.
+    // The schema number is negative, so that it never equals one of a `StatementReplica`.
     return { revision, schema: -1 - copy.file.schema }
   }
 
@@ -249,7 +250,10 @@ export class PageReplica implements ReplicaKind {
     }
   }
 
-  /** A file that was ahead at the start must meet the ledger at the command of its stamp. */
+  /**
+   * Compares the file with the ledger. A file that was ahead at the start is compared once the
+   * ledger has reached the command of its stamp.
+   */
   #compareStamps(index: number): void {
     const { copy, ledger } = this
     if (copy === undefined || !ledger.isShared || copy.file.stamp.index > index) return
@@ -262,7 +266,10 @@ export class PageReplica implements ReplicaKind {
     fork(Effect.flatMap(Deferred.await(node), (access) => isWanted(access) ? access.requestSnapshot : Effect.void))
   }
 
-  /** The size of the log doesn't limit the rows that a start has to unpack, so this does. */
+  /**
+   * Requests a snapshot after many bytes of recorded rows. They are compressed in the log, so the
+   * log's size doesn't limit how much a start has to unpack.
+   */
   #countUnpacked(changes: ReadonlyArray<Uint8Array>): void {
     for (const { length } of changes) this.#unpackedBytes += length
     if (this.#unpackedBytes - this.#unpackedAtSnapshot < unpackedBytesMax + this.ledger.usedBytes) return
@@ -372,7 +379,8 @@ export class PageReplica implements ReplicaKind {
     return Effect.gen({ self: this }, function*() {
       if (this.copy === undefined) yield* this.drop
       const ledger = yield* SnapshotContent.readState(content, this.history)
-      // A start that needs the pages verifies them, while it can still do without this snapshot.
+      // If the file must be rebuilt at a start, read the snapshot's pages now to verify them. The
+      // start can still do without a damaged snapshot.
       if (!this.isOpen && !this.#fits(ledger)) yield* Stream.runDrain(content)
       this.#use(ledger)
       this.isOpen = true
@@ -404,7 +412,7 @@ export class PageReplica implements ReplicaKind {
     if (copy !== this.copy) return
     this.checks.admit(copy)
     this.#tend()
-    // The stamp of another database's file names a command that this one never gets.
+    // Detect the file of another database: its stamp names a command that this database never gets.
     fork(Effect.map(Deferred.await(node), ({ commandAt }) => {
       if (index > ledger.revision && commandAt(index) === undefined) this.#lose(copy, foreign)
     }))

@@ -6,8 +6,8 @@
  * - A read that has to wait there gets a short trial in a further process, the smallest one first.
  *   Reads of a quick text share a trial, because a round trip costs more than each of them.
  *
- * Node can stop a statement only by ending its process. So a failed trial is costly, and the order
- * of the trials decides how long a lookup waits.
+ * Node can stop a statement only by ending its process, so a trial that times out is costly. The
+ * order of the trials therefore decides how long a small lookup waits.
  */
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
@@ -24,7 +24,9 @@ export const trialMs = 200
 /** The most reads that share a trial. */
 const trialReadsMax = 100
 
-/** A read with fewer rows gets a second trial, because the machine may have stood still. */
+/**
+ * A read with fewer rows gets a second trial, because the host may have stalled during the first.
+ */
 const smallRows = 1000
 
 /** The time limit of an estimate, in milliseconds. */

@@ -61,7 +61,10 @@ export interface Parts {
   readonly open: () => ReplicaFile
 }
 
-/** The log has all pages since the change from statements, so a snapshot before it isn't needed. */
+/**
+ * Reads the pages of the latest snapshot. It skips a snapshot from before the change from
+ * statements to pages, because the log then has all pages.
+ */
 const readPages = (
   node: NodeAccess,
   ledger: PageLedger,
@@ -76,8 +79,9 @@ const readPages = (
   )
 
 /**
- * The old file has the last copy of the rows if the snapshot is damaged. So it leaves its room to
- * the new one only if it must, and only after the snapshot has proved intact.
+ * Marks the old file as unusable. If the snapshot is damaged, that file has the last copy of the
+ * rows. So it is deleted early only if the disk lacks room for both files, and only after the
+ * snapshot has proved intact.
  */
 const retire = Effect.fnUntraced(function*({ files, hasRoom, node }: Parts) {
   if (!files.exists()) return yield* files.remove()

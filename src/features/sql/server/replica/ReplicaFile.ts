@@ -57,7 +57,7 @@ export class ReplicaFile {
   readonly #checkpointing = Semaphore.makeUnsafe(1)
   /** Closed while `file.isPaused`. */
   readonly unpaused = Latch.makeUnsafe(true)
-  /** The number of those that read the files directly. No checkpoint begins meanwhile. */
+  /** The number of users that read the files directly. No checkpoint begins while there are any. */
   #holds = 0
   #isClosed = false
   /** True from the end of the connections until the descriptors are closed. */
@@ -82,14 +82,17 @@ export class ReplicaFile {
     return this.#holds > 0
   }
 
-  /** A second close would hit another file that has got the same number. */
+  /** Closes the descriptors once. A second close could hit another file with the same number. */
   #closeDescriptors(): void {
     if (this.isHeld || !this.#mayCloseDescriptors) return
     this.#mayCloseDescriptors = false
     this.file.closeDescriptors()
   }
 
-  /** Keeps all frames and descriptors until the result is called, unless the copy is closed. */
+  /**
+   * Prevents checkpoints and keeps the descriptors open until the caller runs the returned
+   * function. It protects nothing if this copy is already closed.
+   */
   readonly hold: Effect.Effect<() => void> = Effect.suspend(() => {
     if (this.file.isPaused) return Effect.andThen(this.unpaused.await, this.hold)
     let isHeld = ++this.#holds > 0
@@ -114,7 +117,10 @@ export class ReplicaFile {
     return Effect.tapError(this.#checkpointer.call("run", [mode], { limitMs }), () => this.#checkpointer.stop)
   }
 
-  /** One long sync at the end would delay those of the log, so a long WAL gets many short ones. */
+  /**
+   * Copies the WAL into the main file. For a long WAL, it syncs often meanwhile, because one long
+   * sync at the end would delay the syncs of Raft's log.
+   */
   #copyWal(): Effect.Effect<void, HostError> {
     this.file.renewIndex()
     const copied = this.#run("passive")
@@ -128,7 +134,7 @@ export class ReplicaFile {
     return Effect.acquireUseRelease(this.hold, synced, Effect.sync)
   }
 
-  /** Commits stay in memory meanwhile, so only few frames may be left to copy. */
+  /** Empties the WAL. Commits stay in memory meanwhile, so call it with few frames left to copy. */
   #emptyWal(): Effect.Effect<void, HostError> {
     if (this.#isClosed || this.isHeld || !this.file.isWalShown) return Effect.void
     this.file.isPaused = true
@@ -207,7 +213,7 @@ export class ReplicaFile {
     return wrong < 0 ? undefined : new Damaged(`page ${wrong + 1} has a wrong checksum`)
   }
 
-  /** Does the same for `file.moved`. */
+  /** Compares the pages in `file.moved` with their checksums. */
   checkMoved(ledger: () => PageLedger): Effect.Effect<void> {
     const { moved } = this.file
     return Effect.suspend(() => {
@@ -234,7 +240,7 @@ export class ReplicaFile {
         for (let i = 0; i < count; i++) complete(first + i, pageIn(slice, i))
         return slice
       })
-    // One call reads the pages in between too, because each call waits for a turn of the server.
+    // Read the pages in between too, because each further call would wait for the event loop.
     const readSome = (numbers: ReadonlyArray<number>): Effect.Effect<Uint8Array> => {
       const first = Math.min(...numbers)
       return Effect.map(

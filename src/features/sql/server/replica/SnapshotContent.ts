@@ -180,7 +180,10 @@ const lostFrame = (length: number): Uint8Array => {
   return frame
 }
 
-/** Returns true if the pieces up to `last` prove that the rest of the state serves only watches. */
+/**
+ * Returns true if the pieces up to `last` complete the essential state. The rest serves only
+ * watches, so a damaged piece there can be skipped.
+ */
 const isInHistory = (last: Piece["_tag"] | undefined, { checksums, size, staged }: PageLedger): boolean => {
   if (last === "Changes" || last === "CompressedChanges") return true
   if (last !== "Numbers") return last === "StagedChanges" || last === "Recent"

@@ -30,7 +30,9 @@ export const applyPart = (
   })
 }
 
-/** `Run` takes fewer conditions than a part may have. */
+/**
+ * Returns a query for the conditions. It uses `RunAsEtcd`, because `Run` allows too few of them.
+ */
 const asking = (compare: ReadonlyArray<Compare>): Uint8Array =>
   codecs.query.encode({ _tag: "RunAsEtcd", operation: { _tag: "Txn", compare, then: [], else: [] } })
 
@@ -44,7 +46,7 @@ export const precheck = Effect.fnUntraced(function*(
 ): Effect.fn.Return<Uint8Array | undefined> {
   const operation = operationOf(part)
   if (operation?._tag !== "Txn" || operation.compare.length === 0 || operation.else.length > 0) return undefined
-  // This query has no scope, which would hide the keys that the token may read but not write.
+  // Ask without the token's scope, which would hide the keys that the token may read but not write.
   const reply = yield* query(asking(operation.compare))
   const answer = reply[0] === Reply.understood ? decoded(codecs.answer, reply.subarray(1)) : undefined
   if (answer?._tag !== "Done" || answer.result._tag !== "Ran" || answer.result.succeeded) return undefined

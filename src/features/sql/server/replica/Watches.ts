@@ -1,6 +1,7 @@
 /**
- * Serves the watches of tables from the history. A watch holds only its position, and
- * reads a page when its client asks for more. Watches at the same position share the page.
+ * Serves the watches of tables from the history of changes. A watch holds only its position, and
+ * reads a `Page` of changes when its client asks for more. Watches at the same position share that
+ * page.
  */
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
@@ -56,7 +57,7 @@ class Page {
   }
 }
 
-/** Continues a watch that has had all changes. It has missed nothing up to the chunk `key`. */
+/** Resumes a watch that was waiting for changes. It has missed nothing up to the chunk `key`. */
 type Wake = (key: bigint) => void
 
 type Watch = Extract<Subscription, { readonly _tag: "Watch" }>
