@@ -1,10 +1,12 @@
 /**
- * The entries of a cache in the key-value store. An entry is the JSON of its value, the time at
- * which it expires, and the time at which it was written. Earlier versions write the first two.
+ * The entries of a cache in the key-value store. An entry is a JSON array of its value, the time at
+ * which it expires, and the time at which it was written. Earlier versions of Titan leave out the
+ * last one.
  *
- * Before a lookup, a program writes a placeholder, and the value may replace only that. So an
- * invalidation during the lookup keeps the old value out, whichever program or version deletes the
- * key. A placeholder looks like an expired entry.
+ * Before a program looks up a missing value, it writes a placeholder to the key. It later stores
+ * the value only if the placeholder is still there. So if any program, of any version, invalidates
+ * the key during the lookup, the outdated value is not stored. To readers, a placeholder looks like
+ * an expired entry.
  */
 import * as Arr from "effect/Array"
 import type * as Clock from "effect/Clock"
@@ -25,7 +27,7 @@ type PersistenceError = EffectPersistence.PersistenceError
 
 type Entry = readonly [key: string, value: object, ttl: Duration.Duration | undefined]
 
-/** An entry as it is written. Without `text`, its time is over already, so its key is deleted. */
+/** A write of one entry. Without `text`, the write deletes the key, as for an expired entry. */
 interface Write {
   readonly key: string
   readonly text: string | undefined
@@ -44,9 +46,11 @@ export interface Claim {
   readonly _tag: "Claim"
   readonly key: string
   readonly placeholder: string
-  /** The version that the claim gave to the key, unless it shares an earlier placeholder. */
+  /**
+   * The key's version after this claim wrote it. `undefined` if it shares another's placeholder.
+   */
   readonly version: number | undefined
-  /** The reason why the placeholder may be missing, and a value can't be stored. */
+  /** Set if the write of the placeholder failed. Storing a value then fails with this error. */
   readonly error?: PersistenceError
 }
 
@@ -61,7 +65,7 @@ export interface Hit {
   readonly expiresMs: number
 }
 
-/** The requirements of a reader. Other entries count as missing. */
+/** The requirements that a reader has for an entry. An entry that fails them counts as missing. */
 export interface Reader {
   /** The reader's time to live. The writer may have used a longer one. */
   readonly ageMsMax?: number
@@ -87,7 +91,8 @@ const readHit = (stored: Uint8Array, nowMs: number, ageMsMax = Infinity): Hit | 
   const [value, expires, writtenMs] = JSON.parse(new TextDecoder().decode(stored))
   const storedMs: number = expires ?? Infinity
   if (storedMs <= nowMs) return undefined
-  // An entry of unknown age is too old if it would outlast a new one.
+  // Earlier versions don't store the time of the write. Such an entry is refused if it would expire
+  // later than one that this reader wrote now.
   if (writtenMs === undefined && storedMs - nowMs > ageMsMax) return undefined
   const expiresMs = Math.min(storedMs, (writtenMs ?? nowMs) + ageMsMax)
   return expiresMs <= nowMs ? undefined : { _tag: "Hit", value, expiresMs }
@@ -143,7 +148,7 @@ const placeholderOf = (stored: Stored | undefined): string | undefined => {
   return start === placeholderStart ? decoder.decode(stored?.value) : undefined
 }
 
-/** Lookups that overlap share a placeholder. */
+/** Returns a claim for a key. If another lookup has left a placeholder, the claim shares it. */
 const claimOf = (key: string, found: Stored | undefined, hooks: TestHooks.TestHooks): Claim => {
   const shared = placeholderOf(found)
   return shared === undefined
@@ -234,7 +239,7 @@ export class CacheEntries implements EffectPersistence.BackingPersistenceStore {
       ).pipe(Effect.mapBoth({ onFailure: this.#failed("set", claim.key), onSuccess: ({ succeeded }) => succeeded })))
   }
 
-  /** Deletes the placeholders of lookups that have no value, unless other lookups share them. */
+  /** Deletes the placeholders of lookups that ended without a value, unless others share them. */
   release(claims: Iterable<Claim>): Effect.Effect<void> {
     const writes = [...claims].flatMap((claim): ReadonlyArray<Write> => {
       if (claim.version === undefined || claim.error !== undefined) return []
@@ -294,7 +299,7 @@ export class CacheEntries implements EffectPersistence.BackingPersistenceStore {
     const operations = Effect.forEach(writes, (write) => this.#operationOf(write))
     return this.#leases.withLeases(Effect.flatMap(operations, (all) => this.#store.txn(Txn.all(...all)))).pipe(
       Effect.catchTag("TooLarge", (error) => {
-        // The limit of a command is a setting of the servers.
+        // The client doesn't know the servers' size limit for a command, so it tries each half.
         const middle = Math.ceil(writes.length / 2)
         return writes.length === 1
           ? Effect.fail(error)

@@ -17,8 +17,9 @@ import { report } from "../expiring-state/ErrorMessages.ts"
 import type { CacheEntries, Claim } from "./CacheEntries.ts"
 
 /**
- * Counts the invalidations of a client, which may have many cache objects with one name. Keys share
- * a fixed number of counters, so a value is sometimes read again without need.
+ * Counts a client's invalidations per key, so that all its cache objects with the same name notice
+ * them. Keys share a fixed number of counters, so an invalidation sometimes makes the cache read
+ * another key again too.
  */
 export class Invalidations {
   readonly #counts = new Uint32Array(1 << 14)
@@ -53,7 +54,7 @@ interface Value {
   readonly expiresMs: number
 }
 
-/** A value or a lookup is out of date once the count of its key has changed. */
+/** The key's count in `Invalidations` when the lookup began. If it changes, the value is stale. */
 interface Counted {
   readonly invalidations: number
 }
@@ -69,7 +70,7 @@ interface Found extends Value {
 }
 
 interface Lookup extends Counted {
-  /** Counts the lookups of this cache. */
+  /** The sequence number of this lookup in its cache. */
   readonly number: number
   readonly sinceMs: number
   readonly fiber: Fiber.Fiber<Found, PersistenceError>
@@ -120,13 +121,15 @@ export class CacheLookups {
       const running = this.#running.get(key)
       const patienceMs = running === undefined ? 0 : running.sinceMs + this.#options.shareMs - nowMs
       if (running?.invalidations !== invalidations || patienceMs <= 0) {
-        // The lookup doesn't depend on its first caller, and stores its value even without callers.
+        // The lookup runs in a detached fiber, so that it goes on and stores its value even if its
+        // callers are interrupted.
         const fiber = Effect.runForkWith(context)(this.#find(key))
         const lookup = this.#share(key, { number: ++this.#begun, sinceMs: nowMs, fiber, callers: 0, invalidations })
         return Effect.map(this.#wait(key, lookup), ({ text }) => text)
       }
       const again = this.#get(key, earlier)
-      // The call may have followed the invalidation that an earlier lookup has missed.
+      // A lookup that began before this call may return a value that was invalidated before the
+      // call. If its value is not current, this call starts over.
       const joined = Effect.flatMap(
         this.#wait(key, running),
         ({ isCurrent, text }) => isCurrent || running.number > earlier ? Effect.succeed(text) : Effect.undefined
@@ -152,7 +155,10 @@ export class CacheLookups {
     return lookup
   }
 
-  /** If all callers give up, the lookup may hang, so the next caller begins another one. */
+  /**
+   * Waits for a lookup. If all its callers give up, it may be hanging, so it is no longer shared
+   * and the next caller begins a new one.
+   */
   #wait(key: string, lookup: Lookup): Effect.Effect<Found, PersistenceError> {
     const leave = () => {
       if (--lookup.callers === 0 && this.#running.get(key) === lookup) this.#running.delete(key)

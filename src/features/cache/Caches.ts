@@ -25,8 +25,9 @@ const backingOf = (adapt: (entries: CacheEntries) => Effect.Effect<Backing, neve
   )
 
 /**
- * Ties a write to the miss before it. Effect's interface has no lookups, but `PersistedCache` and
- * `RequestResolver.persisted` run the read, the lookup and the write in one fiber.
+ * Wraps the entries so that a write after a cache miss uses the claim from that miss. Effect's
+ * interface has only separate reads and writes. They are matched by fiber, because `PersistedCache`
+ * and `RequestResolver.persisted` run the read, the lookup and the write in one fiber.
  */
 const withClaims = Effect.fnUntraced(function*(entries: CacheEntries) {
   const inBackground = yield* FiberSet.makeRuntime<never, void>()
@@ -37,7 +38,8 @@ const withClaims = Effect.fnUntraced(function*(entries: CacheEntries) {
   }
   const begin = (fiber: Fiber.Fiber<unknown, unknown>, claims: ReadonlyArray<Claim>): undefined => {
     if (claims.length === 0) return
-    // A lookup that is interrupted, or whose result is not to be kept, ends without a write.
+    // A lookup ends without a write if it is interrupted, or if its result is not cached. So
+    // release the remaining claims when the fiber ends.
     if (!misses.has(fiber)) fiber.addObserver(() => release(misses.get(fiber)))
     release(misses.get(fiber))
     misses.set(fiber, new Map(claims.map((claim) => [claim.key, claim])))
@@ -89,9 +91,9 @@ const withClaims = Effect.fnUntraced(function*(entries: CacheEntries) {
  * **Details**
  *
  * An entry expires by the clock of the program that reads it. The cluster deletes it soon after:
- * at most a quarter of its time to live and 12 seconds later, or after a change of the leader when
- * that time has passed once more. Entries that expire at about the same time share a lease, so an
- * entry costs one write. `setMany` writes up to 128 entries in one transaction.
+ * the delay is at most a quarter of its time to live plus 12 seconds. If the leader changes, the
+ * countdown to the deletion starts again. Entries that expire at about the same time share a lease,
+ * so an entry costs one write. `setMany` writes up to 128 entries in one transaction.
  *
  * The entries of the store `users` have keys that begin with `_titan/caches/users/`.
  *
