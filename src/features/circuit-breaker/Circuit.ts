@@ -1,5 +1,7 @@
 /**
- * The states of a circuit, and what calls change about them.
+ * The states of a circuit breaker's circuit, and the transitions between them. A closed circuit
+ * admits all calls, and an open one refuses them. A half-open circuit admits a *probe*: a trial
+ * call whose outcome closes the circuit or opens it again.
  *
  * A change that leaves the state as it is writes nothing. So successful calls through a closed
  * circuit cost no writes, except one now and then that keeps the state from expiring.
@@ -9,7 +11,10 @@ import type { Present, Step } from "../expiring-state/TimedStates.ts"
 import { probeMsMin } from "./Limits.ts"
 
 interface Common {
-  /** Identifies the calls that were admitted since the last transition. Others are not recorded. */
+  /**
+   * Rises with each transition. A call remembers the generation that admitted it, so that a late
+   * outcome from an earlier generation can be ignored (see `counts`).
+   */
   readonly generation: number
   /** The number of openings since the last reset. */
   readonly openings: number
@@ -29,7 +34,9 @@ interface Closed extends Common {
 
 interface HalfOpen extends Common {
   readonly is: "HalfOpen"
-  /** The probe holds the circuit until this time, unless it renews that. */
+  /**
+   * The probe keeps other calls out until this time. Its program extends the time while it runs.
+   */
   readonly probeUntilMs: number
   /** The time at which the latest probe began. Earlier versions don't write it. */
   readonly probeSinceMs?: number
@@ -42,7 +49,7 @@ export type Circuit = Closed | { readonly is: "Open"; readonly untilMs: number }
 export interface Times {
   readonly probeLeaseMs: number
   readonly idleMs: number
-  /** The caller's own time for an open circuit, if it is fixed. Shortens an opening by others. */
+  /** The caller's `openDuration`, if fixed. It also caps an opening that another program began. */
   readonly openMsMax?: number
 }
 
@@ -93,8 +100,8 @@ const admitClosed = (circuit: Closed, present: Present<Circuit>, times: Times): 
 const openMsOf = ({ openForMs }: Circuit, { openMsMax = Infinity }: Times): number => Math.min(openForMs, openMsMax)
 
 /**
- * Returns the time at which a probe lets another call try, although its program lives. So a service
- * that never answers gets as many calls as one that fails.
+ * Returns the time at which another call may probe, even if the first probe is still running. So a
+ * service that never answers is probed as often as one that fails.
  */
 const probeEndMs = (circuit: Circuit, sinceMs: number, times: Times): number =>
   sinceMs + Math.max(probeMsMin, openMsOf(circuit, times))
@@ -117,7 +124,8 @@ export const admit = (times: Times) => (present: Present<Circuit>): Step<Circuit
   const remainingMs = refusingMs(state, nowMs, times)
   if (remainingMs > 0) {
     if (state.is === "Open") return { result: { _tag: "Open", remainingMs } }
-    // A probe of an earlier version renews its time for ever, but keeps this field.
+    // An earlier version of Titan doesn't write `probeSinceMs`, and renews its probe without a
+    // limit. Its renewals preserve the field, so setting it here limits that probe too.
     const next = { state: { ...state, probeSinceMs: nowMs }, expiresMs }
     return { result: { _tag: "Probing" }, ...(state.probeSinceMs === undefined ? { next } : {}) }
   }

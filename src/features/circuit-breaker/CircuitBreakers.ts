@@ -39,9 +39,9 @@ export interface CircuitBreakerStoreOptions {
  *
  * **Details**
  *
- * A call through a closed circuit costs two reads. It writes only if that changes something: with
- * `consecutive`, a failure or the first success after one; with `rate`, every outcome until the
- * last `size` calls have all succeeded.
+ * A call through a closed circuit costs two reads. It writes only if its outcome changes the state.
+ * With the policy `consecutive`, that is each failure, and the first success after a failure. With
+ * `rate`, it is every outcome until the last `size` calls have all succeeded.
  *
  * A probe keeps other calls out for as long as the circuit was open, and at least for a second.
  * Then another call may probe too, and the first success closes the circuit.

@@ -13,7 +13,7 @@ export interface Options {
   readonly prefix?: string | undefined
   readonly probeLease?: Durations.Input | undefined
   readonly idleTimeToLive?: Durations.Input | undefined
-  /** Only `titan.circuitBreaker` knows it. Effect's breakers tell it when they open a circuit. */
+  /** Only `titan.circuitBreaker` sets this. Effect's breakers pass the duration to `record`. */
   readonly openDuration?: Durations.Input
 }
 
@@ -83,7 +83,8 @@ export const make = (
 
   return {
     admit: Effect.fnUntraced(function*(key) {
-      // A caller may give up while no server answers. A probe that it was granted then expires.
+      // The caller may give up while no server answers. If its call was admitted as a probe all the
+      // same, nothing renews that probe, so it expires.
       const asked = Effect.interruptible(circuits.change(keyOf(key), admit(times)))
       const admitted = yield* Effect.mapError(asked, failed("admit", key))
       if (admitted._tag === "Open") {
