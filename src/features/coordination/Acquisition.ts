@@ -1,6 +1,7 @@
 /**
- * Waits in a queue until the place is the first one, and then holds it. After an outage in which
- * the place was lost, another attempt begins at the end of the queue.
+ * Acquires a lock, a leadership or permits. A program takes a *place* in a queue, which is a key on
+ * its lease, and waits until that place is the first one. If the place is lost in an outage, the
+ * program makes another attempt at the end of the queue.
  */
 import * as Clock from "effect/Clock"
 import * as Data from "effect/Data"
@@ -27,7 +28,7 @@ import { awaitDeletion, Place, type View } from "./WaitQueue.ts"
 /** The place is no longer in the queue, because its key was deleted or its lease has ended. */
 export class PlaceLost extends Data.TaggedError("PlaceLost") {}
 
-/** Runs `effect` to its end, but waits for it only a limited time. */
+/** Runs `effect` to its end in the background, and waits for it for at most `releaseMsMax`. */
 export const inBackground = (store: Service, effect: Effect.Effect<void>): Effect.Effect<void> =>
   Effect.withFiber((fiber) => {
     const running = Effect.runForkWith(fiber.context)(effect)
@@ -48,8 +49,8 @@ export interface Taken {
 export type Join = (place: Place) => Effect.Effect<View, RequestError>
 
 /**
- * Takes a place, and leaves it when the scope closes. `next` goes on from there. Both fail with
- * `PlaceLost` when the lease is lost.
+ * Takes a place in the queue and runs `next` with it. The place is given up when the scope closes.
+ * Fails with `PlaceLost` if the lease is lost before `next` has ended.
  */
 export const take = Effect.fnUntraced(function*<A, E>(
   request: Request,
@@ -64,9 +65,10 @@ export const take = Effect.fnUntraced(function*<A, E>(
   )
   const lease = yield* patience.inTime(shared.granted)
   const own = place = new Place(request, shared, lease)
-  // At the end of the wait, `join` can need several requests.
+  // Once the wait is over, `join` can need several requests, so it runs without a time limit.
   const joined = (patience.isOver ? join(own) : patience.untilAnswered(join(own))).pipe(
-    // An operator has revoked it, for example, and the client has not renewed it since.
+    // The lease can have ended without the client noticing, for example if an operator has revoked
+    // it since the last renewal.
     Effect.tapError((error) => needsNewLease(error) ? shared.giveUp("Ended") : Effect.void)
   )
   return yield* whileLeased(shared, Effect.flatMap(joined, (view) => next({ place: own, shared, lease, view })))
@@ -85,8 +87,8 @@ export const whileLeased = <A, E, R>(
 const lateAttemptsMax = 5
 
 /**
- * Runs an attempt, and begins another one if the place is lost. What the last one has acquired is
- * released when the caller's scope closes.
+ * Runs `attempt`, and runs it again if its place is lost or the cluster doesn't answer. Whatever
+ * the successful attempt has acquired is released when the caller's scope closes.
  */
 export const repeated = Effect.fnUntraced(function*<A, E extends { readonly _tag: string }>(
   { name, waitMs }: Request,
@@ -139,16 +141,17 @@ ErrorIdentity.share({ LockTimeout })
 
 export const makeTimeout = ({ name, waitMs }: Request): LockTimeout => new LockTimeout({ name, waitMs })
 
-/** The longest time in which programs before this one should take what is free, in milliseconds. */
+/** The longest time to wait for programs ahead in the queue to take permits that are free. */
 export const transitMsMax = 2000
 
-/** The pause before the queue is read again meanwhile, in milliseconds. */
+/** The pause between two reads of the queue during `transitMsMax`, in milliseconds. */
 const transitMs = 100
 
 /**
- * Waits until no rival is before the place. Returns the place's token. Once the caller has waited
- * long enough, it goes on only if `isServed` says that there is enough for all up to this place, so
- * that those before it are only about to take it.
+ * Waits until no rival is ahead of the place, and returns the place's token. When the caller's time
+ * is up, it normally fails with `LockTimeout`. It waits up to `transitMsMax` longer if `isServed`
+ * says that there are enough permits for this place and all ahead of it, because those programs are
+ * about to leave the queue.
  */
 export const awaitTurn = Effect.fnUntraced(function*<E>(
   { place, view: first }: Taken,
@@ -181,7 +184,7 @@ export interface Seat {
   readonly token: number
 }
 
-/** The request of an attempt, and the steps that take the lock or the permits. */
+/** One way to acquire a lock or permits: `join` takes a place, and `seat` waits for its turn. */
 export interface Way<out E> {
   readonly request: Request
   readonly join?: Join

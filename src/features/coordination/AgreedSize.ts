@@ -1,6 +1,7 @@
 /**
- * The number on which all users of a semaphore or a barrier must agree. It is part of their keys,
- * so that a program with another number finds the others.
+ * Checks that all users of a semaphore or a barrier agree on its *size*: the number of permits or
+ * parties. The size is part of each user's key, so a program can see whether anybody uses another
+ * one.
  */
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
@@ -10,8 +11,8 @@ import type { RequestError } from "./TransientFailures.ts"
 import { areMissing } from "./WaitQueue.ts"
 
 /**
- * Programs that use a semaphore or a barrier at the moment give another number of permits or
- * parties. Nothing was done.
+ * Other programs are using this semaphore or barrier with a different number of permits or parties.
+ * Nothing was done.
  *
  * @category errors
  * @since 0.2.0

@@ -72,9 +72,10 @@ const optionNames: KnownOptions.Names<Omit<Request.Options, "grace">> = { ttl: t
  * The barrier can be used again at once. If more programs arrive than it needs, the last ones wait
  * for the next time.
  *
- * The call fails with `OutcomeUnknown` if the others may have passed without it. This happens if it
- * gives up and the cluster doesn't confirm that. It also happens if the program was cut off for
- * over 20 minutes, and the key history of that time is compacted.
+ * The call fails with `OutcomeUnknown` if it can't tell whether the others have counted it and
+ * passed. This happens if it gives up waiting and the cluster doesn't confirm that it has left. It
+ * also happens if the program was cut off for over 20 minutes, and the key history of that time is
+ * compacted.
  *
  * **Example** (Starting a load test on three machines at the same time)
  *
@@ -105,7 +106,7 @@ export const wait = Effect.fnUntraced(function*(
   // A barrier has no queue, so arrivals have no rivals.
   const request: Request.Request = { ...made, prefix, rivals: `${all}none/`, conditions }
   const timeout = () => new BarrierTimeout({ name, parties, waitMs: made.waitMs })
-  /** All arrivals whose keys may exist. */
+  /** This call's arrivals whose keys may still exist. Each attempt arrives with a new key. */
   let arrivals: ReadonlyArray<Arrival> = []
   const attempt = Effect.fnUntraced(function*(patience: Patience) {
     const gate = new Gate(store, all, parties, patience)
@@ -119,7 +120,8 @@ export const wait = Effect.fnUntraced(function*(
     }
     const taken = yield* take(request, patience, join, Effect.succeed)
     const { place, shared, view: { token } } = taken
-    // A program that wants to open the gate, but comes too late, leaves a key.
+    // If another program opens the gate first, this program's key below `opening/` can stay behind.
+    // Ending the lease deletes it.
     shared.endWithUsers()
     if (token === undefined) {
       arrivals = before

@@ -2,12 +2,14 @@
  * The gate of a barrier. It opens for exactly those programs that were counted, and none of them
  * can give up between the count and the opening.
  *
- * The value of `…/gate` is a revision: everybody who has arrived up to it may pass. Before a
- * program counts, it writes a key below `…/opening/`. A program that gives up deletes those keys,
- * and the opening depends on its key.
+ * Each program *arrives* by writing a key. The value of `…/gate` is a revision: every program that
+ * arrived up to that revision may pass. Before a program counts the arrivals, it writes a key below
+ * `…/opening/`, and it opens the gate only if that key is unchanged. A program that gives up
+ * deletes all those keys, so a count that included it can't open the gate.
  *
- * `…/passed` names those who have passed last, for programs whose own keys are gone. It has their
- * ids, because a recovered cluster gives keys other revisions, but changes no values.
+ * `…/passed` lists the arrivals that passed most recently, so that a program whose own key is gone
+ * can find out whether it passed. It lists ids and not revisions, because recovering a cluster
+ * changes the revisions of keys, but not their values.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -34,7 +36,7 @@ const deletionsMax = 100
 /** The values of the gate before and after an opening, and those who have passed together. */
 type Opening = readonly [after: number, last: number, ids: ReadonlyArray<string>]
 
-/** Returns the id of an arrival, which never comes again. */
+/** Returns the last part of an arrival's key, which is its unique id. */
 const lastPart = (key: string): string => key.slice(key.lastIndexOf("/") + 1)
 
 const decodeText = (entry: Entry | undefined): string => new TextDecoder().decode(entry?.value)
@@ -71,7 +73,8 @@ const isNamed = (key: string, openings: ReadonlyArray<Opening>): boolean =>
 const hasPassed = ({ key, token }: Arrival, gate: Entry | undefined, openings: ReadonlyArray<Opening>): boolean => {
   if (isNamed(key, openings)) return true
   if (token === undefined || Number(decodeText(gate)) < token) return false
-  // Programs of earlier versions name nobody.
+  // Earlier versions of Titan open the gate without listing the arrivals. So the arrival has passed
+  // if no listed opening covers its token.
   return !openings.some(([after, last]) => after < token && token <= last)
 }
 
@@ -81,7 +84,7 @@ interface Return {
   readonly operations: ReadonlyArray<Txn.Operation<unknown>>
 }
 
-/** The end of a wait whose arrival was lost. It is unknown if the history is too short to tell. */
+/** The result of a wait whose arrival was lost: `"Unknown"` if the history can't tell. */
 export type End = "Passed" | "Unknown"
 
 /** The barrier as it was at `revision`. */
@@ -132,9 +135,10 @@ export class Gate {
   }
 
   /**
-   * Looks for earlier arrivals of this program, which were lost. Returns `"Passed"` if the gate has
-   * opened for one of them, and otherwise how to arrive again. That replaces the earlier arrivals,
-   * whose keys can outlast their leases. Otherwise, the program would count twice.
+   * Prepares a new attempt after this program's earlier arrivals were lost. Returns `"Passed"` if
+   * the gate has opened for one of them. Otherwise, it returns the conditions and operations for
+   * arriving again. These delete the keys of the earlier arrivals, which may still exist and would
+   * make the program count twice.
    */
   readonly returnOf = Effect.fnUntraced(
     { self: this },
@@ -160,11 +164,14 @@ export class Gate {
     }
   )
 
-  /** Searches the history for the opening of an arrival, because the gate may have ended since. */
+  /**
+   * Searches the key history for an opening that let this arrival pass. The gate's keys may have
+   * expired since then.
+   */
   readonly #endSince = Effect.fnUntraced({ self: this }, function*(this: Gate, revision: number, key: string) {
     const patience = this.#patience
     const store = this.#store
-    // A watch reports no end of the history, so this change marks it.
+    // A watch doesn't say when it has caught up, so write a key and read up to that change.
     const mark = `${this.#openings}${lastPart(key)}`
     const end = yield* patience.untilAnswered(store.put(mark, ""))
     yield* patience.untilAnswered(store.delete(mark))
@@ -222,12 +229,13 @@ export class Gate {
     const count = Txn.all(Txn.put(own, "", { lease }), Txn.get(own), Txn.get(this.#passed), ...this.#reads)
     const { results: [, claim, passed, gate, page], revision } = yield* patience.untilAnswered(store.txn(count))
     const { opened, waiting } = this.#viewOf(revision, gate, page)
-    // Read afterwards: if the cluster was restored in between, none of the arrivals counts.
+    // Read the timeline after the arrivals, so that a restore between the two reads is noticed and
+    // none of the arrivals counts.
     const timeline = yield* patience.untilAnswered(store.timeline)
     const beganAt = timeline?.revision ?? 0
     const before = parseOpenings(passed)
     const passedIds = new Set(before.flatMap(([, , ids]) => ids))
-    // A recovered cluster gives the keys of those who have passed revisions above the gate.
+    // A recovery gives all keys new revisions, so arrivals that have passed seem to wait again.
     const former = waiting
       .filter(({ createRevision, key }) => createRevision < beganAt || passedIds.has(lastPart(key)))
       .slice(0, deletionsMax)
@@ -239,7 +247,8 @@ export class Gate {
     const counted = waiting.slice(0, this.#parties)
     const last = counted[this.#parties - 1]?.createRevision
     if (last === undefined || claim === undefined) return
-    // Without the gate, the key of a program that has passed and died would count again.
+    // The gate must outlast the arrivals' keys. Otherwise, the key of a program that has passed and
+    // then died would count again.
     const gateLease = yield* patience.untilAnswered(store.leases.grant({ ttl: Math.max(barrierGateMs, 2 * ttlMs) }))
     const openings = JSON.stringify(withOpening(before, [opened, last, counted.map(({ key }) => lastPart(key))]))
     const opening = Txn.if(Txn.revision(own).is(claim.revision), Txn.revision(this.#key).is(gate?.revision ?? 0))
@@ -252,7 +261,7 @@ export class Gate {
     const done = yield* patience.untilAnswered(store.txn(opening))
     // An earlier attempt of this request can have opened the gate.
     const isOpen = done.succeeded || done.results[0]?.lease === gateLease.id
-    // Otherwise, a barrier that opens often would collect leases.
+    // Revoke the lease that the gate doesn't use, or a busy barrier would pile up leases.
     const unused = isOpen ? gate?.lease : gateLease.id
     if (unused !== undefined && unused !== 0) yield* Effect.ignore(store.leases.revoke(unused))
   })
@@ -264,7 +273,7 @@ export class Gate {
     return Effect.map(this.#patience.untilAnswered(this.#store.txn(leaving)), ({ succeeded }) => succeeded)
   }
 
-  /** Leaves the barrier without waiting for others, so that nobody is let in with an old count. */
+  /** Leaves the barrier unconditionally, and cancels any opening that has counted this program. */
   abandon(key: string): Effect.Effect<void> {
     return Effect.ignore(this.#store.txn(Txn.all(Txn.delete(key), Txn.delete({ prefix: this.#openings }))))
   }

@@ -53,7 +53,10 @@ export interface Standing {
   readonly waiters: ReadonlyArray<Contender>
 }
 
-/** The first one holds the lock. If it only reads, all readers before the first writer do. */
+/**
+ * Splits contenders into holders and waiters. The first contender holds the lock. If it is a
+ * reader, it shares the lock with all readers ahead of the first writer.
+ */
 export const rankContenders = (all: ReadonlyArray<Contender>): Standing => {
   const firstWriter = all.findIndex(({ kind }) => kind === "write")
   const holding = firstWriter === -1 ? all.length : Math.max(firstWriter, 1)

@@ -28,9 +28,9 @@ export interface Block {
 const decoder = new TextDecoder()
 
 /**
- * The last number is the number of changes of the key plus its value. A single number is therefore
- * a write without a condition, and callers don't have to wait for each other. Only blocks change
- * the value.
+ * Computes the last number that a counter gave out: the key's version (its number of changes) plus
+ * its value. `next` only raises the version, so concurrent callers never conflict or retry. Only
+ * `take` changes the value.
  */
 const parseLast = (key: string, entry: { readonly value: Uint8Array; readonly version: number } | undefined) => {
   const offset = Number(decoder.decode(entry?.value))

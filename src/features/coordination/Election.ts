@@ -1,5 +1,5 @@
 /**
- * Elections of one program that does the work of all.
+ * Elects one of several programs to do a piece of work.
  *
  * Every program that takes part calls the same function. One of them leads, and another one takes
  * over when it ends or dies.
@@ -35,10 +35,10 @@ export type { Options, WorkOptions } from "./LockOptions.ts"
  *
  * **Details**
  *
- * The others wait. When the leader's work ends or fails, its call ends too, and the next program
- * begins the work. A program that loses its leadership interrupts its work, logs the reason, and
- * takes part again.
- * `term` has what a lock has: pass `term.token` to other systems, or write with `term.store`.
+ * The other programs wait. When the leader's work ends or fails, its call ends too, and the next
+ * program begins the work. A program that loses its leadership interrupts its work, logs the
+ * reason, and takes part again. The argument `term` has the same fields as a held lock. To keep out
+ * the writes of a former leader, pass `term.token` to other systems, or write with `term.store`.
  *
  * **Example** (A scheduler that runs on one machine)
  *
@@ -85,7 +85,7 @@ export const whileElected: {
       token = held.token
       return Effect.andThen(leadsAgain, work(held))
     })
-    // The work may also fail with the loss of another lock.
+    // Retry only if this election was lost. The work may fail with another lock's `LockLost`.
     const isOwn = (error: unknown): error is LockLost => error instanceof LockLost && error.token === token
     const reported = Effect.tapError(term, (error) =>
       isOwn(error)

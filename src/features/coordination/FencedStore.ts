@@ -33,7 +33,7 @@ interface Fenced extends Fence {
  */
 const held = Effect.fnUntraced(function*<A>({ fail, isHeld, remainingMs, store }: Fenced, operation: Txn.Operation<A>) {
   if ((yield* remainingMs) <= 0) return yield* fail("not-applied")
-  /** The lease ends while a write waits for its answer. The cluster may have applied it before. */
+  /** Fails if the lease ends before the answer arrives. The write may have been applied. */
   const overtaken = Effect.andThen(untilLeft(store, remainingMs, 0), fail("unknown"))
   const done = yield* Effect.raceFirst(store.txn(Txn.if(isHeld).then(operation)), overtaken)
   return done.succeeded ? { revision: done.revision, result: done.results[0] } : yield* fail("not-applied", true)

@@ -1,13 +1,14 @@
 /**
  * Lets running work finish when its program stops.
  *
- * There are two steps. First, `requested` completes: no new work may begin. Later, the running work
- * is interrupted, as every effect is, so nothing else has to say that it is overdue.
+ * A stop has two steps. First, the effect `requested` completes, and no new work may begin. Later,
+ * work that is still running gets an ordinary interruption, so it needs no other signal.
  *
- * A function with an option `finishWithin` wraps all that it does in {@link finishWithin}, waits
- * for work with {@link unlessRequested}, and runs the work itself without any change. A program
- * that ends many such functions together, such as the promise client, provides `StopRequest` to
- * them. It completes that first, and interrupts them when their time is over.
+ * To support the option `finishWithin`, a function wraps its whole body in {@link finishWithin},
+ * and wraps each wait for new work in {@link unlessRequested}. The work itself needs no change. A
+ * program that stops many such functions together, such as the promise client, provides
+ * `StopRequest` to them. It first completes that request, and interrupts the functions when their
+ * time is over.
  */
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -24,8 +25,8 @@ const withoutRequest = Effect.provideService(StopRequest, Effect.never)
  * Runs `work`. An interruption first completes `requested`, and interrupts `work` only if it has
  * not ended after `duration`. Without a duration, it interrupts `work` at once.
  *
- * `requested` also completes with the caller's `StopRequest`. What `work` runs does not see that,
- * because running work may begin whatever it needs to finish.
+ * `requested` also completes when the caller's `StopRequest` does. Effects inside `work` don't see
+ * that `StopRequest`, because running work may begin whatever it needs to finish.
  */
 export const finishWithin = <A, E, R>(
   duration: Durations.Input | undefined,
@@ -48,7 +49,7 @@ export const finishWithin = <A, E, R>(
     )
   })
 
-/** Waits for something to do. Interrupts the wait, and the caller, when no new work may begin. */
+/** Runs `wait`, which waits for new work. Interrupts the caller if `requested` completes first. */
 export const unlessRequested = <A, E, R>(
   requested: Effect.Effect<void>,
   wait: Effect.Effect<A, E, R>

@@ -40,7 +40,7 @@ export interface Held {
    * refuse earlier holders.
    */
   readonly token: number
-  /** The key in the store that belongs to this holder. Of several locks, the first one's. */
+  /** The holder's key in the store. If it holds several locks at once, this is the first one's. */
   readonly key: string
   /** A condition for transactions that is true while the lock is held. */
   readonly isHeld: Txn.Condition
@@ -59,12 +59,12 @@ export interface Held {
   readonly remainingMs: Effect.Effect<number>
 }
 
-/** Locks that are held for a shorter time need one timer, and no watch or race. */
+/** The delay before a held lock's key is watched, so that a short hold costs only a timer. */
 const watchAfterMs = 500
 
 /**
- * Each watch costs about a millisecond of processor time to start. With more locks on a lease, one
- * request a second looks after all of them.
+ * The most locks on one lease that each get their own watch. A watch costs about a millisecond of
+ * processor time to start. With more locks, one request per second checks the keys of all of them.
  */
 const watchesMax = 16
 
@@ -107,8 +107,9 @@ const untilLost = Effect.fnUntraced(function*(options: HoldOptions, keys: Readon
   const { graceMs, lease, store } = options
   const quietMs = Math.min(watchAfterMs, Math.floor((yield* lease.remainingMs) - graceMs))
   if (quietMs > 0) yield* Effect.sleep(quietMs)
-  // Without an answer about the key, the lease decides. A closed client answers with an
-  // interruption, which would otherwise end the whole race, and leave the work unguarded.
+  // If the watch of a key fails, only the lease decides when the lock is lost. A closed client ends
+  // the watch with an interruption, which would otherwise end the whole race and leave the work
+  // unguarded.
   const deleted = keys.map((one) => Effect.catchCause(untilDeleted({ ...options, key: one }), () => Effect.never))
   const onlyGraceLeft = Effect.as(untilLeft(store, lease.remainingMs, graceMs), "NotRenewed" as const)
   return yield* Effect.raceAllFirst([onlyGraceLeft, ...deleted])
@@ -155,7 +156,7 @@ export const hold = Effect.fnUntraced(function*(options: HoldOptions): Effect.fn
     (stopObserving) =>
       Effect.sync(() => {
         stopObserving()
-        // A lease that is calling its observers can't cancel one of them.
+        // If the lease is calling its observers right now, `stopObserving` comes too late.
         isAnnounced = true
         isDeleted = true
       })
@@ -176,7 +177,7 @@ export const hold = Effect.fnUntraced(function*(options: HoldOptions): Effect.fn
 
 /** Warns if the work goes on although others may hold the lock by now. */
 const warnIfLate = Effect.fnUntraced(function*({ name, remainingMs, store }: Held) {
-  // A deleted lock leaves no time at all, but most work ends at once.
+  // A deleted lock has no time left at once. Give the work a moment to end before warning.
   if ((yield* remainingMs) === 0) yield* Effect.sleep(lookMs)
   yield* untilLeft(store, remainingMs, 0)
   yield* Effect.logWarning(
@@ -206,7 +207,7 @@ const supervise = Effect.fnUntraced(function*<A, E, R>(held: Held, work: Effect.
   if (!(loss instanceof LockLost)) {
     const result = yield* Fiber.join(working)
     if ((yield* held.remainingMs) > 0) return result
-    // The work has blocked this process, so nothing could interrupt it.
+    // The lease ran out while the work blocked the event loop, so nothing could interrupt it.
     return yield* new LockLost({ name: held.name, token: held.token, reason: "NotRenewed", outcome: "unknown" })
   }
   const late = yield* Effect.forkChild(warnIfLate(held))
@@ -238,7 +239,7 @@ export const whileAcquired = <H, A, E, R, E2, R2>(
   return Effect.andThen(refuseIf(finishWithinProblem(duration)), whole)
 }
 
-/** A value that is no object stays as it is, and is refused with the other options. */
+/** Separates `finishWithin` from the other options. A non-object is left for their check. */
 const splitFinishWithin = (
   options: WorkOptions | undefined
 ): readonly [WorkOptions["finishWithin"], Options | undefined] => {

@@ -6,7 +6,7 @@ export const ttlSecondsDefault = 10
 /** The default `grace` is the time to live divided by this. */
 export const graceDivisor = 5
 
-/** The shortest time to live. Without renewals in time, a lease ends while it is used. */
+/** The shortest time to live. A shorter lease could end before its renewal arrives. */
 export const ttlMsMin = 1000
 
 /** The longest name with its prefix. It leaves room in a key for the id. */
@@ -30,11 +30,11 @@ export const barrierGateMs = 3_600_000
 /** The largest block of a counter. The sum of all blocks must stay a safe integer. */
 export const countMax = 1e9
 
-/** The longest time for which the end of the work is delayed until its lock is released. */
+/** The longest time for which a call waits for the release of its lock after the work ends. */
 export const releaseMsMax = 1000
 
 /**
- * The time that a new cluster has to start its last server. After it, the error names the servers
- * that are missing or have to be upgraded.
+ * The time for which a call retries while a new cluster waits for its last server to start. Then it
+ * fails with an error that names the servers that are missing or have to be upgraded.
  */
 export const readyMsMax = 30_000

@@ -30,9 +30,9 @@ export interface Options {
    * The longest time to wait for others. 0 means not to wait at all. Default: no limit, also while
    * the cluster does not answer.
    *
-   * If the cluster doesn't answer, the call fails up to 2 seconds late (`titan lock`: 3), or with 0
-   * at the client's deadline. In a new cluster, it fails after 30 seconds if a server has never
-   * started.
+   * If the cluster doesn't answer, the call fails up to 2 seconds after this time, or 3 seconds
+   * with `titan lock`. With `wait: 0`, it fails at the client's deadline. In a new cluster, it
+   * fails after 30 seconds if a server has never started.
    *
    * A dead waiter keeps its place until its lease ends. A waiter whose lease ends during an outage
    * goes to the end of the queue. A call that doesn't wait can't overtake waiters.
@@ -81,7 +81,7 @@ export interface Request {
   readonly rivals: string
   /** Further queues in which the request takes a place at the same moment. */
   readonly others?: ReadonlyArray<Pick<Request, "prefix" | "rivals">>
-  /** Without them, the request gets no place. */
+  /** Conditions that must hold for the request to get a place. */
   readonly conditions?: ReadonlyArray<Txn.Condition>
 }
 

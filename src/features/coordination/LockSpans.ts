@@ -1,6 +1,7 @@
 /**
- * Makes the spans of locks, semaphores and elections. Their names are attributes, because they
- * often contain ids, and tracing systems group spans by name.
+ * Makes the tracing spans of locks, semaphores and elections. The name of a lock is an attribute
+ * and not part of the span's name, because it often contains an id, and tracing systems group spans
+ * by name.
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -19,11 +20,12 @@ export const tracing = <H extends { readonly token: number }, E extends { readon
   Effect.withFiber((fiber) => {
     if (Spans.tracerOf(fiber) === undefined) return acquire
     const attributes = { "titan.name": name }
-    // The wait is no parent, because the requests that release the lock would be its children too.
+    // The wait's span is not made the parent span, because the later requests that release the lock
+    // would become its children too.
     const waited = Effect.useSpan(`titan.${noun}.wait`, { attributes }, (span) =>
       acquire.pipe(
         Effect.map((held): Exit.Exit<H, E> => Exit.succeed(held)),
-        // A caller that does not want to wait expects to find the lock taken.
+        // With `wait: 0`, a taken lock is a normal result, so the span shows no error.
         Effect.catchIf(({ _tag }) => _tag === "LockTimeout" && waitMs === 0, (e) => Effect.succeed(Exit.fail(e))),
         Effect.onExit((exit) => Effect.sync(() => Spans.noteError(span, exit)))
       ))

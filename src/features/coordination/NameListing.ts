@@ -15,11 +15,14 @@ interface Rest {
   readonly limit: number
 }
 
-/** A page has so many keys for each name that the previous one had. */
+/** The next page asks for this many keys per name found in the previous page. */
 const keysPerName = 8
 const keysMax = 512
 
-/** Reads a page. The servers refuse one that begins behind the last key of a limited token. */
+/**
+ * Reads a page. With a limited token, the servers refuse a range that begins after the last key
+ * that the token may see. That counts as the end of the list.
+ */
 const readPage = (store: Service, prefix: string, { from, ...rest }: Rest) =>
   Effect.catchIf(
     store.range({ from, to: behind(prefix) }, { ...rest, keysOnly: true }),
@@ -29,8 +32,9 @@ const readPage = (store: Service, prefix: string, { from, ...rest }: Rest) =>
   )
 
 /**
- * Returns the next part of all keys that begin with `prefix`, or only those behind `after`. Reads
- * few keys of each name. Skips keys that belong to no name, which any client can write.
+ * Lists the names that follow `prefix` in keys of the form `PREFIX/NAME/…`. With `after`, it begins
+ * after that name. It jumps from name to name, so it reads only a few keys of each. Keys of another
+ * form, which any client can write, are skipped.
  */
 export const namesBelow = (store: Service, prefix: string, after?: string): Stream.Stream<string, RangeError> =>
   Stream.paginate<Rest, string, RangeError>(

@@ -1,8 +1,8 @@
 /**
  * Takes permits of a semaphore: in the order of arrival, or at once for programs that don't wait.
  *
- * A waiter moves its key to those of the holders when it is the first one and there are enough
- * permits.
+ * A waiter has a key below `waiting/`. When it is the first in the queue and enough permits are
+ * free, it moves that key to `holding/`.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -116,8 +116,8 @@ export class Seats {
   }
 
   /**
-   * Takes permits if there are enough for all who wait and for this program. The transaction fails
-   * if somebody has taken permits since they were counted, or waits. Then it counts again.
+   * Takes permits if there are enough for all waiters and for this program. It writes its key only
+   * if nobody waits, and nobody has taken permits since the count. Otherwise, it counts again.
    */
   readonly #joinAtOnce = Effect.fnUntraced(
     { self: this },

@@ -2,8 +2,9 @@
 import * as Effect from "effect/Effect"
 
 /**
- * Adds a second form to `run`, whose argument number `at` is the work, counted from 0. Without that
- * argument, it returns a function of an effect. Effect's `dual` can move only the first argument.
+ * Makes `run` usable in a pipe. `at` is the index of its argument `work`. A call without that
+ * argument returns a function that takes the work as an effect. Effect's `dual` can't do this,
+ * because it moves only the first argument.
  */
 export const piped = <Forms>(at: number, run: (...args: Array<never>) => unknown): Forms =>
   ((...args: ReadonlyArray<unknown>): unknown =>

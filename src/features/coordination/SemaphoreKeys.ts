@@ -1,6 +1,6 @@
 /**
- * Reads the keys of semaphores. Those of holders are `…/5/holding/2/ID`, for 2 of 5 permits. Those
- * of waiters have `waiting`.
+ * Parses the keys of semaphores. A program that holds 2 of 5 permits has the key
+ * `…/5/holding/2/ID`. While it waits for them, its key is `…/5/waiting/2/ID`.
  */
 
 /** Returns the number of permits that a program has or needs. */

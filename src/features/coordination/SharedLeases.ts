@@ -2,9 +2,9 @@
  * One lease for all locks of a client that have the same time to live, so that a thousand locks
  * cost one renewal.
  *
- * The first lease ends with its last user, because many programs take only one lock. Later leases
- * rest while they have no user: they have no keys, are not renewed, and are ready for the next
- * lock. It then costs one request to take and one to release.
+ * A client's first lease is revoked when its last lock is released, because many programs take only
+ * one lock. Later leases *rest* while no lock uses them: they have no keys and are not renewed, but
+ * the next lock can reuse them. That lock then costs one request to take and one to release.
  */
 import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
@@ -21,13 +21,13 @@ import { raceFiber } from "./FiberRace.ts"
 
 type GrantError = Effect.Error<ReturnType<Service["lease"]>>
 
-/** No request arrives later than this, in milliseconds. */
+/** A request is assumed to arrive within this many milliseconds, or never. */
 const lateMsMax = 600_000
 
-/** The number of former keys that one attempt deletes, so that they become fewer. */
+/** The most outdated keys that one call of `forbid` returns for deletion. */
 const formerMax = 10
 
-/** The number of times to live for which a client remembers that a lease has ended. */
+/** The number of different `ttl` values for which a client remembers that a lease has ended. */
 const endedMax = 16
 
 const reasonOf = (exit: Exit.Exit<never, GrantError | LeaseLost>): LeaseLost["reason"] => {
@@ -62,7 +62,9 @@ export class SharedLease {
   readonly #keeping: Fiber.Fiber<never, GrantError | LeaseLost>
   /** The latest request for the keys of the lease. */
   #keys: { readonly sinceMs: number; readonly read: Deferred.Deferred<ReadonlySet<unknown> | undefined> } | undefined
-  /** Keys that forbid late requests, and when they were written. */
+  /**
+   * Keys that stop a delayed request from writing an abandoned place, and when each was written.
+   */
   readonly #forbidding: Array<{ readonly key: string; readonly atMs: number }> = []
   /** The wall clock when the lease was asked for. */
   readonly #beganMs: number
@@ -104,7 +106,7 @@ export class SharedLease {
   }
 
   /**
-   * Reads which keys the lease has. All users share one request in `maxAgeMs`. The result is
+   * Reads the keys of the lease. Calls within `maxAgeMs` share one request. The result is
    * `undefined` if no server has answered.
    */
   keys(lease: number, maxAgeMs: number): Effect.Effect<ReadonlySet<unknown> | undefined> {
@@ -126,7 +128,7 @@ export class SharedLease {
   /** Begins a use. Returns false if the lease has rested for so long that it could end soon. */
   get enter(): Effect.Effect<boolean> {
     return Effect.flatMap(this.#lease?.remainingMs ?? Effect.succeed(Infinity), (remainingMs) => {
-      // No lock needs more than half of the time as its grace period.
+      // A grace period is at most half of the `ttl`, so more time than that suits any lock.
       if (this.#users === 0 && remainingMs <= this.#ttlMs / 2) {
         this.#forget()
         return Effect.as(Effect.forkDetach(this.#end), false)
@@ -172,7 +174,10 @@ export class SharedLease {
     return `${id}-${this.#beganMs.toString(36)}-${++this.#numbers}`
   }
 
-  /** Remembers a key that forbids a late request. Returns former ones, which are of no use now. */
+  /**
+   * Remembers a key that stops a delayed request (see `Place.remove`). Returns earlier such keys
+   * that are older than `lateMsMax`, for the caller to delete.
+   */
   forbid(key: string, clock: Clock.Clock): ReadonlyArray<string> {
     const nowMs = monotonicMs(clock)
     this.#forbidding.push({ key, atMs: nowMs })
@@ -181,8 +186,9 @@ export class SharedLease {
   }
 
   /**
-   * Ends one use, and deletes its keys with `deleteKeys`. If that is impossible, all users have to
-   * give up the lease. The last user ends a lease that can't rest, which also deletes its keys.
+   * Ends one use of the lease, and deletes that user's keys with `deleteKeys`. If the deletion
+   * fails, all users have to give up the lease, so that the keys expire with it. The last user of a
+   * lease that can't rest revokes it instead, which also deletes the keys.
    */
   leaveAfter(deleteKeys: Effect.Effect<unknown, unknown>): Effect.Effect<void> {
     return Effect.suspend(() => {

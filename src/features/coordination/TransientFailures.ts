@@ -1,4 +1,4 @@
-/** The failures of the requests that locks and their relatives send. */
+/** The errors of the store requests that locks, elections, semaphores and barriers send. */
 import type { RangeError, WriteError } from "../../layers/kv/KeyValueClient.ts"
 import { untilLevelPart } from "../../services/errors/Refusal.ts"
 

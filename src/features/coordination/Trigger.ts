@@ -1,6 +1,6 @@
 /**
- * An event that happens at most once, and that callbacks can observe. A race against a `Deferred`
- * needs a fiber that only waits, and has to interrupt it afterwards.
+ * An event that happens at most once, and that callbacks can observe. It is cheaper than a
+ * `Deferred` in a race, which would need an extra fiber that waits and is then interrupted.
  */
 import * as Effect from "effect/Effect"
 import type * as Exit from "effect/Exit"

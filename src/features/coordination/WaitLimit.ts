@@ -6,8 +6,8 @@ import { isPassing, retrying, waitWarning, type Warn } from "../../services/retr
 import { monotonicMs } from "../../services/time/MonotonicClock.ts"
 
 /**
- * The time for which a request can outlast the wait, to find out how the wait has ended. The caller
- * may also wait `releaseMsMax` for the end of its lease.
+ * The extra time that a request gets after the caller's wait is over, so that its answer can still
+ * say how the wait ended. The caller may then wait another `releaseMsMax` for the end of its lease.
  */
 const answerMs = 1000
 
@@ -40,7 +40,7 @@ export class Patience {
     return Math.ceil(this.beganMs + this.#waitMs - this.nowMs)
   }
 
-  /** True if the caller wants no more than what it can get at once. */
+  /** True if the time to wait is used up, so the caller takes only what is free right now. */
   get isOver(): boolean {
     return this.#waitMs !== Infinity && this.leftMs <= 0
   }
@@ -53,7 +53,7 @@ export class Patience {
     })
   }
 
-  /** Ends a request without an answer soon after the caller has waited long enough. */
+  /** Fails with `NoLeader` if the request has no answer `answerMs` after the wait is over. */
   inTime<A, E, R>(request: Effect.Effect<A, E, R>): Effect.Effect<A, E | NoLeader, R> {
     // Callers that don't wait at all rely on the deadline of their client.
     if (this.#waitMs === 0 || this.#waitMs === Infinity) return request
@@ -73,7 +73,7 @@ export class Patience {
     return retrying(this.inTime(request), canRetry, (error) => canRetry(error) ? this.warn(error) : Effect.void)
   }
 
-  /** Tells from time to time why the caller still waits. */
+  /** Logs from time to time why the caller is still waiting. */
   warn(error: Failure): Effect.Effect<void> {
     this.#warn ??= waitWarning(JSON.stringify(this.#name))
     return this.#warn(error)

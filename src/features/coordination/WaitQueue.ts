@@ -1,6 +1,7 @@
 /**
- * A place in a queue: a key whose `createRevision` is its number in the order of arrival. Every
- * attempt has a key of its own, and deletes it at the end until that is confirmed.
+ * A program's place in the queue of a lock. The place is a key, and the keys' `createRevision`
+ * gives the order of arrival. Every attempt has its own key. At the end, it retries the deletion of
+ * that key until the cluster confirms it.
  */
 import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -66,15 +67,15 @@ export class Place {
     this.others = (request.others ?? []).map(({ prefix, rivals }) => ({ key: prefix + this.#id, rivals }))
   }
 
-  /** The key that forbids a late request to write the place. */
+  /** While this key exists, `join` fails, so a delayed request can't write an abandoned place. */
   get #abandoned(): string {
     return prefixOf("abandoned") + this.#id
   }
 
   /**
-   * Writes the key if the request's conditions and `others` hold, and looks at the queue. A caller
-   * that does not wait writes it only if there are no rivals. `also` is done in the same step. The
-   * same request can be sent again.
+   * Writes the place's key if the request's conditions and `others` hold, and reads the queue. If
+   * the caller doesn't wait, the key is written only if there are no rivals. The operations `also`
+   * run in the same transaction. It is safe to retry.
    */
   join(
     others: ReadonlyArray<Txn.Condition> = [],
@@ -129,7 +130,7 @@ export class Place {
       this.#request.store.txn(Txn.all(Txn.get(key), Txn.range(rivals, before))),
       ({ results: [own, page], revision }) => ({
         revision,
-        // A recovered cluster may have given the place another token, and the queue before it, too.
+        // A recovery can give all keys other revisions. The place then counts as lost.
         token: own?.createRevision === token ? token : undefined,
         before: page?.items[0]?.key
       })
@@ -159,8 +160,10 @@ export class Place {
   }
 
   /**
-   * Deletes the key until that is confirmed or the lease has ended. If the request to write it may
-   * still arrive, another key forbids that. A lease that was not renewed can go on after an outage.
+   * Deletes the place's key, and retries until the cluster confirms it or the lease has ended. If
+   * an unanswered `join` may still arrive, it also writes the key `#abandoned`, which makes that
+   * `join` fail. It keeps retrying when the lease was merely not renewed, because such a lease can
+   * survive an outage.
    */
   get remove(): Effect.Effect<unknown, RequestError> {
     return Effect.clockWith((clock) => {
@@ -188,7 +191,7 @@ export class Place {
     const forbid = Txn.put(this.#abandoned, "", { lease: this.#lease })
     const former = this.#shared.forbid(this.#abandoned, clock).map((key) => Txn.delete(key))
     return untilAnswered(this.#request.store.txn(Txn.all(...this.#deletions, forbid, ...former))).pipe(
-      // A full store also refuses the late request.
+      // A full store refuses the delayed `join` too, so the deletion is enough.
       Effect.catchTag("DiskFull", () => this.#delete()),
       Effect.catchTag("LeaseNotFound", () => Effect.void)
     )
