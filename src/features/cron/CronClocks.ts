@@ -1,28 +1,30 @@
 /**
- * Notices that the clocks were set back. While the clocks of the leader and of a copy are ahead, a
- * job runs for times in the future. It would then stand still until these have come.
+ * Detects that clocks which were ahead have been set back. While the clocks of the leader and of a
+ * program are both ahead, a job runs for times that are really in the future. After the correction,
+ * the job would otherwise stand still until those times have come.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type { Lease } from "../../layers/kv/KeyValueClient.ts"
 import { monotonicMs } from "../../services/time/MonotonicClock.ts"
 
-/** cron(8) also uses the new time at once if the clock is set by more than 3 hours. */
+/** The smallest step back that counts. cron(8) also takes over 3 hours for a correction. */
 const stepMsMin = 3 * 3_600_000
 
 /**
- * The time for which the clocks must agree on it. A machine without a clock of its own can start
- * with a time of the past, and its runs would be repeated.
+ * The time for which both clocks must show the step back. A machine without a hardware clock can
+ * boot with a time in the past, and trusting that at once would repeat runs.
  */
 const certainMs = 600_000
 
 export class CronClocks {
-  /** The monotonic time at which both clocks have first agreed. */
+  /** The monotonic time since which both clocks have shown the step back. */
   #sinceMs: number | undefined
 
   /**
-   * Returns the present time if a job was done until a much later one, and both this machine's
-   * clock and the leader's have said so for a while.
+   * Returns the present time if the clocks were set back, and otherwise `undefined`. They were set
+   * back if `doneUntil` has been far ahead of both this machine's clock and the leader's for
+   * `certainMs`.
    */
   readonly setBack = Effect.fnUntraced({ self: this }, function*(this: CronClocks, doneUntil: number, lease: Lease) {
     const clock = yield* Clock.Clock
@@ -39,5 +41,5 @@ export const ownTimeMs: Effect.Effect<number> = Effect.map(Clock.currentTimeMill
 /** Returns the later one of two times: this machine's and the leader's. */
 export const laterMs = (lease: Lease): Effect.Effect<number> => Effect.zipWith(ownTimeMs, lease.leaderTimeMs, Math.max)
 
-/** Returns true if a job can't have been done until this time, unless a clock was wrong. */
+/** Returns true if `doneUntil` is so far in the future that a clock must have been wrong. */
 export const isFuture = (doneUntil: number, nowMs: number): boolean => doneUntil - nowMs > stepMsMin

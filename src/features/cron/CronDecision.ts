@@ -1,5 +1,7 @@
 /**
- * Decides which run of a job is next. All machines decide alike, because the state is in the store.
+ * Decides which run of a job is next. Every program that has the job is a *copy* of it. All copies
+ * decide alike, because the job's state is in the store. An *occurrence* is a time that the
+ * schedule names.
  */
 import type { Begun, Job, Run } from "./CronRecords.ts"
 import { Occurrences, type StoredSchedule } from "./CronSchedule.ts"
@@ -15,7 +17,7 @@ export interface Policy {
 export interface Situation {
   readonly job: Job
   readonly isPaused?: boolean
-  /** The times of the runs that last. */
+  /** The scheduled times of the runs in progress. */
   readonly running: ReadonlySet<number>
   /**
    * The ids of runs whose work certainly did not begin: this copy has asked to start them, but the
@@ -38,7 +40,7 @@ const toRestart = ({ job, running, unstarted }: Situation, { restarts }: Policy)
 
 /** Returns the occurrences that are due and have not run, the latest last. */
 export const findMissed = ({ doneUntil, left = [] }: Job, occurrences: Occurrences, max: number, nowMs: number) =>
-  // A requested run can be later than an occurrence that is due.
+  // Sort, because a run from `CronJob.start` in `left` can be later than a due occurrence.
   [...left, ...occurrences.between(doneUntil, nowMs, max)].toSorted((a, b) => a - b).slice(-max)
 
 export const decide = (
@@ -79,12 +81,13 @@ export const started = (situation: Situation, policy: Policy, run: Begun): Job =
   }
 }
 
-/** Returns what is left after a run for `at`, or for a later time, has begun. */
+/** Returns the job's pending occurrences (`left`) without those up to `at`. */
 const leftAfter = ({ left = [] }: Job, at: number): Pick<Job, "left"> => ({ left: left.filter((one) => one > at) })
 
 /**
- * Returns the job after a run was started whose work can't begin, because this program stops.
- * Another one starts it. A run that was interrupted before stays interrupted.
+ * Returns the job with the start of a run undone, so that another copy starts it. This is for a
+ * program that stops before the run's work has begun. If the start was a restart, the run stays
+ * interrupted.
  */
 export const givenBack = (job: Job, { at, number, starts }: Run): Job =>
   starts > 1 ? job : {
@@ -95,8 +98,9 @@ export const givenBack = (job: Job, { at, number, starts }: Run): Job =>
   }
 
 /**
- * Returns the job of an earlier timeline as it goes on, and the latest run that was not done in the
- * state that was restored. It may have run after the backup, so it is not made up for.
+ * Returns the job as it continues after a restore or recovery at `sinceMs`. Runs that were
+ * unfinished or due by then are skipped, because they may have run after the backup. `skipped` is
+ * the latest of them.
  */
 export const continued = (job: Job, sinceMs: number): { readonly job: Job; readonly skipped: number | undefined } => {
   const missed = findMissed(job, new Occurrences(job), 1, sinceMs)
@@ -126,8 +130,8 @@ const missedInBoth = (before: Occurrences, after: Occurrences, fromMs: number, t
 }
 
 /**
- * Returns the job with another schedule. Runs that were missed and that both schedules have are
- * still made up for. Other times until now are not part of the new schedule.
+ * Returns the job with a new schedule. A missed run is still made up for if both schedules have its
+ * time. Apart from that, the new schedule applies only from now on.
  */
 export const rescheduled = (job: Job | undefined, schedule: StoredSchedule, nowMs: number): Job => {
   if (job === undefined) return { ...schedule, doneUntil: nowMs, runs: 0, begun: [] }

@@ -114,7 +114,10 @@ export const planned = Effect.fnUntraced(function*(
 /** The end of the year 9999. */
 const timeMax = 253_402_300_800_000
 
-/** Any program with a job's right can store values that would make the list of all jobs fail. */
+/**
+ * Checks a stored job. Any program that may write one job could otherwise store values that make
+ * the list of all jobs fail.
+ */
 const isSound = ({ doneUntil, left = [], schedule }: Records.Job): boolean =>
   Cron.parse(schedule)._tag === "Success" && [doneUntil, ...left].every((ms) => Math.abs(ms) < timeMax)
 
@@ -134,7 +137,7 @@ const statuses = Effect.fnUntraced(
     }
     const statusOf = Effect.fnUntraced(function*(entry: Entry) {
       const job = Records.job.decode(entry)
-      // The key of a run that lasts is no job.
+      // The range also has the keys of runs in progress, which don't decode as jobs.
       if (job === undefined || !isSound(job)) return []
       const name = nameIn(Records.allJobs, entry.key)
       const { items: [last] } = yield* store.range({ key: Records.recordKey(name, job.runs) })

@@ -2,7 +2,7 @@
  * Jobs that run on a schedule: once for each time, on any machine that is up.
  *
  * Every copy of a program calls {@link run}. At each time of the schedule, one of them runs the
- * job. No copy is needed for it, so the job goes on when one of them dies.
+ * job. No copy has a special role, so the job goes on when any of them dies.
  *
  * @since 0.2.0
  */
@@ -38,8 +38,8 @@ export type { Run } from "./CronRun.ts"
  * recorded, and the job goes on with the next time.
  *
  * The schedule is a cron expression, such as `"0 3 * * *"` for 3 o'clock each day, or a `Cron`.
- * When a copy starts with another schedule, that one applies to all copies, until a minute after
- * the last copy with that schedule has gone.
+ * When a copy starts with a different schedule, all copies follow the new one. A minute after the
+ * last copy with that schedule has gone, a remaining copy restores its own.
  *
  * **Gotchas**
  *
@@ -149,7 +149,7 @@ export const list: Effect.Effect<ReadonlyArray<History.JobStatus>, RangeError, K
  *
  * **Gotchas**
  *
- * A run that lasts is interrupted. Programs that still have the job create it again.
+ * A run in progress is interrupted. Programs that still have the job create it again.
  *
  * The new job has no record of past runs. A program whose clock is behind can therefore repeat
  * recent runs that it has not seen.
@@ -181,8 +181,8 @@ export const remove = Effect.fnUntraced(
  *
  * **Details**
  *
- * The run starts as if the schedule had this time. So the options `overlap` and `missed` apply, if
- * another run lasts or no program has the job at the moment.
+ * The run starts as if the schedule had this time. So the option `overlap` applies if another run
+ * is in progress, and `missed` applies if no program has the job at the moment.
  *
  * **Example** (Making the report again)
  *
@@ -217,7 +217,7 @@ export const start = Effect.fnUntraced(
   Effect.scoped
 )
 
-/** The lease only tells the time of the leader, so that a wrong clock here does no harm. */
+/** `start` takes a lease only to learn the leader's time, because the local clock may be wrong. */
 const startTtlMs = 10_000
 
 const setPaused = (isPaused: boolean) =>
@@ -230,8 +230,8 @@ const setPaused = (isPaused: boolean) =>
   })
 
 /**
- * Lets a job begin no more runs until {@link resume}. A run that lasts goes on. Returns false if
- * there is no such job.
+ * Pauses a job, so that no run begins until {@link resume}. A run in progress goes on. Returns
+ * false if there is no such job.
  *
  * **Example** (Pausing a job during maintenance)
  *

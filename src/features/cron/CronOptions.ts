@@ -31,8 +31,9 @@ export interface Options extends Pick<Request.WorkOptions, "ttl" | "grace"> {
    */
   readonly timeZone?: string
   /**
-   * The most runs that are made up for after their time, because no copy was up or the previous run
-   * took too long. Default: 1, the latest one. With 0, a run starts at most a minute late.
+   * The most missed runs that are started late. A run is missed if no copy was up at its time, or
+   * the previous run took too long. Default: 1, the latest one. With 0, a run starts at most a
+   * minute late.
    */
   readonly missed?: number
   /**

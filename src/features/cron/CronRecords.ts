@@ -71,7 +71,7 @@ const jsonCodec = <T>(schema: Schema.Codec<T, unknown>) => {
   const json = Schema.fromJsonString(schema)
   const decode = Schema.decodeUnknownOption(json)
   const encode = Schema.encodeSync(json)
-  /** A copy reads back what it has just written. */
+  /** Caches the last encoded value, because a program usually reads back what it just wrote. */
   let latest: { readonly text: string; readonly value: T } | undefined
   return {
     encode: (value: T): string => {
@@ -97,7 +97,7 @@ export const programsKey = (name: string): string => prefixOf("cron", "programs"
 export const recordsKey = (name: string): string => prefixOf("cron", "runs", name)
 export const recordKey = (name: string, number: number): string => `${recordsKey(name)}${number % runsMax}`
 
-/** Returns the end of the keys of programs that have this schedule. */
+/** Returns the `~MARK` suffix for the key of a program with this schedule: a hash of it. */
 export const scheduleMark = ({ and, onDstOverlap, schedule, timeZone }: StoredSchedule): string =>
   `~${createHash("sha256").update(JSON.stringify([schedule, timeZone, and, onDstOverlap])).digest("hex").slice(0, 12)}`
 

@@ -1,4 +1,4 @@
-/** Runs a job, for all interfaces. */
+/** Runs a job. The Effect API and the other interfaces share this code. */
 import type * as Cron from "effect/Cron"
 import * as Data from "effect/Data"
 import * as Duration from "effect/Duration"
@@ -13,8 +13,8 @@ import { complete, type Options } from "./CronOptions.ts"
 import * as Worker from "./CronWorker.ts"
 
 /**
- * A run of a job, for the work that it does. It is held like a lock, so `token`, `isHeld` and
- * `store` protect what it changes from a run that was taken for dead.
+ * A run of a job, as its work sees it. A run is held like a lock. Use `token`, `isHeld` or `store`
+ * to keep out the writes of an earlier run that was taken for dead but is still going.
  *
  * @category models
  * @since 0.2.0
@@ -43,9 +43,9 @@ const spanOf = ({ at, name, starts, token }: Run) => ({
 })
 
 /**
- * Runs a job at each time of its schedule. When the program requests its end, no more runs begin
- * here, and this ends with the last one. The work can call its second argument when it is done, in
- * case it was interrupted meanwhile.
+ * Runs a job at each time of its schedule. When the program is asked to stop, it begins no more
+ * runs, and this effect ends when its last run does. The work can call `finish` to have the run
+ * recorded as finished even if it was interrupted meanwhile.
  */
 export const run = <A, E, R>(
   name: string,

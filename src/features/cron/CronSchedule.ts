@@ -2,8 +2,8 @@
  * Schedules as they are stored, and their occurrences.
  *
  * When the clocks of the time zone change, occurrences follow cron(8). A schedule whose hour is `*`
- * uses the new time at once. With fixed hours, a time that comes twice counts once, and a time that
- * is skipped comes as much later as the clocks were set forward.
+ * uses the new time at once. With fixed hours, a time that comes twice counts once, and a skipped
+ * time moves by the size of the change: 2:30 becomes 3:30.
  */
 import * as Cron from "effect/Cron"
 import * as DateTime from "effect/DateTime"
@@ -95,7 +95,7 @@ export class Occurrences {
   readonly #zone: ZoneOffsets.ZoneOffsets
   /** Selects among the two occurrences of a time that the clocks show twice. */
   readonly #repeated: "earlier" | "later" | "both"
-  /** True if times that the clocks skip come later. */
+  /** True if a time that the clocks skip is run after the change, instead of being left out. */
   readonly #hasSkipped: boolean
 
   constructor(stored: StoredSchedule) {

@@ -2,7 +2,7 @@
 import * as Cron from "effect/Cron"
 import * as Result from "effect/Result"
 
-/** The names of crontab(5), which are stored as expressions that every version understands. */
+/** The shorthands of crontab(5). They are stored expanded, so that every version reads them. */
 const names: Readonly<Record<string, string>> = {
   "@yearly": "0 0 1 1 *",
   "@annually": "0 0 1 1 *",
@@ -13,7 +13,7 @@ const names: Readonly<Record<string, string>> = {
   "@hourly": "0 * * * *"
 }
 
-/** Texts that other programs accept, and what to write instead. */
+/** Patterns of cron syntax that Titan doesn't support, each with a hint for the error message. */
 const advice: ReadonlyArray<readonly [RegExp, string]> = [
   [/^@reboot$/i, "a job of a cluster has no start of a machine to wait for; use a time"],
   [/^@every/i, "write the times, such as \"*/5 * * * *\" for every 5 minutes"],

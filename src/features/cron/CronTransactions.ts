@@ -1,6 +1,7 @@
 /**
- * The transactions that change a job. Each depends on the revision of the job's key, and reads the
- * job again. So the same transaction can be sent until it is answered, and takes effect once.
+ * The transactions that change a job. Each applies only if the revision of the job's key is
+ * unchanged, and also reads the job's keys back. So a transaction can be retried until it is
+ * answered, and takes effect at most once.
  */
 import * as Effect from "effect/Effect"
 import * as Txn from "../../layers/kv/client/Txn.ts"
@@ -77,7 +78,7 @@ export class CronTransactions {
     return this.#change([this.#putJob(Decision.rescheduled(this.#view.job, schedule, nowMs))])
   }
 
-  /** Lets a job of an earlier timeline go on. */
+  /** Lets a job go on after a restore or recovery, and warns about the runs that this skips. */
   readonly proceed = Effect.fnUntraced({ self: this }, function*(this: CronTransactions) {
     const { job, timeline } = this.#view
     if (job === undefined || timeline === undefined) return
@@ -91,7 +92,7 @@ export class CronTransactions {
     )
   })
 
-  /** Lets a job go on that has run for times in the future. */
+  /** Lets a job go on from `nowMs` after the clocks were set back, and logs a warning. */
   readonly setBack = Effect.fnUntraced(
     { self: this },
     function*(this: CronTransactions, job: Records.Job, nowMs: number) {
@@ -126,9 +127,9 @@ export class CronTransactions {
   }
 
   /**
-   * Ends a run that this copy has started. Its lease may have ended before. The job stays as it is
-   * if another copy has started the run again, or if the cluster was restored. `record` is not
-   * written if 100 later runs have begun, because the last of them has its place.
+   * Ends a run that this copy has started, even if the run's lease has ended. The job stays as it
+   * is if another copy has restarted the run, or if the cluster was restored. `record` is not
+   * written if 100 later runs have begun, because the last of them has reused its slot.
    */
   readonly #close = Effect.fnUntraced(
     { self: this },
@@ -147,7 +148,7 @@ export class CronTransactions {
         const isLatest = !isFromEarlierTimeline && job.begun.some((one) => one.id === id)
         const changed = isLatest ? [this.#putJob(change(job))] : []
         const isDone = yield* this.#change([...changed, unlisted, ...recorded])
-        // This copy or another one was faster, so try again.
+        // If another transaction has changed the job first, try again with the new state.
         if (isDone || this.#view.jobRevision === jobRevision) return
       }
     }

@@ -1,6 +1,7 @@
 /**
- * Follows the state of one job in the store. Waiting for the next run needs no requests, and no run
- * is started twice by mistake, because each change of the job depends on the revision seen here.
+ * Keeps a local view of one job's state by watching the store, so that waiting for the next run
+ * needs no requests. A stale view can't start a run twice, because each change of the job is
+ * conditional on the revision seen here.
  */
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
@@ -29,16 +30,16 @@ export class CronView {
   job: Records.Job | undefined
   /** The revision of the job's key, or 0. */
   jobRevision = 0
-  /** The time until which the job was done when it was last seen. It may be deleted since. */
+  /** The job's `doneUntil` when it was last seen. It is kept if the job is deleted. */
   lastDoneUntil = -Infinity
   /** The timeline of this state. `undefined` in a cluster with servers of version 0.1.0. */
   timeline: Timeline | undefined
   readonly #isStale = Latch.makeUnsafe()
-  /** Filled by the worker. */
+  /** The worker adds the ids of its unconfirmed starts here. See `Situation.unstarted`. */
   readonly unstarted = new Set<string>()
   /**
-   * The times of the runs that this copy performs. For this copy, a run lasts until its end is
-   * recorded, also if its lease is lost before. So a copy never repeats a run that it has ended.
+   * The times of the runs that this copy performs. Such a run counts as in progress until its end
+   * is recorded, even if its lease is lost before. So a copy never repeats a run that it has ended.
    */
   readonly #performed = new Set<number>()
   /** Opened by each change. */
@@ -65,7 +66,7 @@ export class CronView {
     return job.timeline === undefined ? jobRevision < timeline.revision : job.timeline !== timeline.id
   }
 
-  /** Forgets the state and reads it again, unless it belongs to this timeline. */
+  /** Returns true if the view belongs to `timeline`. Otherwise, has the state read again. */
   expect(timeline: Timeline | undefined): boolean {
     if (timeline?.id === this.timeline?.id) return true
     this.#revision = -1
@@ -148,10 +149,10 @@ export class CronView {
     return Effect.gen({ self: this }, function*() {
       this.#isStale.closeUnsafe()
       const { items, revision } = yield* this.#patience.untilAnswered(store.range(keys))
-      // Read afterwards: if the cluster was restored in between, the watch ends at once.
+      // Read the timeline after the keys, so that a restore in between ends the watch at once.
       this.timeline = yield* this.#patience.untilAnswered(store.timeline)
       failures = 0
-      // A restored cluster can have a lower revision.
+      // Unlike `replace`, this accepts a lower revision, which a restored cluster can have.
       this.#take(items, revision)
       const watching = Stream.runForEach(
         store.watchRevisions(keys, { from: revision + 1 }),

@@ -1,6 +1,7 @@
 /**
- * One copy of a job. At each occurrence, all copies try to start the run with one transaction, and
- * one of them succeeds. No copy is needed for it, so a copy that dies delays nothing.
+ * The worker that runs a job in one program, called a *copy*. At each time of the schedule, all
+ * copies try to start the run with one transaction, and one of them succeeds. No copy has a special
+ * role, so a copy that dies delays nothing.
  */
 import * as Cause from "effect/Cause"
 import * as Clock from "effect/Clock"
@@ -35,12 +36,13 @@ import { clockMsWarn, errorCharactersMax, retryMs, stopMsMax } from "./Limits.ts
 const lookMs = 10_000
 
 /**
- * The number of looks in a row that find no program with the stored schedule before a copy stores
- * its own. They take a minute, which a restart or a lost lease doesn't.
+ * A copy stores its own schedule after this many checks in a row have found no program with the
+ * stored one. The checks take a minute, so that a program that only restarts or loses its lease is
+ * back in time.
  */
 const orphanedLooksMax = 6
 
-/** The shortest time between two warnings about such errors, in milliseconds. */
+/** The shortest time between two warnings that runs can't start, in milliseconds. */
 const warningMs = 60_000
 
 /** The time for which a copy keeps its lease after a run, so that frequent jobs need no new one. */
@@ -113,7 +115,7 @@ class Worker<E, R> {
     return this.#view
   }
 
-  /** Begins no more runs. Returns when those that last have ended. */
+  /** Begins no more runs. Returns when those in progress have ended. */
   readonly stop: Effect.Effect<void> = Effect.suspend(() => {
     this.#isStopping = true
     this.#stopping.openUnsafe()
@@ -124,7 +126,7 @@ class Worker<E, R> {
   readonly list = Effect.fnUntraced({ self: this }, function*(this: Worker<E, R>) {
     const { lease, nextId } = yield* RcRef.get(this.#claimants)
     const key = `${Records.programsKey(this.#options.name)}${nextId()}${Records.scheduleMark(this.#options.schedule)}`
-    // Other jobs and locks of the client may keep the lease.
+    // Delete the key explicitly, because other jobs and locks may keep the shared lease alive.
     yield* Effect.addFinalizer(() => Effect.forkDetach(Effect.ignore(this.#store.delete(key))))
     yield* lease.whileHeld(untilAnswered(this.#store.put(key, this.#options.label, { lease })))
     return yield* lease.lost
@@ -173,7 +175,8 @@ class Worker<E, R> {
     if (decision._tag !== "Wait") return
     const waitMs = Math.ceil(decision.ms)
     const pauseMs = Math.min(lookMs, waitMs)
-    // Only further looks end the wait for clocks that were set back.
+    // If the clocks were set back, only repeated checks notice it, so a test's clock must not skip
+    // ahead.
     const restMs = isFuture(situation.job.doneUntil, yield* ownTimeMs) ? 0 : waitMs - pauseMs
     const pause = TestHooks.of(this.#store).pause(pauseMs, () => restMs)
     const alarm = yield* Effect.forkChild(Effect.map(pause, () => changed.openUnsafe()), { startImmediately: true })
@@ -218,7 +221,8 @@ class Worker<E, R> {
 
   readonly #register = Effect.fnUntraced({ self: this }, function*(this: Worker<E, R>) {
     const { lease } = yield* RcRef.get(this.#claimants)
-    // If a clock is behind, a job that was deleted, or lost with its cluster, must not repeat runs.
+    // Carry over the last known `doneUntil`. Otherwise, with a clock that is behind, a job that was
+    // deleted or lost with its cluster would repeat runs.
     const doneUntil = Math.min(this.#view.lastDoneUntil, yield* laterMs(lease))
     yield* this.#changes.register(this.#options.schedule, Math.max(doneUntil, yield* this.#now(lease)))
   })
@@ -238,8 +242,9 @@ class Worker<E, R> {
   readonly #attempt = Effect.fnUntraced({ self: this }, function*(this: Worker<E, R>, decided: Decided) {
     const { giveUp, lease, nextId } = yield* RcRef.get(this.#claimants)
     const nowMs = yield* this.#now(lease)
-    // After a restore, the known state belongs to another timeline. The read also proves a quorum:
-    // a start that is sent during an outage could commit after this program has gone.
+    // Check that the cluster was not restored since the view was read. This read also proves that
+    // there is a quorum. A start that is sent during an outage could commit after this program has
+    // gone.
     const isPresent = this.#view.expect(yield* untilAnswered(this.#store.timeline))
     if (!isPresent) return void (yield* Deferred.succeed(decided, Decision.again))
     const { situation } = this.#view
@@ -269,8 +274,8 @@ class Worker<E, R> {
   }, Effect.scoped)
 
   /**
-   * Runs the work, and records how it has ended. Without this record, the run seems to be
-   * interrupted. So an outage that outlasts the lease delays it, unless this program stops.
+   * Runs the work, and records how it ended. A run without that record counts as interrupted. So
+   * the write is retried even through an outage that outlasts the lease, unless this program stops.
    */
   readonly #perform = Effect.fnUntraced({ self: this }, function*(this: Worker<E, R>, started: Started, lease: Lease) {
     const { graceMs, name, restarts } = this.#options
@@ -291,7 +296,7 @@ class Worker<E, R> {
         ? this.#changes.interrupt(started)
         : this.#changes.end(started, describeEnd(endedMs, result))
     })
-    // While the store is full, the run must not seem to be interrupted.
+    // Retry while the store is full, because a run without a recorded end counts as interrupted.
     const recorded: Effect.Effect<void, RequestError> = Effect.catchTag(
       close,
       "DiskFull",
@@ -331,7 +336,7 @@ export const run = <E, R>(
   Effect.scoped(Effect.gen(function*() {
     const store = yield* KeyValueClient
     const claimants = yield* RcRef.make({ acquire: claimant(store, options.ttlMs), idleTimeToLive: leaseIdle })
-    // Interrupted runs end before their lease does.
+    // Created after `claimants`, so that closing the scope ends the runs before their lease.
     const runs = yield* FiberSet.make<void>()
     const patience = new Patience(options.name, Infinity, yield* Clock.Clock)
     const worker = new Worker(store, options, work, claimants, runs, patience)

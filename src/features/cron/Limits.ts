@@ -6,7 +6,7 @@ export const defaults = { missed: 1, overlap: "wait", restarts: 0 } as const
 /** The highest value of the option `missed`, because each decision searches for all these runs. */
 export const missedMax = 100
 
-/** If missed occurrences are left out, a run still starts if it is late by this time at most. */
+/** With `missed: 0`, a run still starts if it is at most this late. */
 export const lateMsMax = 60_000
 
 /** The number of runs of each job that the store remembers. */
@@ -28,7 +28,7 @@ export const retryMs = 5000
 export const clockMsWarn = 10_000
 
 /**
- * The time that a run has for its last request when this program stops, in milliseconds. If the
- * run's lease lasts longer, a program that was not interrupted waits for its end.
+ * The time for which a stopping program waits for the last request of a run, in milliseconds. If
+ * the program stops without being interrupted, it also waits for as long as the run's lease lasts.
  */
 export const stopMsMax = 2000

@@ -24,7 +24,8 @@ export class ZoneOffsets {
   }
 
   offsetMs(ms: number): number {
-    // Effect keeps each zone's formatter, and one from Vitest's fake timers takes 0 for "now".
+    // Avoid the time 0. Effect caches each zone's formatter, and a formatter created under Vitest's
+    // fake timers takes 0 for "now".
     return DateTime.zonedOffset(DateTime.makeZonedUnsafe(ms === 0 ? 1 : ms, { timeZone: this.#zone }))
   }
 
