@@ -34,7 +34,7 @@ export const toSnowflake = (text: string): string => String(BigInt(`0x${text}`) 
 /** The longest part of a primary key that an index key contains as it is. */
 const plainMax = 1000
 
-/** Shortens a long primary key. Different keys stay different, and begin alike. */
+/** Shortens a long primary key to its start and a hash, so that searches by prefix still work. */
 const shortened = (text: string): string =>
   text.length <= plainMax ? text : `${text.slice(0, plainMax)}#${createHash("sha256").update(text).digest("hex")}`
 

@@ -65,7 +65,7 @@ const makeRunners = Effect.fnUntraced(function*(options: Options) {
 
 type Messages = MessageStorage.MessageStorage["Service"]
 
-/** Announces the requests that other runners have saved and now send to this one. */
+/** Wraps the storage to tell `inboxes` of each request that another runner sends to this one. */
 const announcing = (inboxes: Inboxes, storage: Messages): Messages => ({
   ...storage,
   registerReplyHandler: (message) =>

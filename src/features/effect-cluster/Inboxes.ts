@@ -1,10 +1,11 @@
 /**
  * Reads the messages that wait for the owner of a shard.
  *
- * One small read finds the shards that got messages since the last poll. Only their inboxes are
- * read, each from the revision that the last read has reached. If this process was told of a
- * request, both reads leave together. Only the owner of a shard reads its inbox, so this process
- * alone remembers which messages it has delivered, and writes nothing.
+ * A poll first reads the *heads*: one key per shard that is written with each message. That shows
+ * which shards got messages since the last poll. Only their inboxes are read, each from the
+ * revision that its last read reached. If a request was announced to this process, its inbox is
+ * read at the same time as the heads. Only the owner of a shard reads its inbox, so deliveries are
+ * tracked in this process's memory, and nothing is written.
  */
 import * as Clock from "effect/Clock"
 import type * as Envelope from "effect/cluster/Envelope"
@@ -44,7 +45,7 @@ interface Message {
   readonly revision: number
   readonly address: string
   readonly deliverAt: number
-  /** For requests. */
+  /** Set only if the message is a request. */
   readonly place: Place | undefined
   content: Envelope.Encoded | undefined
 }
@@ -88,8 +89,9 @@ export class Inboxes {
   }
 
   /**
-   * Lets the next poll look for a saved request without asking which shards have news. `Sharding`
-   * polls after each announcement, so a poll that has begun does not wait for the request.
+   * Makes the next poll read the shard's inbox without waiting for the heads. A poll that is
+   * already running need not find the request, because `Sharding` polls again after each
+   * announcement.
    */
   announce(requestId: string, shard: string, poll = this.#poll): void {
     this.#poll = poll
@@ -106,7 +108,7 @@ export class Inboxes {
     for (const kind of ["r", "a"]) this.#claims.delete(prefix + kind)
   }
 
-  /** Delivers the messages again that match. */
+  /** Makes the delivered messages that match available for another delivery. */
   release(matches: (message: Message) => boolean): void {
     for (const [key, { message }] of this.#claims) {
       if (!matches(message)) continue
@@ -124,7 +126,7 @@ export class Inboxes {
     this.release(({ address }) => released.has(address))
   }
 
-  /** Begins anew with shards that this runner has got. */
+  /** Forgets what was read from these shards, so that their inboxes are read from the start. */
   releaseShards(shards: ReadonlySet<string>): void {
     for (const [key, { message }] of this.#claims) {
       if (!shards.has(message.shard)) continue
@@ -164,7 +166,7 @@ export class Inboxes {
       this.#announced.clear()
       const [heads] = yield* Effect.all([this.#heads, due().length < limit ? readNews(limit) : Effect.void], together)
       const late = this.#findNews(heads)
-      // Messages that were found do not wait for those of other shards.
+      // If messages are ready, deliver them now, and leave the other shards to another poll.
       const poll = due().length > 0 ? this.#poll : undefined
       for (const shard of late) {
         if (poll === undefined) this.#inbox(shard).hasNews = true

@@ -16,8 +16,8 @@ export const retentionBatch = 1000
 export const retentionStartMs = 60_000
 
 /**
- * The lease of shard locks is a little shorter than `shardLockExpiration`. Within the rest, the
- * other runners notice that a runner is gone, and take its shards.
+ * The lease of the shard locks lasts for this share of `shardLockExpiration`. The remaining time
+ * lets the other runners notice that a runner is gone, and take its shards.
  */
 export const leaseShare = 5 / 6
 

@@ -21,18 +21,19 @@ import * as Transaction from "./Transaction.ts"
 type Storage = MessageStorage.MessageStorage["Service"]
 
 /**
- * Returns whether the caller of a request has to know if the request is gone. An entity does not:
- * its runner also loses all shards when the store is replaced, so the entity runs again. With an
- * error, it could store a reply of its own before. A request that was sent in a transaction is not
- * stored before the commit.
+ * Returns whether a caller should get an error if its request is no longer stored. An entity should
+ * not. When the store is replaced, the entity's runner loses all its shards, so the entity runs
+ * again anyway, and an error could make it store a reply of its own first. A caller in a pending
+ * transaction should not either, because its request is stored only at the commit.
  */
 const needsAnswer = (context: Context.Context<never>): boolean =>
   Option.isNone(Context.getOption(context, Entity.CurrentAddress)) &&
   Context.get(context, Transaction.Current)?.isPending !== true
 
 /**
- * Lets calls fail with `PersistenceError` if their request is gone. `Sharding` reads the replies of
- * all requests that wait for another runner, or whose shard this runner has lost.
+ * Wraps the storage so that a call fails with `PersistenceError` if its request is gone. The check
+ * is in `repliesFor`. `Sharding` calls that for all requests that wait for another runner, or whose
+ * shard this runner has lost.
  */
 export const answering = (mail: Mail, storage: Storage): Effect.Effect<Storage, never, Snowflake.Generator> =>
   Effect.map(Snowflake.Generator, (ids) => {

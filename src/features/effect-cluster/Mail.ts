@@ -86,8 +86,8 @@ export class Mail {
   }
 
   /**
-   * A reply waits while the store is full, and this process serves its shard. Without a reply, the
-   * entity would run the request again and again.
+   * Writes a change. While the store is full, a reply is retried for as long as this process serves
+   * its shard. If the write failed instead, the entity would run the request again and again.
    */
   #write(change: Change): Effect.Effect<boolean, KeyValueClient.WriteError | KeyValueClient.RangeError> {
     const { deletes = [], puts = [], removes = [], shards = [] } = change
@@ -158,7 +158,7 @@ export class Mail {
     return this.#locks === undefined ? Effect.succeed(shards) : this.#locks.served(shards)
   }
 
-  /** True if this process owns the first shard, or no shard has an owner. */
+  /** True if this process owns the first shard that has an owner, or no shard has one. */
   get isFirstOwner() {
     return this.#locks?.isFirstOwner ?? Effect.succeed(true)
   }

@@ -22,7 +22,7 @@ const decoder = new TextDecoder()
 const isAt = ({ address }: Envelope.PartialRequestEncoded, { entityId, entityType }: Address): boolean =>
   address.entityType === entityType && address.entityId === entityId
 
-/** Returns the first reply id of a time, as it is part of keys. */
+/** Returns the lowest reply id that can have this timestamp, in the form that keys use. */
 const cutoff = (timestamp: number): string => {
   const range = 2 ** 41
   const sinceEpoch = Math.min(Math.max(Math.ceil(timestamp) - Snowflake.constEpochMillis, -range), range - 1)
@@ -128,12 +128,14 @@ export class MessageRemoval {
             // Ids have no spaces, and index keys may have some.
             const [requestId = ""] = decoder.decode(value).split(" ", 1)
             const index = decoder.decode(value).slice(requestId.length + 1)
-            // The index finds a later request with the same primary key if this one was cleared.
+            // If this request was cleared, its index key may belong to a later request with the
+            // same primary key. So delete the key only if it still names this request.
             const unindex = Txn.if(Txn.value(index).is(requestId)).then(Txn.delete(index))
             return [Txn.delete(key), unindex, Txn.delete({ prefix: keys.mail(requestId) })]
           }))
         )
-        // Otherwise one of them was reset at the same time. The next call finds the others.
+        // The transaction fails if one of these requests was reset meanwhile. The next call deletes
+        // the others.
         if (succeeded) deleted += some.length
       }
       return deleted

@@ -91,7 +91,7 @@ export class MessageWrites {
     })
   }
 
-  /** Returns the address of the request if another runner owns its shard. */
+  /** Saves a reply. If another runner owns the shard, returns the request's address instead. */
   saveReply(reply: Reply.Encoded) {
     return Effect.gen({ self: this }, function*() {
       const { keys } = this.#mail

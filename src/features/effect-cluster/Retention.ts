@@ -1,9 +1,10 @@
 /**
- * Deletes completed requests after a time. One runner does it for all.
+ * Deletes completed requests after the retention time. One runner does this for the whole cluster.
  *
- * Callers can read replies only while the store answers, and the date of a reply can be wrong. So
- * each runner looks at the store's revision at an interval, and keeps a reply for a number of
- * looks. Outages and jumps of a clock add no looks.
+ * The timestamp of a reply is not enough to decide that. It can be wrong, and callers can't read
+ * replies during an outage of the store. So each runner records the store's revision at an
+ * interval, which is called a *look*, and keeps a reply for a number of looks. Outages and jumps of
+ * a clock add no looks.
  */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
@@ -47,8 +48,9 @@ class Looks {
   }
 
   /**
-   * Returns the limits of the replies that are old enough. Until the looks span the whole time,
-   * replies from before the first one count by their own time, because runners may restart often.
+   * Returns the revision and the time up to which replies may be deleted. Until the looks span the
+   * whole retention time, replies from before the first look are judged by their timestamps.
+   * Otherwise, runners that restart often would never delete anything.
    */
   get old(): Look | undefined {
     const first = this.#all[0]

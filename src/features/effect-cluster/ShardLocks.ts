@@ -2,8 +2,8 @@
  * The shard locks of a runner. They are attached to one lease, which the runner's process renews
  * without writing to the log.
  *
- * `Sharding` asks every few seconds whether its locks still hold, and stops its entities if that
- * fails. So the answer must be no while there is time left to stop them: see `isSafe`.
+ * Every few seconds, `Sharding` asks whether its locks still hold, and stops its entities if they
+ * don't. So this class must report the loss while there is still time to stop them: see `#isSafe`.
  */
 import * as Clock from "effect/Clock"
 import * as ShardingConfig from "effect/cluster/ShardingConfig"
@@ -37,7 +37,7 @@ interface Session {
    * knowing it.
    */
   readonly asked: Map<string, number>
-  /** Shards that are being released, because they were in `asked` for long. */
+  /** Shards that are being released, because they stayed in `asked` for longer than the `ttl`. */
   readonly releasing: Set<string>
   isLost: boolean
   verifiedAt: number
@@ -53,7 +53,7 @@ export class ShardLocks {
   readonly #store: KeyValueClient.Service
   readonly #keys: ClusterKeys
   readonly #scope: Scope.Scope
-  /** By runner address. Programs have one, and tests have several. */
+  /** The sessions by runner address. A real program has one runner, but a test has several. */
   readonly #sessions = new Map<string, Session>()
   readonly #oneAtATime = Semaphore.makeUnsafe(1).withPermits(1)
   #isUsed = false
@@ -182,9 +182,9 @@ export class ShardLocks {
       const session = this.#sessions.get(address)
       if (session === undefined) return []
       if (!(yield* this.#isSafe(session))) {
-        // After a failure, `Sharding` asks for no shards, to learn whether the store works.
+        // After a failure, `Sharding` refreshes an empty list to test whether the store works.
         if (shards.length === 0) return yield* Effect.as(this.#store.get(this.#keys.runner(address)), [])
-        // `Sharding` repeats a refresh that fails. After one that dies, it stops its entities.
+        // `Sharding` retries a refresh that fails. Only a defect makes it stop its entities.
         return yield* Effect.die(new ShardsLost({ runner: address }))
       }
       const now = bootMs(yield* Clock.Clock)
@@ -199,8 +199,9 @@ export class ShardLocks {
   }
 
   /**
-   * Forgets locks that are gone, and releases those that the runner has not mentioned for the time
-   * of a lease, because it does not know that it has them.
+   * Compares the session with the store, and forgets locks that are gone. Also releases locks that
+   * `Sharding` has not refreshed for a whole `ttl`, because it evidently doesn't know that it holds
+   * them.
    */
   #verify(session: Session, now: number) {
     return Effect.gen({ self: this }, function*() {
@@ -268,8 +269,8 @@ export class ShardLocks {
   }
 
   /**
-   * Returns the shards that this process may serve now, by its own clock. Without runners in this
-   * process, these are all.
+   * Returns those of `shards` that this process may serve now, by its own clock. If no runner has
+   * ever had a lease in this process, it returns all of them.
    */
   served(shards: ReadonlyArray<string>): Effect.Effect<ReadonlyArray<string>> {
     return Effect.gen({ self: this }, function*() {
@@ -295,7 +296,7 @@ export class ShardLocks {
   /** A condition for writes: no other runner owns the shard. */
   notTaken(shard: string): Txn.Condition {
     const { lock } = this.#keys.shard(shard)
-    // A condition for a range also holds if the key does not exist.
+    // Use a range of one key, because a condition on a range also holds if no key exists.
     const range = { from: lock, to: `${lock}\0` }
     for (const { lease, shards } of this.#sessions.values()) {
       if (shards.has(shard)) return Txn.lease(range).is(lease.id)

@@ -33,11 +33,11 @@ export class TransactionConflict extends Schema.TaggedError<TransactionConflict>
   }
 }
 
-/** The error of the store is the cause of the new one. */
+/** Wraps an effect's errors and defects in a `PersistenceError`, as its cause. */
 export const persistent = <A, E, R>(
   effect: Effect.Effect<A, E, R>
 ): Effect.Effect<A, ClusterError.PersistenceError, R> => ClusterError.PersistenceError.refail(effect)
 
-/** The same, but defects stay defects. */
+/** Like `persistent`, but defects stay defects. */
 export const failing = <A, E, R>(effect: Effect.Effect<A, E, R>): Effect.Effect<A, ClusterError.PersistenceError, R> =>
   Effect.mapError(effect, (cause) => new ClusterError.PersistenceError({ cause }))

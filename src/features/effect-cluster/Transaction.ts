@@ -25,7 +25,7 @@ export class Transaction {
   readonly #parent: Transaction | undefined
   readonly #changes: Array<Change> = []
   readonly #onCommit: Array<() => void> = []
-  /** A fiber can outlive the transaction in which it began. Its writes are then its own. */
+  /** False once the transaction has ended. A fiber that outlives it then writes directly. */
   isOpen = true
   isCommitting = false
 
