@@ -1,14 +1,16 @@
 /**
- * Changes the values of keys by functions of their present values, atomically.
+ * Updates a key atomically: reads its value, applies a function, and writes the result if the key
+ * is unchanged.
  *
  * All calls of one client that wait for the same key share a transaction. If another client changed
  * the key before, the transaction returns the new value, and the functions run again on that. So a
  * key that everybody changes costs each client one transaction at a time, however many callers it
  * has.
  *
- * The client that was first knows the latest value, and would be first again. So a client that was
- * late twice leaves a request for a turn, and all others pause as long as the requests before them
- * need. Nobody depends on a request: if its client has died, the others go on after the pause.
+ * The client that wins such a race knows the latest value, so it would keep winning. To prevent
+ * that, a client that has lost twice writes a *request for a turn*, which says how much time it
+ * needs. Every other client pauses for the total time of the requests ahead of it. If the
+ * requesting client has died, the others simply go on after the pause.
  */
 import * as Clock from "effect/Clock"
 import type * as Context from "effect/Context"
@@ -61,7 +63,7 @@ export interface Changed<S, A> {
   readonly next?: { readonly value: S; readonly ttlMs?: number | undefined }
 }
 
-/** Runs again if another client was faster, so it must depend on its argument and the time only. */
+/** Computes an update. It runs again after a conflict, so it may use only `found` and the time. */
 export type Change<S, A> = (found: Found<S>) => Changed<S, A>
 
 /** Converts values. `decode` returns `undefined` for a value that counts as missing. */
@@ -132,7 +134,7 @@ const evaluate = <S>(calls: ReadonlyArray<Call<S>>, found: Found<S>): Evaluated<
   return { exits, next }
 }
 
-/** True if one of several changes may be the reason, such as a value that is too large. */
+/** Returns true if a single change may have failed the batch, as a too large value does. */
 const mayBeOfOne = (exit: Exit.Exit<unknown, UpdateError>): boolean => {
   const error = Exit.isFailure(exit) ? exit.cause.reasons.find((reason) => reason._tag === "Fail")?.error : undefined
   return error?._tag === "Malformed" || error?._tag === "TooLarge"
@@ -156,7 +158,7 @@ export class AtomicUpdates<S> {
   /** Values that this client wrote, oldest first. Another client may have changed them since. */
   readonly #known = new LinkedMap<string, Known<S>>()
 
-  /** The shortest time that an attempt took. Others were slower only because of the load. */
+  /** The shortest time that an attempt took, as an estimate of a round trip without load. */
   #attemptMs = Infinity
   /** Distinguishes this client's requests for a turn. */
   #id: string | undefined
@@ -215,7 +217,7 @@ export class AtomicUpdates<S> {
       let waitMs = 0
       let known = this.#known.get(key)
       this.#known.delete(key)
-      // Others may have changed the value that this client knows.
+      // True once `known` comes from the store. A remembered value may be out of date.
       let isPresent = false
       for (let attempts = 0; attempts < attemptsMax;) {
         if (known === undefined) {
@@ -238,7 +240,7 @@ export class AtomicUpdates<S> {
         isPresent = true
         attempts++
         this.#attemptMs = Math.min(this.#attemptMs, monotonicMs(clock) - startMs)
-        // The others leave enough time for this client's next attempt.
+        // The next attempt asks other clients to pause for this long, if it fails too.
         waitMs = Math.min(pauseMsMax, Math.ceil(2 * this.#attemptMs))
         const extraMs = attempts < eagerAttempts ? 0 : Math.min(pauseMsMax, 2 ** (attempts - eagerAttempts))
         yield* Effect.sleep(written.pauseMs + extraMs * (yield* TestHooks.of(this.#store).random))

@@ -2,9 +2,9 @@
  * Leases that delete expired entries from the store.
  *
  * Entries that expire at about the same time share a lease, so that an entry costs one write and
- * not two. Nobody renews these leases. An entry lasts until its own time at least, and is deleted
- * at most a quarter of its time to live and 12 seconds later. After a change of the leader, this
- * can take longer, because every lease then starts again.
+ * not two. Nobody renews these leases. An entry is never deleted before it expires. The delay after
+ * that is at most a quarter of its time to live plus 12 seconds. A change of the leader can make it
+ * longer, because every lease then starts again.
  */
 import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
@@ -71,8 +71,8 @@ export class ExpiryLeases {
   }
 
   /**
-   * Runs a write again if a lease has ended before it, which happens after somebody revoked the
-   * lease. The write must call `putOptions` each time.
+   * Runs a write, and retries it with new leases if its lease has ended, as after a revocation. The
+   * write must call `putOptions` on each attempt.
    */
   withLeases<A, E extends { readonly _tag: string }>(write: Effect.Effect<A, E>): Effect.Effect<A, E> {
     return Effect.retry(
