@@ -1,7 +1,7 @@
 /**
- * Values of Effect's `KeyValueStore` as bytes. Text is stored as UTF-8, so that other programs can
- * read it. A first byte below 3 marks everything else: binary values, text that begins with such a
- * character, and text that is not valid Unicode.
+ * Encodes the values of Effect's `KeyValueStore` as bytes. Ordinary text is stored as UTF-8, so
+ * that other programs can read it. Three kinds of values get a marker byte in front: binary values
+ * (0), text whose own first byte is below 3 (1), and text that is not valid Unicode (2).
  */
 import * as Base64 from "effect/encoding/Base64"
 
@@ -37,7 +37,7 @@ const fromUtf16 = (bytes: Uint8Array): string => {
   return text
 }
 
-/** Returns a value of another type as it is, for the store to refuse it. */
+/** Encodes a value. One that is neither text nor bytes is passed on, so the store refuses it. */
 export const encode = (value: string | Uint8Array): Uint8Array => {
   if (typeof value !== "string") return value instanceof Uint8Array ? withMark(binary, value) : value
   if (!value.isWellFormed()) return withMark(utf16, toUtf16(value))
