@@ -66,10 +66,11 @@ export type { JobWorker } from "./model/WorkerName.ts"
  * worker stops, without using an attempt. A flow whose results don't fit waits until you free
  * capacity or remove its parent. A job whose result alone exceeds the quota and its reserve fails.
  *
- * If more results of flows wait and none finds room for 10 seconds, the worker seeks the jobs of
- * the oldest flow, and holds up to 256 results. It delays the children of other flows before they
- * begin, without using an attempt, for as long as it has been full and at most 10 minutes. They
- * lose their place in the queue, so it delays no job of a group.
+ * If more than 64 results of flows wait and none finds room for 10 seconds, the worker concentrates
+ * on the oldest flow, and holds up to 256 results. It delays the children of other flows before
+ * they begin, without using an attempt. The delay is as long as the worker has been full, and at
+ * most 10 minutes. A delayed job loses its place in the queue, so jobs of a group are never delayed
+ * this way.
  *
  * **Example** (Sending emails in the background)
  *

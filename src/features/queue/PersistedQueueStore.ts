@@ -43,7 +43,7 @@ export interface PersistedQueueStoreOptions {
   readonly ttl?: Durations.Input
 }
 
-/** The signal of `PersistedQueue` for an element that its schema can't decode. */
+/** Returns the decoding error if `PersistedQueue` reports that its schema refused the element. */
 const undecodable = (cause: Cause.Cause<unknown>): Cause.Cause<unknown> | undefined => {
   for (const reason of cause.reasons) {
     const error: unknown = Cause.isFailReason(reason) ? reason.error : undefined
@@ -112,7 +112,8 @@ const makeStore = Effect.fnUntraced(function*({ ttl }: PersistedQueueStoreOption
                 (ended) => span === undefined ? Effect.void : Spans.endAttempt(span, ended)
               ),
               (outcome) =>
-                // After this wait, the worker goes on trying.
+                // Wait only briefly for the end to be stored. The worker keeps retrying in the
+                // background.
                 briefly(
                   store,
                   Effect.interruptible(Deferred.await(worker.jobs.end(job, outcome, options.maxAttempts > 1)))

@@ -17,7 +17,7 @@ import { named } from "./JobErrors.ts"
 import { inheritedFromStored } from "./OptionChecks.ts"
 import { type QueueClient, readAll, type RequestError } from "./QueueClient.ts"
 
-/** Checks children, and returns them as commands have them. */
+/** Checks children, and converts them to the form that commands carry. */
 export const check = Effect.fnUntraced(
   function*(queue: QueueClient, input: Input, { header, id }: HeldJob, children: ReadonlyArray<ChildJob>) {
     yield* refuseIf(Flows.shapeProblem(children ?? null, 1, { jobs: 0 }))
@@ -31,14 +31,14 @@ export const check = Effect.fnUntraced(
   }
 )
 
-/** Returns the number of children that a job has had so far, and of jobs above it. */
+/** Returns the number of children that a job has had so far, and its depth in its flow. */
 export const placeOf = Effect.fnUntraced(function*({ keys, store }: QueueClient, id: string) {
   const stored = Option.getOrUndefined(yield* store.get(flowKeysOf({ queue: keys.name, id }).member))
   const { children = 0, depth = 0 } = stored === undefined ? {} : decodeMember(stored.value)
   return { children, depth }
 })
 
-/** Adds the children that are missing. Returns false if the attempt counts no more. */
+/** Adds the children that don't exist yet. Returns false if the worker has lost the job. */
 export const add = Effect.fnUntraced(
   function*(
     queue: QueueClient,
@@ -60,7 +60,10 @@ export const add = Effect.fnUntraced(
   }
 )
 
-/** Says whether children have ended, or some have not, or are not there. */
+/**
+ * Returns `"done"` if all children in `range` have ended, `"missing"` if some don't exist, and
+ * otherwise `"pending"`.
+ */
 export const progress = Effect.fnUntraced(function*(store: KeyValueClient.Service, job: JobRef, range: Range) {
   const counted = (part: "done" | "pending") => Txn.range(rangeIn(flowKeysOf(job)[part], range), { countOnly: true })
   if (range.count === 0) return "done"
@@ -78,11 +81,15 @@ export const read = Effect.fnUntraced(function*(store: KeyValueClient.Service, j
     Effect.sync(() => {
       all[Flows.indexOf(entry) - range.from] = JSON.parse(decodeEnd(entry.value).kept?.result ?? "null")
     }))
-  // The keys below `done` go first, so the results were complete if these still are.
+  // A clean-up deletes the keys below `done` before the results. So if those keys are still
+  // complete, the results that were just read were complete too.
   return (yield* progress(store, job, range)) === "done" ? all : "missing"
 })
 
-/** Returns when the last of the children has ended, once all have. A removal has no time. */
+/**
+ * Returns the time and the revision at which the last child in `range` ended, or `undefined` unless
+ * all have. A removed child has no time.
+ */
 export const lastEnd = Effect.fnUntraced(function*(store: KeyValueClient.Service, job: JobRef, range: Range) {
   if ((yield* progress(store, job, range)) !== "done") return undefined
   const { done, results } = flowKeysOf(job)
@@ -95,7 +102,10 @@ export const lastEnd = Effect.fnUntraced(function*(store: KeyValueClient.Service
   return { atMs: Option.isSome(end) ? decodeOutcome(end.value.value).at : undefined, revision: last.revision }
 })
 
-/** Reads the children with which a job was added. Errors cost no attempt. */
+/**
+ * Reads the results of the children with which a job was added. Failed reads are retried, so that
+ * they cost the job no attempt.
+ */
 export const readFirst = (store: KeyValueClient.Service, job: JobRef, count: number) => {
   const again = (error: RequestError) =>
     Effect.andThen(Effect.logWarning(`can't read the results for ${named(job)}: ${error.message}`), Effect.sleep(1000))

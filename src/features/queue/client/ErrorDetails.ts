@@ -7,7 +7,7 @@ import { Buffer } from "node:buffer"
 import { errorLines, type JobError } from "../model/AttemptErrors.ts"
 import { errorDetailsBytesMax, errorMax } from "../model/Limits.ts"
 
-/** A walk shows so many entries of a value, and half as many on each further level. */
+/** The most entries that are copied from one value. Each level of nesting gets half as many. */
 const widthMax = 256
 const charactersPerEntry = 32
 const causesMax = 8
@@ -23,7 +23,7 @@ const standardNames: ReadonlySet<string> = new Set(["_tag", "name", "message", "
 
 interface Walk {
   readonly width: number
-  /** The objects around the present value. */
+  /** The objects that contain the present value, for detecting cycles. */
   readonly path: ReadonlyArray<object>
 }
 
@@ -115,8 +115,9 @@ const toError = (thrown: unknown, walk: Walk, causes: number): JobError =>
   }, { tag: typeof thrown, message: unreadable, fields: {} })
 
 /**
- * Returns the first error of a cause, with as much as fits into `errorDetailsBytesMax`. The walks
- * get wider, so that a huge field displaces no small one, and is never read completely.
+ * Returns the first error of a cause, with as much detail as fits into `errorDetailsBytesMax`. It
+ * copies the error repeatedly, each time with twice as many entries per value, and keeps the last
+ * copy that fits. So a huge field displaces no small one, and is never read completely.
  */
 export const detailsOf = (cause: Cause.Cause<unknown>, step?: string): JobError => {
   let fitting = "{}"

@@ -14,7 +14,7 @@ import { nameOf } from "./WorkerLease.ts"
 /** A job that a worker has got. Its revision is the fencing token of the attempt. */
 export interface HeldJob extends Omit<DispatchedJob, "header">, TimedHeader {
   readonly worker: string
-  /** When the job has arrived, and then when it has begun. */
+  /** The time at which the job arrived. Once it has begun, the time at which it began. */
   sinceMs: number
   isCompleted?: boolean
   /** True once the worker knows that the attempt counts no more. It then calls `onLost`. */
@@ -22,7 +22,10 @@ export interface HeldJob extends Omit<DispatchedJob, "header">, TimedHeader {
   onLost?: (() => void) | undefined
 }
 
-/** The end of an attempt. A failed one has its cause, and a `JobError` as JSON if it counts. */
+/**
+ * The outcome of an attempt. A failure has its `cause`. If the attempt counts, it also has
+ * `details`, which is a `JobError` as JSON.
+ */
 export type Ending = Outcome & { readonly cause?: Cause.Cause<unknown>; readonly details?: Uint8Array }
 
 /** A fiber that waits for a job. */
@@ -38,7 +41,7 @@ export interface Ended {
   readonly outcome: Ending
   readonly isStored: Deferred.Deferred<void>
   readonly takesNext: boolean
-  /** True if the servers have refused a command with this end. */
+  /** True if the servers have refused a command with this end, so it is sent by itself. */
   readonly isAlone?: boolean
   /** True if the end has had to wait for room. */
   readonly wasParked?: boolean
@@ -67,7 +70,7 @@ export class HeldJobs {
   readonly #running = new Set<HeldJob>()
   readonly #takers = new Set<Taker>()
   #quickEnds = 0
-  /** A program that has called `take` only once may never call it again. */
+  /** Counts the calls of `take`. After only one, the program may never take another job. */
   #takes = 0
 
   constructor(clock: QueueClient["clock"], owner: Owner) {
@@ -102,7 +105,7 @@ export class HeldJobs {
     return count
   }
 
-  /** Waits for a job. Call it without interruption, and `end` afterwards. */
+  /** Waits for a job. Call it uninterruptibly, and call `end` when the job is done. */
   take(
     attempts: number,
     restore: (wait: Effect.Effect<HeldJob>) => Effect.Effect<HeldJob>,
@@ -128,8 +131,9 @@ export class HeldJobs {
   }
 
   /**
-   * Stores how an attempt has ended, and repeats that until the servers have confirmed it.
-   * `takesNext` says that the caller waits for that, and then probably takes another job.
+   * Reports how an attempt has ended. The report is retried until the servers confirm it, which
+   * completes the returned `Deferred`. `takesNext` says that the caller waits for that, and then
+   * probably takes another job.
    */
   end(job: HeldJob, outcome: Ending, takesNext: boolean = false): Deferred.Deferred<void> {
     const isStored = Deferred.makeUnsafe<void>()
@@ -139,7 +143,7 @@ export class HeldJobs {
     const isQuick = this.#running.delete(job) && this.#clock.elapsedMs - job.sinceMs < quickMs
     if (isQuick && !takesNext) this.#quickEnds++
     this.#owner.addEnd({ job, outcome, isStored, takesNext: takesNext && this.#takes > 1 })
-    // More ends follow in a moment, or the unstarted jobs are returned.
+    // While prefetched jobs remain, hold the report back, so that their ends can share it.
     if (this.#prefetched.length === 0 || takesNext) this.#owner.report()
     return isStored
   }
@@ -175,7 +179,8 @@ export class HeldJobs {
       this.held.set(nameOf(job), job)
       this.#prefetched.push(job)
     }
-    // The last of these jobs can be a slow one, for which the ends of the others must not wait.
+    // Ends are held back while prefetched jobs remain. In case a job is slow, this timer returns
+    // the unstarted jobs and sends the report.
     const settle = Effect.sync(() => {
       this.#returnUnstarted()
       this.#owner.report()
@@ -216,7 +221,8 @@ export class HeldJobs {
     }
     for (const job of this.#prefetched.splice(0)) this.end(job, { _tag: "Returned" })
     this.#quickEnds = 0
-    // If a running job was deleted, the servers see room for one more, and would fill it for ever.
+    // If a running job was deleted, the servers think that this worker has room, and would keep
+    // sending jobs that it returns. Reading the held jobs reveals the deletion.
     if (!this.#owner.isStopping()) this.#owner.readJobs()
   }
 }

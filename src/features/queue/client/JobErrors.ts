@@ -229,7 +229,7 @@ ErrorIdentity.share({
   Unrecoverable
 })
 
-/** The schema of a worker refuses a job. A worker with another version of it may know the job. */
+/** The worker's schema refuses a job's payload. A worker with a newer schema may accept it. */
 export class Declined extends Unrecoverable {}
 
 ErrorIdentity.share({ Declined })

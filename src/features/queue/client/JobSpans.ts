@@ -13,7 +13,7 @@ import type { Ending, HeldJob } from "./HeldJobs.ts"
 
 type AnyFiber = Fiber.Fiber<unknown, unknown>
 
-/** Spans that record nothing have other ids, or only zeros. */
+/** Matches a valid `traceparent`. Spans that record nothing have other ids, or only zeros. */
 const traceparentPattern = /^00-(?!0{32})([\da-f]{32})-(?!0{16})([\da-f]{16})-0([01])$/
 
 const spanOf = (fiber: AnyFiber): Tracer.AnySpan | undefined => Context.getOrUndefined(fiber.context, Tracer.ParentSpan)
@@ -88,7 +88,7 @@ export const beginAttempt = (fiber: AnyFiber, queue: string, job: HeldJob): Effe
   })
 }
 
-/** An attempt that asks to run later has not failed. */
+/** Ends the span of an attempt. An attempt that asks to run later does not count as failed. */
 export const endAttempt = (span: Tracer.Span, exit: Exit.Exit<Ending>): Effect.Effect<void> =>
   finish(
     span,

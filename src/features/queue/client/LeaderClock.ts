@@ -1,6 +1,6 @@
 /**
- * The time by the clock of the cluster's leader, for times that one program writes and another one
- * reads. So a job is not delayed for an hour because the clock of one machine is wrong.
+ * Estimates the time on the leader's clock. Times that one program writes and another reads use
+ * this clock, so that a job is not delayed for an hour because one machine's clock is wrong.
  */
 import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -41,7 +41,8 @@ export class LeaderClock {
   })
 
   /**
-   * Delays grow by the round trip, so an answer that has waited for a leader is replaced at once.
+   * Asks for the time, and once more if the answer was slow, as during an election. `after` adds
+   * the round trip to every delay, so a slow answer would make all delays too long.
    */
   readonly #ask = Effect.flatMap(this.#askOnce, ({ roundTripMs }) => {
     const usualMs = TestHooks.of(this.#store).roundTripMs ?? roundTripMsMax
@@ -49,8 +50,9 @@ export class LeaderClock {
   })
 
   /**
-   * Asks the leader now and then. If it doesn't answer soon, the last answer counts. The request
-   * goes on until the client's deadline, so that an answer over a slow link serves later callers.
+   * Asks the leader if the last answer is older than `askMs`. After a second without an answer, the
+   * caller goes on with the last one. The request continues until the client's deadline, so that an
+   * answer over a slow link serves later callers.
    */
   readonly #refresh = Effect.suspend(() =>
     this.#latest !== undefined && bootMs(this.#clock) - this.#latest.atMs < askMs

@@ -102,7 +102,10 @@ export const nameProblem = (what: string, given: unknown): string | undefined =>
 
 const addNames = { ...namesOf("job"), children: true } as const
 
-/** Keys such as hashes can look like a duration too, so a `delay` confirms that it is a key. */
+/**
+ * Checks `debounce`, and refuses a value that looks like a duration. Real keys such as hashes can
+ * look like one too, so giving a `delay` confirms that it is a key.
+ */
 const debounceProblem = ({ debounce, delay, id, maxDelay }: AddOptions): string | undefined => {
   if (debounce === undefined) return maxDelay === undefined ? undefined : "maxDelay needs debounce; otherwise use delay"
   if (id !== undefined) return "a job has an id or debounce, but not both"
@@ -123,11 +126,11 @@ export const overriding = <O extends object>(defaults: O, given: O): O => ({
   ...Object.fromEntries(Object.entries(given).filter(([, value]) => value !== undefined))
 })
 
-/** Returns the options that a job passes on to its children, for which it has to wait. */
+/** Returns the options that a job's children inherit from it. */
 export const inheritedFrom = (given: Values): AddOptions =>
   Object.fromEntries(table.filter(({ isInherited }) => isInherited).map(({ name }) => [name, given[name]]))
 
-/** Returns the same for a job that is stored. Such options have the same form there. */
+/** Like `inheritedFrom`, for a stored job. Inherited options are stored as they were given. */
 export const inheritedFromStored = (stored: StoredOptions = {}): AddOptions =>
   inheritedFrom(Object.fromEntries(table.map(({ field, name }) => [name, field && stored[field]])))
 

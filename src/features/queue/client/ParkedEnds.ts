@@ -1,4 +1,7 @@
-/** Handles the ends of attempts for which the store has no room: they shrink, or wait for it. */
+/**
+ * Handles the report of an attempt's end when the store has no room for it. Either the report is
+ * made smaller, or it is *parked* and retried later.
+ */
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 import * as Backoff from "../../../services/time/Backoff.ts"
@@ -18,7 +21,8 @@ export const shrink = (outcome: Ending, error: RequestError, isClosing: boolean)
       + `--value-bytes-max or a quota allows about ${error.limitBytes} bytes`
     return { _tag: "Failed", error: reason }
   }
-  // The result would be lost with the program, and the attempt would count as a crash.
+  // A closing worker can't wait for room. It releases the job, or the attempt would count as a
+  // crash.
   if (isClosing && textSize(outcome) > 0) return released
   return undefined
 }
@@ -81,8 +85,8 @@ export class ParkedEnds {
   }
 
   /**
-   * Sends ends again that have found no room: the oldest one, whose flow has the most room, and so
-   * many of the others. They take turns, because each is large.
+   * Sends parked ends again: the oldest one, whose flow gets the largest reserve, and `others`
+   * more. The others take turns, because each is large.
    */
   #unpark(others: number): void {
     const revisions = this.#ends.map(({ job }) => job.revision)

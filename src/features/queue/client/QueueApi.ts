@@ -96,7 +96,10 @@ export interface Counts {
   /** The number of programs that work on the queue. */
   readonly workers: number
   readonly isPaused: boolean
-  /** Waiting and delayed jobs whose last run has left its history. Absent if the count is 0. */
+  /**
+   * The number of waiting and delayed jobs whose recorded steps don't match the handler's code.
+   * Absent if there are none.
+   */
   readonly stuck?: number
 }
 
@@ -116,8 +119,8 @@ export interface JobQueue<A, B> {
    * `PartlyAdded`, no job was added.
    *
    * Each request is atomic, and has up to 64 jobs or 256 KiB. The first jobs of a longer list can
-   * begin early. Towards the 64, a job counts once more for every 256 characters of its id and
-   * queue name.
+   * begin before the last ones are added. A job with a long id counts as several: one more for
+   * every 256 characters of its id and queue name.
    */
   readonly addMany: (
     jobs: ReadonlyArray<Many.JobToAdd<A>>
@@ -154,8 +157,9 @@ export interface JobQueue<A, B> {
     options?: WorkOptions
   ) => Effect.Effect<void, Malformed, R>
   /**
-   * Gives a job a message for its `waitFor` with this name. Returns false if it is repeated
-   * or late, or if the job has completed. Without a `key`, only the first one can precede its wait.
+   * Gives a job a message for its `waitFor` with this name. Returns false if the message is a
+   * duplicate or comes too late, or if the job has completed. Without a `key`, only the first
+   * message of a name can be sent before the job waits for it.
    *
    * Replaces a message that the workers' `schema` has refused, unless the job is running.
    */
@@ -166,7 +170,8 @@ export interface JobQueue<A, B> {
     options?: StepOptions<M> & SendOptions
   ) => Effect.Effect<boolean, JobNotFound | RequestError>
   /**
-   * Removes a job and its descendants, and interrupts their work. False if it has ended.
+   * Removes a job and its descendants, and interrupts their work. Returns false if the job has
+   * already ended.
    *
    * Waits up to 5 seconds for the removal of the descendants.
    */
@@ -198,11 +203,11 @@ export interface JobQueue<A, B> {
    */
   readonly remove: (id: string) => Effect.Effect<void, JobNotFound | JobRunning | RequestError>
   /**
-   * Lets a job run again that has ended, and a delayed one now. Refuses a completed workflow.
+   * Runs an ended job again, or a delayed job now. Refuses a completed workflow.
    *
-   * An ended job gets all attempts anew, and a delayed one keeps its count. A wait in a step is not
-   * shortened. A completed job loses its log and messages. It can add a child with an `id` again
-   * only after you remove the earlier one.
+   * An ended job gets all its attempts anew, and a delayed one keeps its count. A wait in a step is
+   * not shortened. A completed job loses its log and messages. If the job adds a child with an
+   * `id`, remove the earlier child first.
    */
   readonly retry: (id: string) => Effect.Effect<void, JobNotFound | JobRunning | RequestError>
   /**
@@ -212,7 +217,7 @@ export interface JobQueue<A, B> {
   readonly restart: (id: string) => Effect.Effect<void, JobNotFound | JobRunning | RequestError>
   /** Retries a job, and runs a failed step again. In a workflow, no step may have followed it. */
   readonly retryStep: (id: string, step: string) => Effect.Effect<void, JobNotFound | JobRunning | RequestError>
-  /** Lets all failed jobs run again. Returns their number. After an error, some may run again. */
+  /** Retries all failed jobs, and returns their number. After an error, some may be retried. */
   readonly retryFailed: Effect.Effect<number, RequestError>
   /** Removes all failed jobs. Returns their number. After an error, some may be gone. */
   readonly removeFailed: Effect.Effect<number, RequestError>
@@ -254,7 +259,7 @@ export const asText: Work.Formats<string, string> = { payload: unchanged, result
  */
 export const inOneLine = (json: string): string => json.replace(/[\r\n][ \t]*/g, "")
 
-/** Text that is no JSON is a defect, and must not end a list either. */
+/** Returns `undefined` for a value that can't be decoded, so that it doesn't end a whole list. */
 const decodeIfValid = <A>({ decode }: Format<A, A>, text: string | undefined) =>
   text === undefined
     ? Effect.undefined

@@ -67,7 +67,7 @@ export const run = <const Ops extends ReadonlyArray<Txn.Operation<unknown>>>(
     revision
   }))
 
-/** Does the same with operations that only read, and so can't have the errors of writes. */
+/** Like `run`, for operations that only read. Its type leaves out the errors of writes. */
 export const readAll = run as <const Ops extends ReadonlyArray<Txn.Operation<unknown>>>(
   store: KeyValueClient.Service,
   ...operations: Ops
@@ -82,7 +82,10 @@ export const countKey = (key: string) => Txn.range({ key }, { countOnly: true })
 export const revisionNow = (store: KeyValueClient.Service, keys: QueueKeys) =>
   Effect.map(store.range({ key: keys.paused }), ({ revision }) => revision)
 
-/** Returns moves as the operations of a transaction. Jobs wait behind those up to `revision`. */
+/**
+ * Returns the changes that `move` makes as the operations of a transaction. Jobs that it puts into
+ * the queue wait behind those that were added up to `revision`.
+ */
 export const operationsOf = (
   { keys, store }: Pick<QueueClient, "keys" | "store">,
   revision: number,
@@ -95,7 +98,7 @@ export const operationsOf = (
   }
   const moves = new Moves(writer, keys, revision, TestHooks.of(store).serial())
   move(moves)
-  // The servers wake only workers of this version after a transaction.
+  // Workers of earlier versions wake only when their keys below `idle` are deleted.
   return moves.waiting === 0 ? operations : [...operations, Txn.delete({ prefix: keys.idle })]
 }
 
@@ -105,7 +108,10 @@ export const isFull = (error: RequestError): boolean => error._tag === "DiskFull
 /** Returns true if the store has no room for a command. */
 export const isRefused = (error: RequestError): boolean => error._tag === "TooLarge" || isFull(error)
 
-/** Returns true if servers may not know a command. Then they also refuse a limited token. */
+/**
+ * Returns true if the error may mean that the servers are too old for a command. With a limited
+ * token, they refuse an unknown command as `Unauthorized`.
+ */
 const lacksLevel = (error: RequestError): boolean => isTooNew(error) || error._tag === "Unauthorized"
 
 const clientOf = (store: KeyValueClient.Service): RaftClient.RaftClient["Service"] | undefined =>
@@ -124,7 +130,7 @@ export const findKey = (store: KeyValueClient.Service, query: StoreQuery & { rea
 /** After servers have refused a command as too new, the next one is tried after this time. */
 export const upgradeMs = 5000
 
-/** For each level, a command that changes nothing, and that servers below it refuse. */
+/** For each feature level, a command that changes nothing and that older servers refuse. */
 const probes = {
   [firstLevel.bulkChanges]: (queue: QueueClient) =>
     queue.sendBulk({ state: "failed", isRetry: false, addedUpTo: 0, placedUpTo: 0 }),
@@ -166,7 +172,10 @@ export class QueueClient {
     return Effect.map(Effect.findFirst(ids.toReversed(), isMissing), Option.isNone)
   }
 
-  /** Adds jobs, and returns which are new. A repeated call works although the queue is full. */
+  /**
+   * Adds jobs, and returns which of them are new. If all their ids exist already, the call succeeds
+   * even when the store is full.
+   */
   add(jobs: ReadonlyArray<NewJob>): Effect.Effect<ReadonlyArray<boolean>, RequestError> {
     const added = Effect.map(this.send({ _tag: "Add", jobs }), ({ areNew }) => areNew)
     return Effect.catchIf(added, isFull, (error) => {
@@ -186,7 +195,7 @@ export class QueueClient {
     return { _tag: "Jobs", queue: this.keys.name, timeMs: Math.max(0, Math.ceil(nowMs)), action } as const
   }
 
-  /** Replaces or leaves out the ends that the servers refuse. */
+  /** Sends `Work`. Ends that the servers can't take are replaced or left out. */
   #executeWork(work: Extract<Action, { readonly _tag: "Work" }>): Effect.Effect<ReadonlyArray<boolean>, RequestError> {
     const { ends } = work
     if (ends.some(isStuck)) {
@@ -202,7 +211,10 @@ export class QueueClient {
       : this.#execute(work)
   }
 
-  /** Ends attempts `without` the details of errors in a full store, and below feature level 4. */
+  /**
+   * Sends ends together with the details of their errors. If the store is full, or below feature
+   * level 4, it runs `without` instead, which leaves the details out.
+   */
   #executeExplained(action: Action, without: Effect.Effect<ReadonlyArray<boolean>, RequestError>) {
     const { clock } = this
     const commands = this.#commands
@@ -277,11 +289,14 @@ export class QueueClient {
   #tooNew(what: string, level: number): Effect.Effect<never, RequestError> {
     const advice = "upgrade all servers of the cluster, and try again"
     const message = `not applied: ${what} need feature level ${level}; ${advice}`
-    // This command changes nothing, but fails if it is the token that lacks a right.
+    // An `Unauthorized` may be a real lack of rights. Adding no jobs fails in that case.
     return Effect.flatMap(this.add([]), () => new Malformed({ message, reason: "TooNew" }))
   }
 
-  /** Returns the id of the job that the action is about, if that exists, and counts a new thing. */
+  /**
+   * Sends a message or a debounced job. Returns the id of the job, if that exists, and whether the
+   * message or job is new.
+   */
   readonly sendAbout = Effect.fnUntraced(
     function*(this: QueueClient, action: Action & { _tag: "Send" | "SendWithKey" | "Debounce" }) {
       if (action._tag === "SendWithKey") yield* this.requireLevel(firstLevel.messageQueues, "messages with a key")

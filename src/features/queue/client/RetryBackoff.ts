@@ -78,9 +78,9 @@ export const afterFailure = (
 }
 
 /**
- * Lets a step retry by itself, without using attempts of its job. The work gets only its last
- * error. If the work throws that error, the job fails for good. In a workflow, every step
- * retries, and both options default to those of the job.
+ * Options that let a step retry by itself, without using attempts of its job. The handler sees only
+ * the step's last error. If the handler throws that error, the job fails for good. In a workflow,
+ * every step retries, and both options default to those of the job.
  *
  * `Unrecoverable` skips the remaining attempts, and `RetryLater` pauses without using one.
  *

@@ -1,4 +1,4 @@
-/** Lets the jobs or steps of one moment share a command. */
+/** Batches the jobs or steps that are submitted in the same tick into one command. */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Option from "effect/Option"
@@ -15,7 +15,10 @@ interface Caller<A> {
 const yes = Exit.succeed(true)
 const no = Exit.succeed(false)
 
-/** Returns a function that sends one item. `send` returns a flag for each of several. */
+/**
+ * Returns a function that sends one item as part of a batch. `send` sends a batch, and returns one
+ * flag per item.
+ */
 export const shared = <A>(
   send: (items: ReadonlyArray<A>) => Effect.Effect<ReadonlyArray<boolean>, RequestError>,
   bytesOf: (item: A) => number,
@@ -25,7 +28,7 @@ export const shared = <A>(
   const sendAll = Effect.fnUntraced(function*(callers: Callers): Effect.fn.Return<void> {
     const sent = yield* Effect.exit(send(callers.map(({ item }) => item)))
     if (Exit.isSuccess(sent)) return callers.forEach(({ resume }, i) => resume(sent.value[i] === true ? yes : no))
-    // Without the largest one, there can be room for the others.
+    // If the batch is too large, send each item alone, so that the small ones can succeed.
     if (callers.length > 1 && Option.exists(Exit.findErrorOption(sent), isRefused)) {
       return yield* Effect.forEach(callers, (caller) => sendAll([caller]), { discard: true })
     }

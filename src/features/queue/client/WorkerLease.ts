@@ -1,9 +1,9 @@
 /**
  * Keeps a worker in its queue: renews its lease, and receives its jobs.
  *
- * Only the cluster can end the lease. A worker that gave it up by its own clock, as the holder of a
- * lock must, would lose all jobs whenever the cluster is down for long. With its next lease, the
- * worker keeps its name, and the jobs that nobody has taken over.
+ * Only the cluster can end the lease. The holder of a lock gives up its lease by its own clock, but
+ * a worker that did so would lose all its jobs in every long outage. If the lease does end, the
+ * worker takes a new one under the same name, and keeps the jobs that nobody has taken over.
  */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
@@ -41,10 +41,10 @@ export const nameOf = ({ id, revision }: Pick<DispatchedJob, "id" | "revision">)
 
 const rateName = ({ jobs, per }: Limit): string => `${jobs}-${Math.ceil(toMs(per))}`
 
-/** The part of its time for which a lease certainly lasts, even if clocks differ. */
+/** The share of its `ttl` for which a lease certainly lasts, even if clocks differ. */
 const certainPart = 0.8
 
-/** Servers of earlier versions neither wake this worker nor move jobs, so it looks so often. */
+/** The polling interval for old servers, which neither wake workers nor move due jobs. */
 const lookMs = 250
 
 /** Repeats an effect for ever. Its pauses grow while it fails. */
@@ -97,7 +97,7 @@ export class WorkerLease {
     this.#leaseId = lease.id
     this.#hasJoined = false
     this.#aliveUntilMs = sentMs - this.#hooks.suspendedMs(lease.id) + certainPart * lease.ttlMs
-    // Another cluster can grant the same id again.
+    // Add a random part to the name, because another cluster can grant the same lease id.
     const id = this.id ??
       `${lease.id}-${(0x1000 + Math.floor(0xf000 * (yield* this.#hooks.random))).toString(16)}${readsHistories}`
     // A restore or a recovery ends the lease long before its next renewal.
@@ -130,7 +130,10 @@ export class WorkerLease {
     return this.#queue.clock.elapsedMs - this.#hooks.suspendedMs(this.#leaseId)
   }
 
-  /** After a pause of the program, others may have done the jobs that arrive now. */
+  /**
+   * True if the lease certainly still lasts. If the program was suspended for longer, other workers
+   * may already have done the jobs that arrive now.
+   */
   get #isAlive(): boolean {
     return this.#leaseMs < this.#aliveUntilMs
   }
@@ -164,7 +167,8 @@ export class WorkerLease {
       yield* this.#queue.requireLevel(firstLevel.groupRates, "workers with groupRate or totalConcurrency")
     }
     const join = run(store, Txn.put(keys.worker(id), label, options), host, ...this.#limiting(id))
-    // The full store of an earlier version refuses every put, and needs its workers to get room.
+    // The full store of an earlier version refuses every put. A worker that has joined before goes
+    // on anyway, because finishing jobs is what makes room.
     yield* Effect.catchIf(join, (error) => this.#hasJoined && isRefused(error), () => Effect.void)
     this.#hasJoined = true
     this.id = id
@@ -214,7 +218,9 @@ export class WorkerLease {
   /** Called after a command that can have dispatched jobs to the worker. */
   answered(isRegistered: boolean): Effect.Effect<void> {
     this.#hasJoined &&= isRegistered
-    // The servers don't deliver what a transaction has claimed. Joining again fences late ones.
+    // Connect again if the servers don't know this worker, or if the client has executed a command
+    // as a transaction. The servers don't deliver the jobs that a transaction claims, and joining
+    // again makes a late one fail.
     if (!isRegistered || (this.#hasBegun && this.#queue.fallbacks > this.#fallbacks)) this.#isUnknown.openUnsafe()
     return this.#isPolling ? Effect.ignore(this.readJobs) : Effect.void
   }

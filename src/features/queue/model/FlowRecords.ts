@@ -1,6 +1,7 @@
 /**
- * The keys and values that connect the jobs of a flow. They are below `_titan/flows/QUEUE/ID/`,
- * apart from the job's queue, so that they outlive a removal until the leader has followed it.
+ * The keys and values that connect the jobs of a flow, which is a tree of parents and children. The
+ * keys are below `_titan/flows/QUEUE/ID/`, apart from the job's queue, so that they still exist
+ * when the leader cleans up after a removed job.
  *
  * | key | exists while | value |
  * | --- | --- | --- |
@@ -24,13 +25,13 @@ export interface Member {
   readonly dueMs?: number | undefined
   /** True if the job's record exists only for its parent. */
   readonly isBrief?: boolean | undefined
-  /** Counts from feature level 4 on. */
+  /** The job's option of this name. It applies from feature level 4 on. */
   readonly onChildFailure?: OnChildFailure | undefined
   /** The number of jobs above this one, from feature level 4 on. */
   readonly depth?: number | undefined
-  /** The revision at which the job was added, if only its own attempt has begun this flow. */
+  /** The revision at which the job was added. Set only if it began its flow while it ran. */
   readonly since?: number | undefined
-  /** The children of the step with which its parent has added the job. */
+  /** The positions of all children that the parent has added in the same step as this job. */
   readonly siblings?: Range | undefined
   /** True if the job was cancelled, from feature level 5 on. */
   readonly isCancelled?: boolean | undefined

@@ -64,7 +64,7 @@ export interface JobStep {
 }
 
 /**
- * The point at which a run has left the history of its job.
+ * The point at which a handler's calls differ from the recorded history of its job.
  *
  * @category models
  * @since 0.4.0
@@ -111,7 +111,8 @@ export interface Job<A, B> extends Relatives {
    */
   readonly error: string | undefined
   /**
-   * Present while the job waits for a worker whose code fits its history.
+   * Present while the job is stuck: its handler makes other calls than its history has recorded, so
+   * it waits for a worker with matching code.
    *
    * The job is `delayed`. After the first minute, it is offered with the lowest priority.
    */
@@ -163,11 +164,11 @@ export interface StoredOptions {
    * The number of times that a worker has left the job to others, because its schema refused it.
    */
   readonly declines?: number | undefined
-  /** Set if the latest `runs` have left the history, from feature level 6 on. */
+  /** Set if the latest `runs` runs did not match the job's history, from feature level 6 on. */
   readonly stuck?: Mismatch & { readonly runs: number } | undefined
   /** The number of children. Only the jobs of flows have it. */
   readonly children?: number | undefined
-  /** The `keep` of a child, if it is shorter than the time that earlier levels need. */
+  /** A child's own `keep`, if it is below `childKeepMs`, which earlier feature levels need. */
   readonly shortKeepMs?: number | undefined
   /** The number of attempts in a row during which its worker has died. */
   readonly crashes?: number | undefined

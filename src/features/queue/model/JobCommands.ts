@@ -19,13 +19,13 @@ import { firstLevel } from "../../../support/Features.ts"
 import { commandBytes, jobsMax, shortTextMax } from "./Limits.ts"
 
 /**
- * Returns the number of plain jobs that take the servers as long as a job with this key and header.
- * A long header has options to parse, such as a group.
+ * Returns the cost of a job for the servers, where a plain job costs 1. A long key costs more, and
+ * so does a long header, which has options to parse, such as a group.
  */
 export const weightOf = (key: string, header?: Uint8Array): number =>
   1 + (key.length >> 8) + Number(header !== undefined && header.length > 40)
 
-/** Splits a list into parts that one command can have. */
+/** Splits a list into parts that each fit into one command. */
 export const toCommands = <A>(
   all: ReadonlyArray<A>,
   bytesOf: (one: A) => number,
@@ -60,9 +60,9 @@ const outcome = union({
   /** Without a result, the record of the job only reserves its id. */
   Completed: struct({}, { result: bytes }),
   Failed: struct({ error: text }),
-  /** Without `delayMs`, the time stays when the clock is set back. */
+  /** Without `delayMs`, `dueMs` is not corrected when the leader's clock is set back. */
   Delayed: struct({ dueMs: count, isCounted: flag }, { delayMs: decimal, error: text, isDeclined: flag }),
-  /** The job waits behind those that waited when it began, so that it can't block them. */
+  /** The job goes behind the jobs that were waiting when it began, so it can't block them. */
   Released: struct({ isCounted: flag }),
   /** The job has not begun, and is next again. */
   Returned: struct({}),
@@ -73,7 +73,7 @@ const outcome = union({
    * child holds it up. It needs level 4.
    */
   Suspended: struct({ dueMs: count, isForChildren: flag }),
-  /** The run has left the history of its job. It needs level 6. */
+  /** The handler's calls differ from the job's history. It needs level 6. */
   Stuck: struct({ expected: text, actual: text })
 })
 export type Outcome = Exclude<TypeOf<typeof outcome>, { readonly _tag: "Explained" }>
@@ -87,9 +87,9 @@ const work = struct({
   ends: shortList(() => end),
   /** The number of jobs that the worker can hold after these ends. */
   capacity: count,
-  /** The only worker of a queue prefetches so many more. */
+  /** The number of further jobs to prefetch if this is the queue's only worker. */
   ahead: count,
-  /** The attempts of jobs that name none. */
+  /** The most attempts for jobs that don't have the option `attempts`. */
   attempts: count,
   /** True if the leader would notice the end of the worker's connection. */
   canReceive: flag
@@ -132,8 +132,8 @@ export type FlowStep = TypeOf<typeof flowStep>
 export const bulkStates = ["blocked", "waitingInGroups", "waiting", "delayed", "failed", "ended"] as const
 
 /**
- * Removes the next jobs behind the key `after`, or retries failed ones. It leaves out jobs that
- * were added, or have reached their state, after these revisions.
+ * Removes the next batch of jobs after the key `after`, or retries failed ones. It skips jobs that
+ * were added after the revision `addedUpTo`, or reached their state after `placedUpTo`.
  */
 const bulk = struct({
   state: literals(...bulkStates),
@@ -154,8 +154,9 @@ export interface BulkResult {
 }
 
 /**
- * Moves a schedule on from its `key` below `due`. Only the leader knows time zones. Without
- * `nextMs`, the schedule is gone or damaged. With `isEarly`, its time has not come.
+ * Advances a schedule whose key below `due` is `key`. The command carries `nextMs`, because servers
+ * may differ in their time zone rules. Without `nextMs`, the schedule is gone or damaged. With
+ * `isEarly`, its time has not come, and no job is added.
  */
 const firing = struct({ key: text, revision: count, isEarly: flag }, { nextMs: count })
 export type Firing = TypeOf<typeof firing>
@@ -183,7 +184,10 @@ const action = union({
   Debounce: struct({ job: newJob }),
   /** Adds the next job of each schedule. */
   Fire: struct({ schedules: shortList(() => firing) }),
-  /** Stores each step that is new, if its attempt still counts. The flag chooses the reserve. */
+  /**
+   * Stores each new step if its attempt still counts. `isShortOfRoom` lets the steps use the larger
+   * reserve of a full store.
+   */
   Steps: struct({ steps: shortList(() => step), isShortOfRoom: flag }),
   /** Removes a job that has not ended, and lets the leader remove all its descendants. */
   Cancel: jobPlace,

@@ -42,8 +42,8 @@ export interface JobOptions {
    * Jobs with a higher priority run first. From -1000 to 1000, by default 0.
    *
    * Jobs that several programs get at the same moment start in any order. A retried or delayed job
-   * goes to the end. A job that has waited in a step goes on before all jobs of its priority that
-   * were added later, even those of other groups.
+   * goes to the end of the queue. A job that has waited in a step continues ahead of all jobs of
+   * its priority that were added later, even those of other groups.
    */
   readonly priority?: number | undefined
   /**
@@ -52,8 +52,8 @@ export interface JobOptions {
    */
   readonly keep?: Durations.Input | undefined
   /**
-   * If a child fails permanently, the job waits for its retry or removal, fails too, or continues
-   * without its result. Children inherit it. Default: "wait".
+   * Says what the job does if a child fails permanently: wait until the child is retried or
+   * removed, fail too, or continue without its result. Children inherit it. Default: "wait".
    *
    * - "wait": `run` and `result` of the jobs above the child fail with its `JobFailed`. Retrying
    *   the parent does nothing.
@@ -82,19 +82,22 @@ export interface AddOptions extends JobOptions {
    */
   readonly delay?: Durations.Input | undefined
   /**
-   * If a job with this key has not begun, it gets the new payload and options, and its delay begins
-   * anew. The result has the id of that job. Jobs with one key never run at the same time, and a
-   * newer one replaces an older one that waits for its next attempt.
+   * A key, such as the id of a user, that merges jobs. If a job with this key has not begun, no job
+   * is added. Instead, that job gets the new payload and options, its delay begins anew, and its id
+   * is returned. Jobs with one key never run at the same time, and a newer one replaces an older
+   * one that waits for its next attempt.
    *
    * Only `add` and `run` take it, and not with `id`. A key that looks like a time needs a `delay`.
    *
-   * A newer job waits while an older one runs, but not while it waits in a step. The older job then
-   * goes on later. An older job that has ended stays; if you retry it, the newer one replaces it.
+   * A newer job waits while an older one runs. If the older job waits in a step, the newer one may
+   * run, and the older one goes on later. An older job that has ended stays. If you retry it, the
+   * newer one replaces it.
    *
-   * A replaced job does not run again. Without `keep` or a caller of `run`, it is removed.
-   * Otherwise it is `waiting`, and then gets the result or the error of the newer job, whose record
-   * stays for at least a minute. It is removed if the newer job has begun and is gone, and runs
-   * after all if you remove the newer job before that begins.
+   * A replaced job does not run again. It is removed, unless it has `keep` or a caller of `run`
+   * waits for it. In that case it stays `waiting`, and then gets the result or the error of the
+   * newer job, whose record stays for at least a minute. If you remove the newer job before it
+   * begins, the replaced job runs after all. If the newer job has begun and is then gone, the
+   * replaced job is removed.
    */
   readonly debounce?: string | undefined
   /**
@@ -175,18 +178,20 @@ export interface WorkOptions extends Pick<JobOptions, "attempts" | "backoff" | "
    * The number of jobs that this program runs at the same time. Default: 1.
    *
    * Jobs whose steps pause don't count. A queue's only worker prefetches up to 64 jobs, and returns
-   * unstarted ones after 50 ms. If it stalls, a new worker gets them only after `ttl`. With several
-   * workers, a new job never waits for a stalled one.
+   * unstarted ones after 50 ms. If that worker stalls, a new worker gets its prefetched jobs only
+   * after `ttl`. With several workers, a new job never waits for a stalled one.
    */
   readonly concurrency?: number
   /**
-   * The number of jobs that all workers together run at the same time, while this one lives.
+   * The most jobs that all workers together run at the same time. The limit applies for as long as
+   * this worker lives.
    *
    * The lowest value among the workers applies.
    */
   readonly totalConcurrency?: number | undefined
   /**
-   * Limits the jobs of each group that begin in a time, in all workers while this one lives.
+   * Limits the rate at which the jobs of each group begin. The limit applies to all workers
+   * together, for as long as this worker lives.
    *
    * It counts attempts, so a job that goes on after a wait does not count again. The lowest rate
    * among the workers applies.
@@ -220,10 +225,10 @@ export interface WorkOptions extends Pick<JobOptions, "attempts" | "backoff" | "
    * A worker keeps its jobs if the queue has no other worker, or while the whole cluster is down.
    * It can't end a job that another worker has taken.
    *
-   * A job that crashes its process within five minutes of its start costs each other job of that
-   * process at most two attempts. After a second crash in a row, and for their last attempt, the
-   * jobs of a crashed process run one at a time in each process. New jobs still run beside them.
-   * Jobs with `attempts: 1` fail at the first crash.
+   * If a job crashes its process within five minutes of its start, each other job of that process
+   * loses at most two attempts. To find the culprit, the jobs of a crashed process run one at a
+   * time in each process: after their second crash in a row, and in their last attempt. New jobs
+   * still run beside them. Jobs with `attempts: 1` fail at the first crash.
    */
   readonly ttl?: Durations.Input | undefined
   /** Names this program in lists of jobs. Default: the environment variable `HOSTNAME`. */
@@ -244,7 +249,9 @@ export interface Row {
   readonly example?: string
   /** Ends the error message for a wrong text. */
   readonly advice?: string
-  /** Other queues take this time as a fraction of something, so numbers up to 1 are refused. */
+  /**
+   * Other queue libraries take this option as a fraction of this, so numbers up to 1 are refused.
+   */
   readonly fractionOf?: string
   /** The field that stores the option with the job, unless it has the value `omitted`. */
   readonly field?: keyof StoredOptions

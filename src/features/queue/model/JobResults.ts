@@ -9,7 +9,10 @@ type WorkResult = { readonly _tag: "Worked"; readonly isRegistered: boolean }
 export type PartResult =
   /** `FlowGone`: the earlier parts of the flow were removed. */
   | { readonly _tag: "PartAdded" | "FlowGone" }
-  /** `Busy`: an earlier flow holds ids for a moment. The ids of the `taken` jobs exist already. */
+  /**
+   * `Busy`: an earlier flow still holds the ids for a moment. `taken` has the jobs whose ids exist
+   * already.
+   */
   | { readonly _tag: "Busy" | "IdsTaken"; readonly taken: ReadonlyArray<FlowJob> }
 
 /** The result of all other actions, and of a part that the servers are too old for. */
@@ -31,7 +34,10 @@ export const encodeResult = (action: Action, result: JobResult): ReadonlyArray<b
   return [false, result._tag === "Busy", ...jobsOfPart(action).map((job) => result.taken.includes(job))]
 }
 
-/** A client that executes `Work` in several transactions has a flag for each. The last counts. */
+/**
+ * Decodes the flags of a reply. A client that executes `Work` itself, in several transactions, gets
+ * one flag for each, and the last one counts.
+ */
 export const decodeResult = (action: Action, flags: ReadonlyArray<boolean>): JobResult => {
   if (action._tag === "Add" || action._tag === "Steps") return { _tag: "JobsAdded", areNew: flags }
   if (action._tag === "Work") return { _tag: "Worked", isRegistered: flags.at(-1) === true }

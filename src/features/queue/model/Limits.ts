@@ -25,19 +25,20 @@ export const awaitedMs = 60_000
 export const logLineMax = 4096
 /** The tag, message, fields and causes of one error, as JSON. It is less than `errorsBytesMax`. */
 export const errorDetailsBytesMax = 4 << 10
-/** A command is full with so many bytes, so that the servers execute it quickly. */
+/** The most bytes of jobs in one command, so that the servers execute it quickly. */
 export const commandBytes = 256 << 10
-/** A transaction that replaces a command has room for so many jobs, fewer than `jobsMax`. */
+/** The most jobs in one transaction of `OldServerFallback.ts`. It is less than `jobsMax`. */
 export const fallbackJobsMax = 8
-/** A worker prefetches after jobs that take less time. */
+/** A worker prefetches jobs if its latest ones took less than this time. */
 export const quickMs = 20
 /** A worker returns prefetched jobs that have not begun after this time, more than `quickMs`. */
 export const unstartedMs = 50
-/** A worker goes on with other jobs while up to so many results wait for room in the store. */
+/** A worker keeps taking jobs while at most this many results wait for room in the store. */
 export const parkedMax = 64
 /**
- * A worker with more results stalls if none finds room for `afterMs`. It then delays children of
- * younger flows, and holds more results of other jobs.
+ * A worker with more than `parkedMax` waiting results *stalls* if none finds room for `afterMs`. It
+ * then delays the children of younger flows by up to `delayMsMax`, and holds up to
+ * `stall.parkedMax` results.
  */
 export const stall = { afterMs: 10_000, delayMsMax: 600_000, parkedMax: 256 } as const
 /** A worker repeats a failed report after this time. */
@@ -53,13 +54,13 @@ export const stepsMax = 10_000
 export const stepAttemptsMax = 1000
 /** A worker keeps the histories of waiting jobs up to this size. */
 export const cachedStepBytesMax = 32 << 20
-/** A replay waits so long for a call that an earlier run had begun. */
+/** The time for which a replay waits for the handler to make a call that its history has. */
 export const missingCallMs = 1000
-/** It waits only so long if the work asks for nothing but steps that have yet to run. */
+/** The shorter wait that applies if the handler asks only for steps that have not run yet. */
 export const changedWorkMs = 50
 /** It allows for a timer of up to this time that has won against a step, and has begun no call. */
 export const rivalMsMax = 60_000
-/** A note lists so many calls, and as many jumps. */
+/** The most calls that one note in a job's history lists, and the most jumps. */
 export const noteCallsMax = 100
 /** A job remembers so many lines of its log, so that later runs don't repeat them. */
 export const loggedLinesMax = 30_000
@@ -67,7 +68,7 @@ export const loggedLinesMax = 30_000
 export const unfinishedMs = 30_000
 /** The longest name of a step or a schedule, in characters. */
 export const nameMax = 200
-/** Fibers beside each other can need so many turns to decide a race. */
+/** The number of scheduler turns that concurrent fibers may need to decide a race. */
 export const settleTurns = 3
 /** An outcome waits for so many reports in a row, because a loop can report for ever. */
 export const reportsMax = 16
@@ -81,13 +82,16 @@ export const notedFiringsMax = 1000
 export const timelyWakesMax = 16
 /** A job stays in its worker for a shorter wait. */
 export const briefWaitMs = 100
-/** A wait beside other steps checks so often whether it has ended, or whether the job is idle. */
+/** The interval at which a wait beside other steps checks if it has ended, or the job is idle. */
 export const overlapMs = 1000
 /** A worker keeps so many jobs whose steps pause, beside those of its `concurrency`. */
 export const pausingJobsMax = 256
-/** A step waits so long for a slot of its worker. Its job then leaves. */
+/** The longest time that a step waits for a slot of its worker. Its job then leaves the worker. */
 export const slotWaitMs = 60_000
-/** A step without room keeps its worker for this time. Its job then leaves for as long. */
+/**
+ * The time for which a step waits in its worker while the store is full. Its job then leaves the
+ * worker, and is delayed for as long again.
+ */
 export const roomMs = 30_000
 
 // Limits of the rules. Servers compute their state with these, so a change needs a feature level.
@@ -96,7 +100,7 @@ export const roomMs = 30_000
 export const timeMax = 8.64e15
 /** The highest priority, with the 4 digits of a key. The lowest one is its negative. */
 export const priorityMax = 1000
-/** The number of jobs that one command adds, ends, moves or dispatches, each. */
+/** The most jobs that one command adds. The same limit applies to ends, moves and dispatches. */
 export const jobsMax = 64
 /** The number of plain jobs that one `Bulk` command changes. */
 export const bulkJobsMax = 256
@@ -108,26 +112,38 @@ export const errorMax = 16_384
 export const delayedErrorMax = 2048
 /** A job keeps the details of its latest errors up to this size. */
 export const errorsBytesMax = 16 << 10
-/** A full store accepts any end whose error or result is no longer, so that workers empty it. */
+/**
+ * A full store still accepts the end of an attempt whose error or result is at most this long, so
+ * that workers can empty the store.
+ */
 export const shortTextMax = 256
 /** A log keeps its latest lines up to this size. */
 export const logBytesMax = 64 << 10
-/** More lines of a log move to the key of the older ones. It is less than `logBytesMax`. */
+/**
+ * When the latest lines of a log exceed this size, they move to the key of the older lines. It is
+ * less than `logBytesMax`.
+ */
 export const latestLogBytesMax = 4 << 10
-/** A delay that seems to begin so far in the future shows that the clock was set back. */
+/** If a delay seems to begin more than this far in the future, the clock was set back. */
 export const clockStepMs = 10_000
-/** A schedule takes a clock that is off by less than a day for right. */
+/** A schedule treats the clock as right if it is off by less than this time. */
 export const clockJumpMs = 86_400_000
 /** The number of rate limits that the rules read, beside those in force. */
 export const rateLimitsReadMax = 16
 /** The number of different rate limits that a queue obeys, from feature level 4 on. */
 export const rateLimitsMax = 256
-/** The holders with which an urgent job is compared, and the turns that the rules look at. */
+/**
+ * The number of a group's jobs with a turn that an urgent job is compared with, and the most turns
+ * that the rules read. See `GroupRules.ts`.
+ */
 export const holdersMax = 16
 export const turnsMax = 1024
-/** The rules look at so many marks of a process to find a suspect that still runs. */
+/** The most marks of a process that the rules read to find a running suspect (`CrashRules.ts`). */
 export const marksMax = 16
-/** A suspect keeps others away for at most this time, because it may be waiting for one of them. */
+/**
+ * The longest time for which a running suspect keeps other suspects out of its process. There is a
+ * limit because it may be waiting for one of them.
+ */
 export const markMs = 300_000
 /** The rules look at so many of the newest jobs of a debounce key at once. */
 export const seriesReadMax = 16
@@ -137,9 +153,9 @@ export const answerKeepMs = 60_000
 export const flowPartMax = 32
 export const flowLevelsMax = 32
 export const flowTokenMax = 64
-/** A command follows no further job after so many changes. The leader proposes the rest again. */
+/** After this many changes, `Follow` skips its remaining jobs. The leader proposes them again. */
 export const flowChangesMax = 192
-/** Copying so many bytes counts as one of those changes. */
+/** Copying this many bytes counts as one change towards `flowChangesMax`. */
 export const flowChangeBytes = 2048
 /** The leader removes a flow that has waited so long for its next part. */
 export const flowOpenMs = 15_000
@@ -151,7 +167,10 @@ export const stepKeysMax = 4000
 export const messagesMax = 10_000
 /** `send` looks among so many refused messages for one to replace. */
 export const refusalsMax = 16
-/** The delay of a job whose history an earlier worker would misread. */
+/**
+ * The delay of a job whose history an older worker would misread, depending on whether a newer
+ * worker is present.
+ */
 export const newerWorkerMs = { present: 1000, absent: 15_000 } as const
 /** The pauses between the runs of a stuck job. */
 export const stuckPauses = { firstMs: [1000, 2000, 4000, 8000, 16_000, 32_000], laterMs: 60_000 } as const

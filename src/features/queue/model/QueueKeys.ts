@@ -48,8 +48,8 @@ const padded = (value: number): string => String(value).padStart(digits, "0")
 const time = (atMs: number): string => padded(Math.min(Math.max(0, Math.ceil(atMs)), timeMax))
 
 /**
- * Returns a prefix for places: those of higher priorities come first. Without one, a place begins
- * with a digit, as in earlier versions.
+ * Returns the start of a place, which sorts higher priorities first. It is empty for priority 0, so
+ * that such a place begins with a digit, as in earlier versions.
  */
 const priorityOf = (priority: number): string => {
   if (priority === 0) return ""
@@ -72,7 +72,10 @@ const revisionPart = (revision: number): string => {
 export const placeAfter = (revision: number, next: number, priority: number = 0): string =>
   `${priorityOf(priority)}${revisionPart(revision)}${String(next % 1e6).padStart(6, "0")}`
 
-/** Returns the place of a suspect. It is as long as the usual one, so that its key fits. */
+/**
+ * Returns the place for a job whose worker has crashed (`CrashRules.ts`). It is as long as the
+ * usual place, so that the key still fits.
+ */
 export const asSuspect = (place: string): string => `!${place.replace("-", "")}`
 
 const makeKeys = (name: string) => {
@@ -157,7 +160,7 @@ export const debouncedId = (key: string, revision: number): string => debounced(
 export const seriesOf = (id: string): string | undefined =>
   id.startsWith("debounce/") ? /^debounce\/[^/]*\/(?=\d{16}$)/.exec(id)?.[0] : undefined
 
-/** Returns the same for a key that ends with the id. */
+/** Like `seriesOf`, for a key that ends with the id. */
 export const seriesIn = (key: string): string | undefined => /\/(debounce\/[^/]*\/)\d{16}$/.exec(key)?.[1]
 
 /** Returns the id of the job that a schedule adds for a time. */

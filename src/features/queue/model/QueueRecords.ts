@@ -8,9 +8,9 @@ import { headerBytesMax } from "./Limits.ts"
 import type { JobWorker } from "./WorkerName.ts"
 
 /**
- * Returns `[attempts, payloadBytes, isCustomId, maxAttempts, time, options, detail]`, without the
- * parts at the end that are not needed. A delayed job has its delay and the error of its last
- * attempt there, and a running one its start and its progress.
+ * Encodes a header as `[attempts, payloadBytes, isCustomId, maxAttempts, time, options, detail]`,
+ * without unneeded parts at the end. For a delayed job, `time` is its delay and `detail` the error
+ * of its last attempt. For a running job, they are its start and its progress.
  */
 export const encodeHeader = (header: JobHeader, timeMs?: number, detail?: unknown): string => {
   const { attempts, payloadBytes, isCustomId, maxAttempts, options } = header
@@ -54,7 +54,7 @@ const parseOptions = (text: string | undefined): StoredOptions | undefined => {
 export const wholeAttempts = (max: number): number =>
   max < Number.MAX_SAFE_INTEGER ? Math.max(0, Math.ceil(max)) : Number.MAX_SAFE_INTEGER
 
-/** Takes any value for a header, because a damaged one must not block the jobs behind it. */
+/** Decodes a header. It never throws, because a damaged one must not block the jobs behind it. */
 export const decodeTimed = (value: Uint8Array): TimedHeader => {
   const head = textOf(value.length > headerBytesMax ? value.subarray(0, headerBytesMax) : value)
   const [, attempts = 0, payloadBytes = 0, isCustomId, maxAttempts = 0, time, text] = headerPattern.exec(head) ?? []
@@ -86,10 +86,13 @@ const fromJson = ({ attempts, elementBytes, isCustomId, maxAttempts, terms }: He
 
 export const encodeFailure = (header: JobHeader, error: string): string => JSON.stringify({ ...toJson(header), error })
 
-/** This text is part of the stored format: nothing else marks a failure with a child. */
+/** This text is part of the stored format: only it marks a failure that a child has caused. */
 const childErrorSuffix = "below it has failed"
 
-/** Returns the error of a parent that fails with a child. Clients with the right add the rest. */
+/**
+ * Returns the error of a parent that fails because of a child. It only names the child. Clients
+ * that may read the child's queue add the child's own error.
+ */
 export const encodeChildError = ({ id, queue }: JobRef): string =>
   `job ${JSON.stringify(id)} of queue ${JSON.stringify(queue)} ${childErrorSuffix}`
 
@@ -243,7 +246,10 @@ export const isAsleep = (idle: Uint8Array): boolean => !idle.includes(10)
 
 export const givesTurns = (coordinator: Uint8Array | undefined): boolean => textOf(coordinator).endsWith(" groups")
 
-/** A turn has its job's place in the group. It is borrowed if a worker's limit has allowed it. */
+/**
+ * Encodes a turn: the job's place in its group, and `borrowed` if the turn was given under a
+ * worker's `groupLimit` instead of the job's own.
+ */
 export const encodeTurn = (place: string, isBorrowed: boolean): string => isBorrowed ? `${place} borrowed` : place
 
 export const decodeTurn = (value: Uint8Array | undefined) => {
@@ -262,7 +268,10 @@ export const decodeMark = (value: Uint8Array) => {
 /** A revision or a time, and a number of jobs that have begun up to it. */
 export type Starts = readonly [at: number, count: number]
 
-/** A rate limit has its starts by revision, until the leader has seen them, and then by time. */
+/**
+ * The job starts that count towards a rate limit. `fresh` ones are listed by revision. Once the
+ * leader has given them a time, they move to `timed`.
+ */
 export type RateWindow = Readonly<Record<"fresh" | "timed", ReadonlyArray<Starts>>>
 
 export const encodeWindow = ({ fresh, timed }: RateWindow): string =>

@@ -1,7 +1,7 @@
 /**
- * The keys below `steps/ID/`. A value is a time and a text. In the order of their revisions, they
- * are the history of the job (`History.ts`). A value that is older than the job belongs to an
- * earlier one with the same id. `LogRules.ts` deletes them.
+ * The keys below `steps/ID/`. Each value is a time and a text. In the order of their revisions,
+ * they are the history of the job (`History.ts`). A value that is older than the job belongs to an
+ * earlier job with the same id, and `LogRules.ts` deletes it.
  *
  * Format 1, which all workers read:
  *
@@ -47,7 +47,9 @@ export interface StepRecord {
   readonly isOrdered?: boolean | undefined
 }
 
-/** No message is this text, because it is not JSON. */
+/**
+ * Stored in place of a message when its wait times out. It is not JSON, so no message equals it.
+ */
 export const timedOut = "timeout"
 
 /** The name of the message that a worker sends if work has gone on after its job left to wait. */

@@ -1,4 +1,7 @@
-/** The end of a run that has left its history, and its description. `StuckRules.ts` applies it. */
+/**
+ * Builds and describes the outcome `Stuck`, for a handler whose calls differ from the job's
+ * history. `StuckRules.ts` applies it.
+ */
 import type { Mismatch } from "./Job.ts"
 import type { AttemptEnd, Outcome } from "./JobCommands.ts"
 import { shortTextMax, unmarkedStuckMs } from "./Limits.ts"

@@ -1,4 +1,7 @@
-/** Finds the schedules whose time has come. Servers may differ in their time zones' rules. */
+/**
+ * Finds the schedules that are due. The leader computes their next times, because servers may
+ * differ in their time zone rules.
+ */
 import * as Result from "effect/Result"
 import { hasFeature } from "../../../support/Features.ts"
 import { Occurrences } from "../../cron/CronSchedule.ts"
@@ -39,7 +42,7 @@ export const dueSchedules = (store: Keys, keys: QueueKeys, timeMs: number): JobC
 /** Returns the command that brings a schedule back from a time that a wrong clock has given it. */
 export const correction = (store: Keys, keys: QueueKeys, timeMs: number, key: string): JobCommand | undefined => {
   const stored = scheduleOf(store, keys, key)
-  // The schedule has had the times that follow.
+  // The schedule has already added jobs for the times from now on, so leave it as it is.
   if (stored === undefined || decodeSchedule(stored.value).sinceMs <= timeMs) return undefined
   const after = (ms: number): number => nextAfter(stored, ms) ?? timeMax
   // If only one time lies between, the schedule has added its job already.

@@ -18,7 +18,7 @@ import { FlowRules } from "../model/rules/FlowRules.ts"
 import { findJob, firstKeys, keysIn } from "./JobExecution.ts"
 import { keysBelow, propose, retryMs, wouldChange } from "./QueueMaintenance.ts"
 
-/** The maintainer lets other work go first after so many steps. */
+/** The maintainer yields to other fibers after this many steps. */
 const sliceSteps = 128
 
 const endPattern = new RegExp(`^${allQueues}([^/]*)/(jobs|ended)/(.*)$`, "s")
@@ -136,7 +136,7 @@ export const maintainFlows = (store: LocalStore, leader: Leader): Effect.Effect<
   const round = Effect.gen(function*() {
     if (maintainer.toCheck.size === 0) yield* isDue.await
     else yield* Effect.timeoutOption(isDue.await, retryMs)
-    // The latch opens while the server applies a batch.
+    // The latch opens while the server applies a batch of entries. Yield, so that it finishes.
     yield* Effect.yieldNow
     isDue.closeUnsafe()
     if (store.level() < firstLevel.flows) return

@@ -86,7 +86,7 @@ export const keysIn = (state: State, revision: number = state.revision): Keys =>
   count: (prefix) => state.keys.count(ByteKeys.ofText(prefix), ByteKeys.ofText(prefix) + ByteKeys.end),
   put: (text, value, lease) => {
     const key = ByteKeys.ofText(text)
-    // Only a damaged key leads to such a one. Its job is dropped, so that it blocks no others.
+    // Only a damaged key can lead to a key this long. Drop its job, so that it blocks no others.
     if (key.length > keyBytesMax) return
     if (value.length > valueBytesMax) throw new Error("a value is too long")
     write(state, key, state.keys.get(key), toBytes(value), revision, lease)
@@ -184,11 +184,13 @@ export const execute = (state: State, command: JobCommand, index: number): Store
     for (const { keys: { idle }, moves } of queues.values()) {
       if (moves.waiting > 0) wakeEarlier(store, idle, moves.waiting)
     }
-    // They would count as waiting jobs, for which servers wake workers again and again.
+    // Delete keys that are not text. They would count as waiting jobs, for which the servers would
+    // wake workers again and again.
     if (action._tag !== "Flow") { for (const key of damaged) remove(state, key, index) }
     return result
   } catch (cause) {
-    // Other servers may have enough memory, so this one must not go on with another state.
+    // An error such as a lack of memory may hit only this server. Rethrow it, because refusing the
+    // command here would give this server another state than the others.
     if (isLocal(cause)) throw cause
     finish(state.undoTo(position, revision))
     served.length = before

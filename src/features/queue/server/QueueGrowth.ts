@@ -84,7 +84,10 @@ const changesOfEnd = (state: State, queue: string, worker: string, end: AttemptE
   return [removed(state, running.key), element, ...record, ...copyForParent(state, member, bytes)]
 }
 
-/** Moves of jobs and their short ends count as nothing, so that workers can empty a full queue. */
+/**
+ * Returns the size changes of a command. Moves of jobs and short ends count as nothing, so that
+ * workers can empty a full queue.
+ */
 const changesOfJobs = (state: State, { action, queue }: JobCommand): ReadonlyArray<Change> => {
   switch (action._tag) {
     case "Add":
@@ -105,14 +108,16 @@ const changesOfJobs = (state: State, { action, queue }: JobCommand): ReadonlyArr
         return added(keys.job(name), removed(state, keys.schedules + name).before + recordBytes)
       })
     case "Send":
-      // Messages have the reserve of logs, so that they leave room for steps and results.
+      // A message is counted under the log's key, so it gets only the small reserve of logs, and
+      // leaves room for steps and results.
       return [added(keysOf(queue).log(action.id) + action.name, action.message.length + recordBytes)]
     case "SendWithKey": {
       const key = keysOf(queue).log(action.id) + action.name
       return [added(key, action.message.length + recordBytes), added(key + action.key, 0)]
     }
     case "Steps": {
-      // The smaller reserve of logs warns a worker while the jobs that have begun still find room.
+      // Steps first use the smaller reserve of logs. A refusal then warns the worker while the
+      // larger reserve still has room for the jobs that have begun.
       const prefixOf = keysOf(queue)[action.isShortOfRoom ? "stepsOf" : "log"]
       return action.steps.map(({ id, name, value }) => added(prefixOf(id) + name, value.length))
     }

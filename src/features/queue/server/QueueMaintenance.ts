@@ -1,7 +1,8 @@
 /**
- * Proposes `Keep` commands while this server leads: when a delay or a record ends, and after
- * changes that no rule has followed, such as the end of a lease or a client's transaction. It tries
- * each command first, and proposes only those that change something. It also fires schedules.
+ * Proposes `Keep` commands while this server leads. They are needed when a delay or a record
+ * expires, and after changes that bypass the queue's rules, such as the end of a lease or a
+ * client's transaction. Each command is first tried on the local state, and proposed only if it
+ * changes something. This module also fires schedules.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -43,11 +44,11 @@ interface Chores {
   /** Keys to check. Those that end with a slash also stand for all keys below them. */
   readonly toCheck: Set<string>
   readonly isDue: Latch.Latch
-  /** The next time at which something is due, if `watchClock` must wake the queue before. */
+  /** The next time at which something is due, if that is far away. `watchClock` wakes the queue. */
   farMs?: number | undefined
 }
 
-/** The wall clock can be set, so the leader reads it so often. */
+/** The interval at which the leader reads the wall clock, which can be set at any time. */
 const watchMs = 1000
 
 export const retryMs = 500
@@ -63,7 +64,7 @@ export function* keysBelow(store: LocalStore, prefix: string, folderOf?: (key: s
   }
 }
 
-/** Tries rules on the local state, which stays as it is. */
+/** Returns true if the rules would write anything. It leaves the local state as it is. */
 export const wouldChange = (store: LocalStore, rules: (keys: Keys) => void): boolean => {
   let isChanged = false
   const change = (): void => void (isChanged = true)
@@ -71,7 +72,7 @@ export const wouldChange = (store: LocalStore, rules: (keys: Keys) => void): boo
   return isChanged
 }
 
-/** Pauses after a command that has failed. Returns false if it has got no answer. */
+/** Proposes a command, and pauses if it fails. Returns false if there was no answer. */
 export const propose = Effect.fnUntraced(function*(leader: Leader, command: JobCommand) {
   const client = protocol.on({ ...leader, read: () => Effect.never })
   const answer = yield* Effect.option(client.propose({ _tag: "Jobs", ...command }))
@@ -145,7 +146,8 @@ const savingResults = (store: LocalStore, { expiring, name }: QueueKeys, timeMs:
 const maintain = Effect.fnUntraced(function*(maintainer: Maintainer, queue: QueueKeys, keys: ReadonlyArray<string>) {
   const { name, receiver } = queue
   const seen = maintainer.store.state.revision
-  // With a later time in each command, steady delays would keep the other chores waiting.
+  // Use one time for all commands. Otherwise, a steady flow of due jobs would keep this loop
+  // running, and the other chores waiting.
   const timeMs = Math.max(0, yield* Clock.currentTimeMillis)
   while (true) {
     yield* maintainer.pace.withPermit(Effect.yieldNow)
@@ -158,13 +160,14 @@ const maintain = Effect.fnUntraced(function*(maintainer: Maintainer, queue: Queu
     if (!trial.success) return
     const saving = savingResults(maintainer.store, queue, timeMs)
     if (saving !== undefined) yield* propose(maintainer.leader, saving)
-    // The worker may be connected again.
+    // Check the receiver only once, because its worker may have connected again meanwhile.
     else if (yield* propose(maintainer.leader, command)) keys = keys.filter((key) => key !== receiver)
   }
 })
 
 const correctSchedules = Effect.fnUntraced(function*({ leader, pace, store }: Maintainer, keys: QueueKeys) {
-  // It may be this clock that is wrong, as after a boot. Schedules would then repeat a time.
+  // Wait first, because this server's clock may be the wrong one, as after a boot. Correcting the
+  // schedules would then repeat a time.
   yield* Effect.sleep("5 minutes")
   for (const { key } of keysBelow(store, keys.due)) {
     const command = correction(keysIn(store.state), keys, yield* Clock.currentTimeMillis, key)
@@ -235,7 +238,7 @@ export const maintainQueues = (store: LocalStore, workers: WorkerConnections, le
     )
     yield* hasLevel.await
     yield* FiberSet.run(fibers, watchClock(maintainer))
-    // The changes under earlier leaders are not known.
+    // A new leader doesn't know what has changed under earlier leaders, so it checks everything.
     for (const root of allRoots(store)) {
       check(root, (keys) => [keys.receiver, keys.running, keys.groups, keys.delayed, keys.logs, keys.starts, keys.due])
       check(root, (keys) => [keys.orders])

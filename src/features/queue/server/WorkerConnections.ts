@@ -32,16 +32,19 @@ interface Subscriber {
 interface Workers {
   readonly keys: QueueKeys
   readonly all: Map<string, Subscriber>
-  /** The room of idle workers, the one that has waited longest first. */
+  /** The number of jobs that each idle worker can take, the longest idle first. */
   readonly idle: Map<string, number>
   /** The room of workers that were woken, and will ask in a moment. */
   readonly woken: Map<string, { readonly room: number }>
 }
 
-/** An earlier worker is woken if it can run one of so many next jobs. */
+/** An older worker is woken only if it can run one of this many next jobs. */
 const lookAhead = 16
 
-/** Returns true if the next jobs would only be delayed by the request of an earlier worker. */
+/**
+ * Returns true if this worker is too old to read the histories of all the next jobs, and a newer
+ * one is connected. Waking it would only delay those jobs.
+ */
 const isForNewer = (store: Keys, { all, keys }: Workers, worker: string): boolean =>
   !isNewer(worker) && [...all.keys()].some(isNewer)
   && store.first(keys.waiting, lookAhead).every(({ key }) =>
@@ -51,7 +54,7 @@ const isForNewer = (store: Keys, { all, keys }: Workers, worker: string): boolea
 export class WorkerConnections {
   readonly #store: LocalStore
   readonly #queues = new Map<string, Workers>()
-  /** The queues whose suspects wait for the end of another one, which can be in any queue. */
+  /** The queues with suspects (`CrashRules.ts`) that may wait for a suspect of any queue to end. */
   readonly #withSuspects = new Set<ByteKey>()
   /** Exists while this server leads. Called with the keys of a queue when a worker disconnects. */
   onLeft: ((keys: QueueKeys) => void) | undefined
@@ -65,7 +68,7 @@ export class WorkerConnections {
     return this.#queues.get(root)?.all.has(worker) === true
   }
 
-  /** Lets all workers connect again. */
+  /** Ends all subscriptions, so that the workers connect again. */
   endAll(): void {
     for (const { all } of this.#queues.values()) for (const { messages } of all.values()) Queue.endUnsafe(messages)
   }
@@ -74,7 +77,7 @@ export class WorkerConnections {
     Queue.offerUnsafe(messages, { jobs, isWoken, isLeading: this.onLeft !== undefined })
   }
 
-  /** Lets the worker of a lost job connect again. It then reads which jobs it still has. */
+  /** Ends the subscription of a worker that has lost a job, so that it reads its jobs again. */
   #tellLoss(key: string): void {
     const workers = this.#queues.get(rootOf(key))
     const subscriber = workers?.all.get(splitKey(workers.keys.running, key).part)

@@ -1,4 +1,4 @@
-/** Checks the jobs of a program, and adds them. Those of one moment share a command. */
+/** Checks and adds single jobs. Jobs that are added in the same tick share a command. */
 import * as Effect from "effect/Effect"
 import { Buffer } from "node:buffer"
 import type * as Json from "../../../../layers/kv/client/Json.ts"
@@ -75,7 +75,7 @@ export const toCheckedJob = (
     }))
   })
 
-/** Checks a job, and returns it as a command has it, with the trace of the present span. */
+/** Converts a checked job to the form that commands carry, with the present span's trace. */
 export const toNewJob = (queue: QueueClient, checked: CheckedJob): Effect.Effect<NewJob, RequestError> =>
   Effect.withFiber((fiber) => {
     const trace = traceOf(fiber)
@@ -88,7 +88,8 @@ const encodeJob = (queue: QueueClient, checked: CheckedJob): Effect.Effect<NewJo
   const header = { attempts: 0, payloadBytes: payload.length, isCustomId, maxAttempts: 0, options }
   const ticket = Buffer.from(encodeHeader(header, delayMs))
   const job = { id, element: Buffer.from(payload), ticket, ...(replaces === true && { replaces }) }
-  // The job gets its longest key later, when nobody could be told that it is too long.
+  // Check the longest key that the job can ever get. When it gets that key, there is no caller left
+  // to receive an error.
   const problem = byteKey(longestKey(keys, id, options?.group?.name))
   if (problem !== undefined) {
     return Effect.fail(malformed(`the id and the group of the job must fit into a key: ${problem}`))
@@ -101,7 +102,7 @@ const encodeJob = (queue: QueueClient, checked: CheckedJob): Effect.Effect<NewJo
     : Effect.andThen(queue.requireLevel(firstLevel.failurePolicy, "jobs with onChildFailure"), timed)
 }
 
-/** Returns a job without children as a command has it. */
+/** Checks a job without children, and converts it to the form that commands carry. */
 export const toSingleJob = (queue: QueueClient, input: Input, payload: unknown, options?: AddOptions) =>
   options?.children === undefined
     ? Effect.flatMap(toCheckedJob(input, payload, options), (checked) => toNewJob(queue, checked))

@@ -37,7 +37,10 @@ const at = (index: number) => (error: RequestError): RequestError =>
     })
     : error
 
-/** Only the servers know their largest value, so this sends them one that is never put. */
+/**
+ * Fails if the largest job is too large, before any job is added. Only the servers know their
+ * limit, so this sends the payload in a transaction whose condition is never true.
+ */
 const checkSize = ({ keys, store }: QueueClient, jobs: ReadonlyArray<NewJob>): Effect.Effect<unknown, RequestError> => {
   const [first] = jobs
   if (first === undefined || jobs.length === 1) return Effect.void

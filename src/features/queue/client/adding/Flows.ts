@@ -1,4 +1,7 @@
-/** Adds flows, and reads what their jobs know of each other. `FlowRules.ts` moves them on. */
+/**
+ * Adds flows, which are trees of jobs, and reads the parent and children of a job. `FlowRules.ts`
+ * has the servers' side.
+ */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
@@ -25,7 +28,7 @@ type Store = KeyValueClient.Service
 /** This program knows no schema and no defaults for other queues. */
 const ofOthers: Omit<Input, "newId"> = { encode: anyJson(Json.toText).encode, defaults: {}, storedDefaults: undefined }
 
-/** Returns the first problem with the shape of a flow. It ends at the limits, also in a cycle. */
+/** Returns the first problem with the shape of a flow. The limits also end a cycle. */
 export const shapeProblem = (children: unknown, level: number, size: { jobs: number }): string | undefined => {
   if (children === undefined) return undefined
   if (!Array.isArray(children)) return `children must be an array, but is ${Arguments.shown(children)}`
@@ -44,8 +47,8 @@ export const shapeProblem = (children: unknown, level: number, size: { jobs: num
 }
 
 /**
- * Returns the jobs of a flow as commands have them, each parent before its children. `first` has
- * its root, or the children of a job that exists.
+ * Flattens a tree of jobs into the list that commands carry, each parent before its children.
+ * `first` has either the root of a new flow, or the new children of an existing job.
  */
 export const flatten = Effect.fnUntraced(function*(
   { clock, keys, store }: QueueClient,
@@ -67,7 +70,8 @@ export const flatten = Effect.fnUntraced(function*(
     yield* refuseIf(byteKey(key)?.replace(/^/, "the id of the job must fit into a key: "))
     yield* refuseIf(jobs.has(key) ? `the flow has ${named(job)} twice; give each job its own id` : undefined)
     const stored = { ...checked.options, children: children.length }
-    // Every version keeps a record of a job with its own id, even one that forgets the options.
+    // The parent needs the child's record. Marking the id as custom makes every version keep one,
+    // even a version that forgets the options.
     const keep = {
       keepMs: Math.max(keepMs, childKeepMs),
       ...(keepMs > 0 && keepMs < childKeepMs && { shortKeepMs: keepMs })
@@ -153,7 +157,10 @@ export const add = Effect.fnUntraced(
   }
 )
 
-/** Waits a while for the leader to follow the removal of a job. The removal stands in any case. */
+/**
+ * Waits up to 5 seconds for the leader to clean up the flow of a removed job. The job stays removed
+ * even if that takes longer.
+ */
 export const followed = (store: Store, job: JobRef): Effect.Effect<void> =>
   Effect.gen(function*() {
     const key = Records.flowKeysOf(job).member

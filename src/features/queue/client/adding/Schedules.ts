@@ -24,10 +24,10 @@ import { type Input, toCheckedJob, toNewJob } from "./AddJob.ts"
  *
  * With a `group`, the jobs don't overlap, unless they wait in steps.
  *
- * If the leader's clock goes back, a schedule normally waits for its next time. A clock that was
- * more than a day ahead could thus stop it for long. So a schedule that was stored under such a
- * clock, or has jumped ahead with it, follows the corrected clock after 5 minutes. If the clock
- * jumps forward again, the schedule goes on where it was.
+ * If the leader's clock is set back, a schedule normally waits for the next time that it had
+ * planned. That could take very long if the clock was more than a day ahead. So a schedule that was
+ * stored under such a clock, or has jumped ahead with it, follows the corrected clock after 5
+ * minutes. If the clock jumps forward again, the schedule goes on where it was.
  *
  * @category options
  * @since 0.2.0
@@ -55,7 +55,7 @@ export interface JobSchedule<A> {
 
 const { debounce: _debounce, delay: _delay, id: _id, maxDelay: _maxDelay, ...ofJobs } = namesOf("job")
 
-/** Replaces a schedule, unless another program or the leader has changed it since it was read. */
+/** Replaces a schedule with the result of `next`. Starts over if it has changed meanwhile. */
 const replace = Effect.fnUntraced(function*(
   { keys, store }: QueueClient,
   name: string,
@@ -100,7 +100,8 @@ export const set = Effect.fnUntraced(function*(
   const tooLong = `the payload of this schedule may have at most ${roomBytes} bytes; store it elsewhere`
   yield* refuseIf(Buffer.byteLength(checked.payload) > roomBytes ? tooLong : undefined)
   const firstMs = Math.min(timeMax, new CronSchedule.Occurrences(stored).after(nowMs))
-  // A program that stores its schedules at each start must not skip a time that is due.
+  // Keep the progress if the times are unchanged. Otherwise, a program that stores its schedules at
+  // each start could skip a time that is due.
   yield* replace(queue, name, (before) => {
     const progress = before?.times === times ? before : { nextMs: firstMs, sinceMs: Math.floor(nowMs), former: [] }
     return { ...progress, times, header: textOf(job.ticket), payload: checked.payload }

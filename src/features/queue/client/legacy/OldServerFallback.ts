@@ -27,7 +27,7 @@ class Trial implements Keys {
   readonly revision: number
   readonly level = firstLevel.queueCommands - 1
   readonly #pages: ReadonlyMap<string, Page>
-  /** Keys after "=", and prefixes after "<". */
+  /** The reads that are missing: `=KEY` for one key, and `<PREFIX` for a range. */
   readonly unread = new Set<string>()
   readonly conditions = new Map<string, Txn.Condition>()
   readonly changes = new Map<string, Stored | undefined>()
@@ -61,7 +61,7 @@ class Trial implements Keys {
     return [...stored, ...added].toSorted((a, b) => a.key < b.key ? -1 : 1).slice(0, count)
   }
 
-  /** Leaves out the changes of this run. That is safe, because the rules count before they add. */
+  /** Ignores the keys that this run has added, which is safe because the rules count first. */
   readonly count = (prefix: string): number => {
     const { count = 0, items = [], revision = 0 } = this.#read(`<${prefix}`) ?? {}
     this.conditions.set(prefix, Txn.createRevision({ prefix }).isBelow(revision + 1))
@@ -114,7 +114,10 @@ const executePart = Effect.fnUntraced(
   }
 )
 
-/** Ends are stored apart from claims, for which workers compete. */
+/**
+ * Splits an action into transactions. Ends are sent apart from claims of new jobs, because workers
+ * compete for those, so they can conflict.
+ */
 const split = (action: Action): ReadonlyArray<Action> => {
   switch (action._tag) {
     case "Add":
@@ -129,7 +132,7 @@ const split = (action: Action): ReadonlyArray<Action> => {
       return [...Array.chunksOf(action.ends, fallbackJobsMax).map(ending), claim]
     }
     default:
-      // The other actions need the servers. Without flags, the caller knows that.
+      // Only servers can execute the other actions. The empty result tells the caller so.
       return []
   }
 }

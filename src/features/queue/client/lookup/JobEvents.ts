@@ -7,8 +7,8 @@ import { type QueueKeys, seriesOf, splitKey } from "../../model/QueueKeys.ts"
 import { decodeFailure, decodeHeader, readDetail } from "../../model/QueueRecords.ts"
 
 /**
- * Something that has happened to a job. `retrying` says that an attempt has failed or, with
- * `isSuspended`, that the job waits in a step, and `removed` that somebody has removed the job.
+ * Something that has happened to a job. `retrying` means that an attempt has failed or, with
+ * `isSuspended`, that the job waits in a step. `removed` means that somebody has removed the job.
  *
  * @category models
  * @since 0.2.0

@@ -40,8 +40,8 @@ export interface Place {
 }
 
 /**
- * Returns the prefixes of the jobs in a state. The servers take jobs from a dead worker only once
- * there is another one, because the first may return. Until then, they count as waiting.
+ * Returns the key prefixes of the jobs in a state. While a queue has no worker, the jobs of a dead
+ * worker keep their `running` keys, because that worker may return. They count as waiting.
  */
 export const prefixes = (keys: QueueKeys, state: JobState, hasWorkers: boolean): ReadonlyArray<string> => {
   const abandoned = hasWorkers ? [] : [keys.running]
@@ -92,7 +92,7 @@ export const counts = Effect.fnUntraced(function*(store: Store, keys: QueueKeys,
     running: running.count - abandoned,
     delayed: delayed.count,
     failed: failed.count,
-    // Failed jobs have both keys.
+    // A failed job has a key below both `failed` and `ended`.
     completed: Math.max(0, ended.count - failed.count),
     workers: workers.count,
     isPaused: paused !== undefined,
@@ -138,8 +138,8 @@ const readWorker = Effect.fnUntraced(function*(store: Store, keys: QueueKeys, { 
 })
 
 /**
- * Adds the worker, and the payload unless it is longer than `bytesMax`. Returns nothing if the job
- * is gone by now, and the history, too.
+ * Returns the whole job for a place: adds its worker, and its payload unless that is longer than
+ * `bytesMax`. Returns `undefined` if the job is gone by now and its history is compacted.
  */
 export const complete = Effect.fnUntraced(function*(
   store: Store,
@@ -244,7 +244,7 @@ export const errorsOf = Effect.fnUntraced(function*(store: Store, keys: QueueKey
   return errors.length === 0 ? {} : { errors }
 })
 
-/** A parent that has failed with a child gets the error of that one, too. */
+/** Returns the error of a failed job. If a child has caused it, the child's error is added. */
 const failureOf = Effect.fnUntraced(
   function*(store: Store, keys: QueueKeys, place: Place): Effect.fn.Return<JobFailed, KeyValueClient.RangeError> {
     const { entry, id } = place
@@ -263,8 +263,9 @@ export const isHidden = (error: KeyValueClient.RangeError): boolean =>
   error._tag === "Unauthorized" && error.part !== undefined
 
 /**
- * Returns the failure of a job on any level below a parent: below its first child that has one,
- * the first of a range, or the latest.
+ * Returns the failure of a descendant of `parent`, at any depth. By default, it looks at the first
+ * child that has a failure. `among` restricts that to a range of children, or selects the last such
+ * child.
  */
 export const failureBelow = Effect.fnUntraced(function*(store: Store, parent: JobRef, among?: Range | "latest") {
   const prefix = flowKeysOf(parent).failed
@@ -272,7 +273,7 @@ export const failureBelow = Effect.fnUntraced(function*(store: Store, parent: Jo
   const { items: [first] } = yield* store.range(keys, { limit: 1, descending: among === "latest" })
   if (first === undefined) return undefined
   const { id, queue } = decodeChild(first.value)
-  // The leader follows a retry a moment later.
+  // Check the job itself, because the flow's keys lag a moment behind a retry.
   const found = find(store, keysOf(queue), id)
   const job = yield* Effect.catchIf(found, isHidden, () => Effect.succeed("hidden" as const))
   if (job === "hidden") {
@@ -285,8 +286,9 @@ const isHeldByChild = ({ state }: Place, header: JobHeader | undefined): boolean
   state === "delayed" && header?.options?.suspended === "for children"
 
 /**
- * Returns that failure if it holds up the parent. Children that have lost a race don't, and they
- * come before those of the step in which the parent waits.
+ * Returns the failure of a descendant if it holds up this job. Failed children that have lost a
+ * race don't. Those come before the children of the step in which the job waits, so the latest
+ * failure is used.
  */
 export const failureHolding = Effect.fnUntraced(function*(store: Store, keys: QueueKeys, id: string) {
   const failure = yield* failureBelow(store, { queue: keys.name, id })
@@ -299,13 +301,16 @@ export const failureHolding = Effect.fnUntraced(function*(store: Store, keys: Qu
   return place.entry.key.startsWith(keys.blocked) || hasFailedWithChild ? failure : undefined
 })
 
-/** A job can add children later. Only a slow job gets a watch for them, so quick ones cost less. */
+/**
+ * The delay before watching for failed children of a job that has none yet. A job can add children
+ * while it runs, but a quick job should not cost an extra watch.
+ */
 const childrenMs = 500
 
 /** A job can be removed without a trace, so a waiting program also looks for it now and then. */
 const lookMs = 10_000
 
-/** Returns true when a job has ended, and false if the caller must look again. */
+/** Waits for a job's end. Returns true if it has ended, and false if the caller must recheck. */
 const awaitEnd = Effect.fnUntraced(function*(store: Store, keys: QueueKeys, id: string, endAfter: EndAfter) {
   const queue = keys.name
   const key = keys.endOf(id)

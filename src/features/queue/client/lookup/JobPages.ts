@@ -43,14 +43,14 @@ const inOrder = Effect.fnUntraced(function*(
   return places
 })
 
-/** Does the same for completed jobs, the latest first. Their position is `REVISION/ID`. */
+/** Like `inOrder`, for completed jobs, the latest first. Their position is `REVISION/ID`. */
 const latestCompleted = Effect.fnUntraced(
   function*(store: Store, keys: QueueKeys, after: string | undefined, limit: number) {
     const [, digits, afterId] = /^(\d{1,15})\/(.+)$/s.exec(after ?? "") ?? []
     if (after !== undefined && digits === undefined) return yield* noPosition
     const places: Array<Lookup.Place> = []
-    // With `id`, a range has the rest of its revision. Failed jobs have the same kind of key,
-    // so the ranges grow with the number of those.
+    // With `id`, the read continues after that job within the same revision. Failed jobs have keys
+    // below `ended` too and are skipped, so the limit grows with the number skipped so far.
     for (let maxRevision = Number(digits ?? 0), id = afterId, skipped = 0; places.length < limit;) {
       const { items, more, revision: at } = yield* store.range({ prefix: keys.ended }, {
         ...(id === undefined

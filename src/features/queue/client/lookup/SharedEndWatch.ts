@@ -1,6 +1,7 @@
 /**
- * Lets the calls of `run` share one watch, because a watch costs as much as several commands. The
- * ids of their jobs begin with the same digits, so the watch gets few ends of other programs' jobs.
+ * Lets the calls of `run` share one watch for the ends of their jobs, because a watch costs as much
+ * as several commands. Their jobs get ids with a common random prefix, so a watch of that prefix
+ * sees few jobs of other programs.
  */
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -19,7 +20,7 @@ const prefixLength = 4
 export class SharedEndWatch {
   readonly #queue: QueueClient
   #prefix: string | undefined
-  /** By the keys of the ends. */
+  /** The waiting calls, by the key that records the end of their job. */
   readonly #waiting = new Map<string, Deferred.Deferred<boolean>>()
   #watch: { readonly after: number; readonly fiber: Fiber.Fiber<void, WatchError> } | undefined
 

@@ -66,7 +66,7 @@ const inBulk = Effect.fnUntraced(function*(
   const first = yield* queue.sendBulk({ ...chosen, placedUpTo })
   let changed = first?.count ?? 0
   let isTooNew = first === undefined
-  // Each series finds the jobs that the other one has left behind its position.
+  // Several loops run at once. Each command takes the next jobs that no other one has taken.
   const series = Effect.gen(function*() {
     for (let after = first?.last; after !== undefined;) {
       const done = yield* queue.sendBulk({ ...chosen, placedUpTo, after })
@@ -91,7 +91,8 @@ export const changeFailed = (queue: Queue, how: Change): Effect.Effect<number, R
 const removeState = Effect.fnUntraced(function*(queue: Queue, state: JobState, upTo: number) {
   const { keys, store } = queue
   let removed = 0
-  // Each removal from the first prefix would give a turn to a job from the others.
+  // Go backwards, because removing a job that has its group's turn would give that turn to a job
+  // below one of the later prefixes.
   for (const prefix of (yield* Lookup.prefixesAt(store, keys, state)).toReversed()) {
     const { items } = yield* store.range({ prefix }, { limit: 1, keysOnly: true })
     if (items.length === 0) continue
@@ -108,7 +109,10 @@ const removeState = Effect.fnUntraced(function*(queue: Queue, state: JobState, u
   return removed
 })
 
-/** Jobs change their state meanwhile, so this repeats its work until it finds none. */
+/**
+ * Removes the jobs in these states. Jobs can change state meanwhile, so it repeats until a pass
+ * finds none.
+ */
 const removeJobs = Effect.fnUntraced(function*(queue: Queue, states: ReadonlyArray<JobState>, upTo: number) {
   // Parents go first, because the removal of their last child would let them run.
   for (let removed = yield* removeState(queue, "waiting", upTo);;) {
@@ -122,7 +126,10 @@ const removeJobs = Effect.fnUntraced(function*(queue: Queue, states: ReadonlyArr
 export const drain = (queue: Queue) =>
   Effect.flatMap(revisionNow(queue.store, queue.keys), (upTo) => removeJobs(queue, ["delayed", "waiting"], upTo))
 
-/** Pauses the queue unless jobs run, and returns the revision. A full store may refuse. */
+/**
+ * Pauses the queue, and returns the revision. Without `force`, it fails if jobs are running. If a
+ * full store refuses the pause, it goes on without one.
+ */
 const stop = Effect.fnUntraced(function*({ keys, store }: Queue, force: boolean) {
   const needsNone = (yield* Lookup.hasWorkers(store, keys)) ? keys.running : keys.workers
   const ifIdle = (...operations: ReadonlyArray<Txn.Operation<unknown>>) => {

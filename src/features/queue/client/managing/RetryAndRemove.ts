@@ -38,11 +38,12 @@ export const changing = (store: KeyValueClient.Service, keys: QueueKeys, place: 
     change === "remove" ? Txn.delete(keys.job(id)) : payload !== undefined && Txn.put(keys.job(id), payload)
   ]
   const changes = [Txn.delete(key), ...others.filter((one) => one !== false)]
-  // Listeners take a job for completed if its running key goes first.
+  // Delete the running key last. Otherwise, listeners would report a completed job.
   const ordered = key.startsWith(keys.running) ? changes.toReversed() : changes
   const isAbandoned = state === "waiting" && key.startsWith(keys.running)
   const stillAbandoned = isAbandoned ? [Txn.createRevision({ prefix: keys.workers }).is(0)] : []
-  // A job that reports its progress all the time would otherwise never be removed.
+  // Ignore changes of a running job's value, or constant progress reports would prevent the
+  // removal.
   const isSame = state === "running" ? Txn.createRevision(key).is(createRevision) : Txn.revision(key).is(revision)
   return Txn.if(isSame, ...stillAbandoned).then(...ordered, ...moved)
 }
@@ -75,8 +76,8 @@ export const changeOne = Effect.fnUntraced(function*(
 })
 
 /**
- * Removes a job, also one that runs. Its worker learns of that at once. False if it has ended.
- * Below feature level 5, its running descendants go on.
+ * Removes a job, even a running one, whose worker learns of that at once. Returns false if the job
+ * has already ended. Below feature level 5, its running descendants go on.
  */
 export const cancel = Effect.fnUntraced(function*(queue: QueueClient, id: string) {
   const { keys, store } = queue
@@ -122,8 +123,8 @@ const changeSome = (store: KeyValueClient.Service, changes: ReadonlyArray<Changi
   Effect.map(run(store, ...changes), ({ results }) => results.filter(({ succeeded }) => succeeded).length)
 
 /**
- * Runs the changes for each key of a prefix. It reads each page at the latest revision, `at`,
- * because its own changes can push an earlier one out of the history.
+ * Runs the changes for each key of a prefix. Each page is read at the latest revision, `at`,
+ * because these very changes can push an earlier revision out of the history.
  */
 export const changeEach = Effect.fnUntraced(function*(
   store: KeyValueClient.Service,
@@ -158,9 +159,9 @@ export const total = ({ count, problem }: Progress) =>
   problem === undefined ? Effect.succeed(count) : Effect.fail(problem)
 
 /**
- * Changes the failed jobs of a queue, the oldest first. Leaves out jobs that have failed since the
- * first call began. Their revision tells them apart, because a clock that was wrong can have given
- * the others a later time.
+ * Changes the failed jobs of a queue, the oldest first. Skips jobs that have failed since the first
+ * call began. It recognizes them by their revision, because a wrong clock may have given older
+ * failures a later time.
  */
 export const changeMany = Effect.fnUntraced(
   function*(store: KeyValueClient.Service, keys: QueueKeys, how: Change, options: Options = {}) {

@@ -1,6 +1,7 @@
 /**
- * The names that the calls of a run have taken. The name of a step makes its idempotency key, so
- * it is unique, unless the step has failed. Sleeps and waits for messages can repeat theirs.
+ * Tracks the names that the calls of a run have used. A step's idempotency key comes from its name,
+ * so that name must be unique, unless the step has failed. Sleeps and waits for messages can repeat
+ * their names.
  */
 import { stepsMax } from "../../model/Limits.ts"
 import { fits } from "../../model/QueueKeys.ts"

@@ -19,7 +19,7 @@ export class CleanUps {
     this.#isOver = isOver
   }
 
-  /** Work that goes on after its run has ended gets its clean-up at once. */
+  /** Registers a clean-up. If the run has ended already, the clean-up runs at once. */
   add<R>(cleanUp: Effect.Effect<unknown, unknown, R>): Effect.Effect<void, never, R> {
     if (!Effect.isEffect(cleanUp)) return Effect.die(new Unrecoverable("defer takes an effect, as in job.defer(close)"))
     const within: StepWork = { run: this.#run, path: "", isOver: true }
@@ -48,8 +48,9 @@ export class CleanUps {
   })
 
   /**
-   * Runs the clean-ups. A completed job does not wait for the loser of a race, so its clean-ups do.
-   * In all other cases, the steps have ended or were told to stop.
+   * Runs the clean-ups. A completed job may still have running steps, such as the loser of a race.
+   * Its clean-ups then wait for those in the background. In all other cases, the steps have ended
+   * or were told to stop.
    */
   end(isCompleted: boolean): Effect.Effect<void> {
     const { isDrained, worker } = this.#run

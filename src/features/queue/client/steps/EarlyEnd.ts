@@ -1,4 +1,7 @@
-/** Keeps a workflow on its path when its handler ends early. */
+/**
+ * Keeps a workflow consistent with its history when its handler is interrupted, or ends before it
+ * has made all recorded calls.
+ */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -12,8 +15,8 @@ import type { Restore } from "./order/Failures.ts"
 import * as History from "./records/History.ts"
 
 /**
- * Runs a handler whose finalizers begin no step if its time limit or its worker interrupts it. The
- * next run goes on before those finalizers.
+ * Runs a handler. If its time limit or its worker interrupts it, its finalizers can't begin steps,
+ * because the next run resumes at a point before those finalizers.
  */
 const guardFinalizers = <A, E, R>(run: JobSteps, handler: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
   Effect.acquireUseRelease(Effect.forkChild(handler), Fiber.join, (fiber) => {
@@ -22,18 +25,20 @@ const guardFinalizers = <A, E, R>(run: JobSteps, handler: Effect.Effect<A, E, R>
     return Fiber.interrupt(fiber)
   })
 
-/** Reads the history before the handler begins, so that a slow read loses no race. */
+/**
+ * Runs a workflow's handler. The history is read first, so that a slow read can't decide a race.
+ */
 export const runHandler = Effect.fnUntraced(
   function*<A, E, R>(run: JobSteps, handler: Effect.Effect<A, E, R>): Effect.fn.Return<A, E, R> {
     const { sequencer } = run.root
-    // The first call reports this failure. A job without calls needs no history.
+    // If this read fails, the handler's first call reports it. Without calls, it doesn't matter.
     yield* Effect.ignore(sequencer.load())
     const clock = WatchedClock.make(WatchedClock.baseOf(yield* Clock.Clock), (ms) => sequencer.sleep(ms))
     return yield* guardFinalizers(run, sequencer.timers.requests.watch(handler, clock))
   }
 )
 
-/** Hands the job back if its handler has returned or thrown before all recorded calls. */
+/** Marks the job as stuck if its handler has ended without making all recorded calls. */
 export const stopIfEarly = Effect.fnUntraced(
   function*(run: JobSteps, exit: Exit.Exit<unknown, unknown>, restore: Restore) {
     const { journal, root: { sequencer } } = run

@@ -1,6 +1,8 @@
 /**
- * Lets an operator retry jobs that have failed steps. A failure in a workflow is reopened only if
- * no call has followed it, so that the steps that have run stay one path through the handler.
+ * Lets an operator retry jobs that have failed steps. To *reopen* a stored failure means to remove
+ * it from the history, so that its step runs again. In a workflow, that is allowed only if no call
+ * has followed the failure. Otherwise, the steps that have run would no longer be one path through
+ * the handler.
  */
 import * as Array from "effect/Array"
 import * as Effect from "effect/Effect"
@@ -40,7 +42,7 @@ const isWorkflow = (records: History.Records): boolean =>
   [...records].some(([path, { text }]) => path.startsWith("note/") && (JSON.parse(text) as History.Note).isWorkflow) ||
   failuresIn(records).some(isOfWorkflow)
 
-/** Returns the failures after which no call has begun, each behind those inside of its step. */
+/** Returns the failures after which no call has begun. Those of inner steps come first. */
 const unfollowed = (records: History.Records): ReadonlyArray<Found> => {
   const timelines = new Map(History.read(records))
   const within = (scope: string): ReadonlyArray<Found> => {
@@ -104,7 +106,10 @@ const prepare = Effect.fnUntraced(function*(queue: QueueClient, place: Lookup.Pl
   return undefined
 })
 
-/** A job can complete just before its retry, which must not repeat the steps of a workflow. */
+/**
+ * Refuses a completed workflow. A job can complete just before its retry, which must not repeat its
+ * steps.
+ */
 const keepCompleted = Effect.fnUntraced(function*(queue: QueueClient, { id, state }: Lookup.Place) {
   const { keys } = queue
   if (state !== "completed" || !fits(unreadKey(keys, id)) || !isWorkflow(yield* recordsOf(queue, id))) return

@@ -6,7 +6,9 @@ import { released } from "../HeldJobs.ts"
 import type { JobSteps } from "./calls/JobSteps.ts"
 import type { Restore } from "./order/Failures.ts"
 
-/** Waits for running steps. After a failure, the next attempt would run beside them. */
+/**
+ * Waits for running steps. After a failure it waits longer, or the next attempt would overlap them.
+ */
 const drain = Effect.fnUntraced(function*(run: JobSteps, isFailed: boolean) {
   const atMost = (ms: number) =>
     Effect.timeoutOption(run.isDrained.await, Math.max(0, Math.min(ms, run.limitAtMs - run.clock.elapsedMs)))

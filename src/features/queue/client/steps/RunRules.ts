@@ -1,6 +1,6 @@
 /**
- * The rules in which `workflow` differs from `work`. One engine serves both, and asks the rules of
- * its worker. Those of `work` are in `legacy/ReleasedRules.ts`.
+ * The rules of `workflow`. Both `workflow` and `work` run steps with the same code, which consults
+ * the worker's rules where they differ. Those of `work` are in `legacy/ReleasedRules.ts`.
  */
 import * as Effect from "effect/Effect"
 import { backoffDefault } from "../../model/Limits.ts"

@@ -40,7 +40,7 @@ export interface StepOptions<A> {
  * @since 0.3.0
  */
 export interface SendOptions {
-  /** Lets the message queue up behind others of its name. One with a repeated key is dropped. */
+  /** Lets several messages with one name queue up. A message with a repeated key is dropped. */
   readonly key?: string | undefined
 }
 
@@ -88,10 +88,9 @@ type FailureOf<T extends Sealable> = Effect.Error<ReturnType<T["store"]>>
  * `job.log` drops the lines that earlier runs have written outside of steps, but a new attempt can
  * repeat some. A worker caches 32 MiB of step histories, and reads only their new records.
  *
- * A wait interrupts all effects outside of steps, but a workflow keeps their timers. It releases a
- * lock, and the next run takes it again.
- * Without `Effect.scoped`, a lock from `Lock.acquire` belongs to the
- * scope around the worker.
+ * A wait interrupts all effects outside of steps, but a workflow keeps their timers. So a wait
+ * releases a lock that the handler holds, and the next run takes it again. Without `Effect.scoped`,
+ * a lock from `Lock.acquire` belongs to the scope around the worker.
  *
  * @category models
  * @since 0.2.0
@@ -116,10 +115,11 @@ export interface Steps {
     body: (tx: T) => Effect.Effect<A, E, R>,
     options?: O & StepOptions<A> & StepRetries
   ) => Effect.Effect<ResultOf<A, O>, E | FailureOf<T> | StepError, R>
-  /** Lets the job leave its worker for a time, or until a date. That interrupts the work. */
+  /** Waits for a time, or until a date. The job leaves its worker, which interrupts the work. */
   sleep(name: string, until: Until): Effect.Effect<void, StepError>
   /**
-   * Waits in the same way for the next message with this name. Has none after `timeout`.
+   * Waits for the next message with this name, leaving the worker as `sleep` does. Returns
+   * `Option.none()` after `timeout`.
    *
    * An interrupted wait leaves its message to the next one.
    */
@@ -128,7 +128,7 @@ export interface Steps {
     options?: StepOptions<A> & { readonly timeout?: Until | undefined }
   ): Effect.Effect<Option.Option<A>, StepError>
   /**
-   * Adds jobs once, waits for them in the same way, and returns their results in their order.
+   * Adds child jobs once, waits for them as `sleep` waits, and returns their results in order.
    *
    * Children without `queue` run this handler. A failed child affects only this call, which fails
    * with `onChildFailure: "fail"`. By default, `run` and the job's `error` report the child once
@@ -142,7 +142,10 @@ export interface Steps {
 
 const formatIn = <A>({ schema }: StepOptions<A>): Format<A, A> => schema === undefined ? plainJson : formatOf(schema)
 
-/** Runs a step unless its options are wrong, or `problem` is set. No attempt would differ. */
+/**
+ * Runs a step, or refuses it if its options are wrong or `problem` is set. The error is
+ * `Unrecoverable`, because every attempt would fail in the same way.
+ */
 export const checked = <A, E, R>(
   steps: () => JobSteps,
   options: object,
@@ -157,7 +160,10 @@ export const checked = <A, E, R>(
     return found === undefined ? run() : steps().refuse(found)
   })
 
-/** Effect would end the fiber of the worker at any other value, past all handlers. */
+/**
+ * Turns a value that is no effect into a defect. Given such a value, Effect would end the worker's
+ * fiber without running any error handler.
+ */
 export const effectOf = <A, E, R>(work: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
   Effect.isEffect(work)
     ? work
@@ -166,7 +172,10 @@ export const effectOf = <A, E, R>(work: Effect.Effect<A, E, R>): Effect.Effect<A
 const wrongTransaction = "with Effect, job.transaction takes the result of Database.named, and a function; "
   + "write job.transaction(\"book\", shop, (tx) => tx.run(…)), or use job.step for another database"
 
-/** A program may wrap its database, so only the result shows that a library is not for Effect. */
+/**
+ * Checks that `database.transaction` has returned an effect. A program may wrap its database, so
+ * only this result reveals a library that is not for Effect.
+ */
 const transactionEffect = (result: unknown): Effect.Effect<void, Unrecoverable> => {
   if (Effect.isEffect(result)) return result as Effect.Effect<void>
   // Such a library runs no effect, so its transaction is empty.
@@ -178,7 +187,10 @@ const interruptsOthers = Effect.logWarning(
   "a job has left to wait, which interrupts all effects beside the wait, in work even Effect.timeout; put them into steps, or use the option timeout"
 )
 
-/** A wait in another fiber than the work has something beside it. Warns unless that is a step. */
+/**
+ * Runs a wait, and warns if it interrupts effects outside of steps. A wait in another fiber than
+ * the handler's has something running beside it.
+ */
 const waiting = <A, E>(steps: JobSteps, work: unknown, wait: Effect.Effect<A, E>): Effect.Effect<A, E> =>
   Effect.onInterrupt(
     wait,
@@ -188,7 +200,7 @@ const waiting = <A, E>(steps: JobSteps, work: unknown, wait: Effect.Effect<A, E>
       )
   )
 
-/** Call it in the fiber of the work. */
+/** Returns the `Steps` of a job. Call it in the handler's fiber. */
 export const stepsOf = (steps: () => JobSteps, fiber: unknown = Fiber.getCurrent()): Steps => ({
   step: (name, work, options: object = {}) =>
     checked(

@@ -21,7 +21,10 @@ export const encode = <A>(name: string, format: Format<A, A>, result: A): Effect
     Effect.catchDefect((defect) => Effect.fail(unstorable(name, String(defect))))
   )
 
-/** During a deployment, a worker with another version of the schema may know the value. */
+/**
+ * Decodes a stored value. If the schema refuses it, the job is left to other workers, because one
+ * with another version of the schema may accept it.
+ */
 export const decode = <A>(name: string, format: Format<A, A>, text: string): Effect.Effect<A, Unrecoverable> =>
   Effect.mapError(
     format.decode(text),

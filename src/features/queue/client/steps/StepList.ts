@@ -14,7 +14,7 @@ import { summaryOf } from "./records/StoredErrors.ts"
 
 const dateOf = (ms: number): Date | undefined => ms < timeMax ? new Date(ms) : undefined
 
-/** Any client of the store can have changed a record. */
+/** Returns `undefined` if `get` throws, because any client of the store can damage a record. */
 const ifSound = <A>(get: () => A): A | undefined => Result.getOrUndefined(Result.try(get))
 
 const stepOf = (call: string, state: JobStep["state"], atMs: number, json?: string): JobStep => {

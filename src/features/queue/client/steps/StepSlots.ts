@@ -1,8 +1,9 @@
 /**
- * Keeps a worker to its `concurrency` although it takes other jobs while some pause in it.
+ * Limits the jobs that run steps in a worker to its `concurrency`. The worker can hold more jobs
+ * than that, because it takes further ones while some pause between the attempts of a step.
  *
- * A job has a slot only while functions of its steps run. Between steps it may wait for a limiter
- * that a pausing job holds, and that job needs a slot to go on.
+ * A job has a slot only while one of its steps is executing. Between steps, it may wait for a
+ * limiter that a pausing job holds. If it kept its slot then, the pausing job could never go on.
  */
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -63,7 +64,7 @@ export class StepSlots {
     this.#ended.add(job)
     this.#release(job)
     if (waiting !== undefined) Deferred.doneUnsafe(waiting.granted, Effect.interrupt)
-    // The loop of this job is about to end, so no other one has to.
+    // This job's own loop is about to end, so no other loop has to be dismissed.
     this.#pausing.delete(job)
   }
 

@@ -10,7 +10,7 @@ import { lastLines } from "../../model/rules/LogRules.ts"
 import type { HeldJob } from "../HeldJobs.ts"
 import { countKey, type QueueClient, type RequestError, run } from "../QueueClient.ts"
 
-/** The lines that wait for the command before theirs. */
+/** The lines that are sent together once the previous command has been answered. */
 interface Batch {
   lines: Array<Uint8Array>
   bytes: number
@@ -58,7 +58,7 @@ export class Writer {
   }
 }
 
-/** Returns the lines of a job. It checks the job, too, because its log goes a moment later. */
+/** Returns the log of a job. It also reads the job, because a log outlives its job for a moment. */
 export const read = Effect.fnUntraced(function*({ keys, store }: Pick<QueueClient, "keys" | "store">, id: string) {
   const { results: [older, latest, { items: [job] }, ended] } = yield* run(
     store,

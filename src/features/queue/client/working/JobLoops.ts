@@ -7,8 +7,8 @@ import type * as Scope from "effect/Scope"
 import type { QueueWorker } from "./QueueWorker.ts"
 
 /**
- * Runs a loop of jobs in a fiber, which the loss of a job interrupts, and then in a new one. A
- * fiber for each job would slow down quick jobs.
+ * Runs a loop of jobs in a fiber. If the worker loses the current job, the fiber is interrupted,
+ * and the loop goes on in a new one. A fiber for each job would slow down quick jobs.
  */
 const untilStopped = Effect.fnUntraced(function*<R>(loop: (onLost: () => void) => Effect.Effect<never, never, R>) {
   for (let isLost = true; isLost;) {

@@ -14,7 +14,10 @@ import type { JobSteps } from "../steps/calls/JobSteps.ts"
 import * as Logs from "./JobLogs.ts"
 import type { QueueWorker } from "./QueueWorker.ts"
 
-/** A run keeps so many lines until its first step. Most jobs have no steps, and need no hashes. */
+/**
+ * The most log lines that a run remembers before its first step. They are hashed only then, because
+ * most jobs have no steps.
+ */
 const earlyLinesMax = 100
 
 export class Reports {
@@ -38,7 +41,7 @@ export class Reports {
     for (const line of this.#earlyLines ?? []) steps.journal.lines.add(line)
   }
 
-  /** Waits for the reports outside of steps, or is nothing if none is under way. */
+  /** Waits for the reports outside of steps. `undefined` if none is under way. */
   get pending(): Effect.Effect<void> | undefined {
     if (this.#pending === undefined || this.#pending.size === 0) return undefined
     return Effect.forEach([...this.#pending], (latch) => latch.await, { discard: true })
@@ -51,8 +54,9 @@ export class Reports {
   }
 
   /**
-   * A report for which there is no room must not fail the job, whose end may make room. In a
-   * workflow, no report may fail, because the next run would take another path.
+   * Sends progress or a log line. If the store is full, the report is dropped, because a job that
+   * finishes may make room. In a workflow, other errors are only logged too, because the next run
+   * would not get them, and would take another path.
    */
   #send<E extends RequestError>(report: (isInStep: boolean) => Effect.Effect<unknown, E>): Effect.Effect<void, E> {
     const tracked = Effect.withFiber((fiber) => {
@@ -89,7 +93,10 @@ export class Reports {
     )
   }
 
-  /** Code outside of steps runs again after each wait, so it drops the lines of earlier runs. */
+  /**
+   * Logs a line. Code outside of steps runs again after each wait, so a line that an earlier run
+   * has logged there is dropped.
+   */
   log(text: string): Effect.Effect<void, RequestError> {
     const write = Effect.uninterruptibleMask((wait) =>
       (this.#writer ??= new Logs.Writer(this.#worker.queue, this.#job)).add(text, wait)

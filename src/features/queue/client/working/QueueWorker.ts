@@ -88,8 +88,9 @@ export class QueueWorker {
   }
 
   /**
-   * Runs an attempt, unless a stalled worker passes over its job to reach those of the oldest flow.
-   * The delay grows with the stall, so that jobs of a low priority get their turn too.
+   * Runs an attempt. A worker that is stalled by a full store instead delays the children of
+   * younger flows, so that it reaches the jobs of the oldest flow. The delay grows with the stall,
+   * so that jobs of a low priority get their turn too.
    */
   unlessPassedOver<E, R>(job: HeldJob, attempt: () => Effect.Effect<Ending, E, R>): Effect.Effect<Ending, E, R> {
     const { stalledMs } = this.#reporter
@@ -108,7 +109,10 @@ export class QueueWorker {
     this.jobs.dismiss()
   }
 
-  /** Without an answer, the end of the lease returns the jobs. Finished work is worth more time. */
+  /**
+   * Reports the last ends and leaves the queue, but waits only briefly: without an answer, the end
+   * of the lease returns the jobs. It waits longer if completed jobs would be lost.
+   */
   #close(): Effect.Effect<void> {
     const limitMs = [...this.jobs.held.values()].some(({ isCompleted }) => isCompleted) ? closingMs : undefined
     const flush = Effect.suspend(() => {

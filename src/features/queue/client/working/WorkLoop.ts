@@ -119,8 +119,8 @@ export interface DurableJob extends JobWithSteps {
  */
 export interface WorkflowJob extends DurableJob {
   /**
-   * Lets a deployment change the steps behind this point. Returns false for a job that had passed
-   * it before, and true for all others. A job keeps its answer for each name.
+   * Lets a deployment change the steps after this point. Returns false for a job that passed this
+   * point under the old code, and true for all others. A job keeps its answer for each name.
    */
   readonly patched: (name: string) => Effect.Effect<boolean, StepError>
 }
@@ -220,7 +220,7 @@ const attempt = <A, B, E, R>(
       if (all === "missing") {
         return Effect.fail(withoutStack(new Unrecoverable("the results of the children are gone; add the flow again")))
       }
-      // A parent that has failed with one child was retried before all have ended.
+      // The parent failed because of one child, and was retried before the others have ended.
       return all === "pending" ? steps().suspend([{ dueMs: timeMax, isForChildren: true }]) : begin(all)
     })
   const guarded = rules.around<B, unknown, R>?.(steps(), working) ?? working
@@ -229,7 +229,7 @@ const attempt = <A, B, E, R>(
     orElse: () => Effect.fail(withoutStack(new JobTimedOut({ timeLimitMs })))
   })
   const complete = (result: B): Effect.Effect<Outcome, Error> => {
-    // The work has forgotten to throw it, and is not done.
+    // The handler has returned `RetryLater` instead of throwing it, so the job is not done.
     if (result instanceof RetryLater) return Effect.fail(result)
     return keepMsOf(job.header) === 0 ? completed : Effect.mapBoth(formats.result.encode(result), {
       onSuccess: (text): Outcome => ({ _tag: "Completed", result: Buffer.from(text) }),

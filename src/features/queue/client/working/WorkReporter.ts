@@ -145,7 +145,10 @@ const toEnds = ({ job: { id, revision }, outcome }: Ended): ReadonlyArray<Attemp
   return details === undefined ? [end] : [{ id, revision, outcome: { _tag: "Explained", details } }, end]
 }
 
-/** A record or an error doubles the changes of an end, and so does the next turn of a group. */
+/**
+ * Returns the cost of an end in plain jobs. Writing a record or an error doubles it, and so does
+ * passing on a group's turn.
+ */
 export const jobsOf = (
   { root }: QueueClient["keys"],
   { id, header }: Pick<HeldJob, "id" | "header">,

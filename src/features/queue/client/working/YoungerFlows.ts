@@ -1,4 +1,7 @@
-/** Tells a stalled worker which jobs to pass over. `QueueGrowth.ts` has the same oldest flow. */
+/**
+ * Tells a worker that is stalled by a full store which jobs to delay. It picks the oldest flow in
+ * the same way as `QueueGrowth.ts`, which gives that flow the largest reserve.
+ */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { decodeMember, flowKeysOf } from "../../model/FlowRecords.ts"
@@ -11,7 +14,7 @@ const memberOf = Effect.fnUntraced(function*({ store }: QueueClient, job: JobRef
   return Option.isNone(stored) ? undefined : yield* Effect.try(() => decodeMember(stored.value.value))
 })
 
-/** Returns true if a job is known to be a child whose result lacks the largest reserve. */
+/** Returns true if a job is known to be a child in a flow other than the oldest waiting one. */
 export const isOfYoungerFlow: (queue: QueueClient, id: string) => Effect.Effect<boolean> = Effect.fnUntraced(
   function*(queue: QueueClient, id: string) {
     const member = yield* memberOf(queue, { queue: queue.keys.name, id })

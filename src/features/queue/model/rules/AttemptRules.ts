@@ -67,7 +67,10 @@ export const endAfterCrash = (context: RuleContext, id: string, running: Stored)
 const isSuspect = ({ store }: RuleContext, { options }: JobHeader): boolean =>
   options?.crashes !== undefined && hasFeature(store, "suspects")
 
-/** An attempt that a deployment has interrupted proves nothing. */
+/**
+ * Returns true if an outcome shows that the job doesn't crash its process. An attempt that a
+ * deployment has interrupted proves nothing.
+ */
 const clearsSuspect = (outcome: Outcome): boolean =>
   ["Delayed", "Suspended", "Stuck"].includes(outcome._tag) || (outcome._tag === "Released" && outcome.isCounted)
 
@@ -95,7 +98,7 @@ const offerAgain = ({ moves, store }: RuleContext, id: string, header: JobHeader
   if (group !== undefined && hasFeature(store, "revocableTurns")) moves.groups.add(group)
 }
 
-/** Completes a job whose key of its state is deleted already. */
+/** Completes a job. The caller has already deleted the key of its previous state. */
 export const complete = (
   { keys, moves, store, timeMs }: RuleContext,
   id: string,

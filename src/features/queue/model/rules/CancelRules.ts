@@ -23,7 +23,10 @@ const markFlow = (store: Keys, job: JobRef): boolean => {
   }
 }
 
-/** The result counts the job unless it has moved, and has its id if it has children. */
+/**
+ * Cancels a job. `count` is 0 if the job has changed its state since the client read it. `last` is
+ * the job's id if it has children.
+ */
 export const cancel = (store: Keys, keys: QueueKeys, moves: Moves, { place, revision }: JobPlace): BulkResult => {
   const states = [keys.running, keys.waiting, keys.waitingInGroups, keys.blocked, keys.delayed]
   const state = states.find((prefix) => place.startsWith(prefix))
@@ -31,7 +34,7 @@ export const cancel = (store: Keys, keys: QueueKeys, moves: Moves, { place, revi
   if (state === undefined || stored?.createRevision !== revision) return { count: 0 }
   const id = idIn(keys, state, place)
   const hasChildren = markFlow(store, { queue: keys.name, id })
-  // Listeners take a job for completed if its running key goes first.
+  // Delete the payload first. In the other order, listeners would report a completed job.
   store.delete(keys.job(id))
   store.delete(place)
   moves.endTurn(id, decodeHeader(stored.value))

@@ -1,12 +1,12 @@
 /**
- * Finds the job that crashes its process, from feature level 4 on, so that the jobs beside it keep
- * their attempts. Every job of a dead worker is a suspect. Most crashes have another cause, so
- * suspects first run together again. After a second crash, and for its last attempt, a suspect runs
- * apart: its process runs no other suspect meanwhile, of any queue.
+ * Isolates a job that crashes its process, so that the jobs beside it keep their attempts. This
+ * applies from feature level 4 on. Every job of a dead worker becomes a *suspect*. Most crashes
+ * have another cause, so suspects first run together again. After a second crash, and for its last
+ * attempt, a suspect runs *apart*: meanwhile, its process runs no other suspect of any queue.
  *
- * Suspects wait below their own prefix, so that other jobs can pass them. Each running one has a
- * mark, `_titan/suspects/PROCESS/REVISION/ID`, which has its worker's lease. A key below
- * `expiring` ends it after five minutes.
+ * Suspects wait below their own prefix, so that other jobs can pass them. Each running suspect has
+ * a *mark*: the key `_titan/suspects/PROCESS/REVISION/ID`, on its worker's lease. A key below
+ * `expiring` deletes the mark after five minutes.
  */
 import { keyBytesMax } from "../../../../layers/kv/model/Limits.ts"
 import { allSuspects, prefixOf } from "../../../../layers/kv/ReservedPrefixes.ts"
@@ -40,7 +40,7 @@ const marksOf = (store: Keys, keys: QueueKeys, worker: string): string =>
 const markOf = (store: Keys, keys: QueueKeys, worker: string, revision: number, id: string): string =>
   `${marksOf(store, keys, worker)}${revision}/${id.slice(-200).toWellFormed()}`
 
-/** An operator may have deleted the running key since. */
+/** Reads a mark. It is not live if its attempt's running key is gone, as after a removal. */
 const readMark = (store: Keys, { createRevision, key, value }: Stored) => {
   const { company, running } = decodeMark(value)
   return { key, company, running, isLive: store.get(running)?.createRevision === createRevision }

@@ -2,9 +2,9 @@
  * Orders the jobs of one debounce key, from feature level 5 on. They form a *series*, which is
  * named by the common start of their ids. A newer job has a lower id.
  *
- * Every run begins in a dispatch, so one check there, `holdBack`, keeps the order for all commands.
- * After each change of a series, the leader lets `settle` move the jobs that were held back. These
- * are below `blocked`, where clients of all versions find, count and remove them.
+ * Every run begins with a dispatch, so a single check there, `holdBack`, keeps the order for all
+ * commands. After each change of a series, the leader has `settle` move the jobs that were held
+ * back. Those jobs wait below `blocked`, where clients of all versions find, count and remove them.
  */
 import { hasFeature } from "../../../../support/Features.ts"
 import { type JobHeader, keepMsOf } from "../Job.ts"
@@ -47,7 +47,10 @@ const placedBelow = ({ keys, store }: RuleContext, prefix: string, series: strin
     return job !== undefined && seriesOfJob(store, job) === series ? [job] : []
   })
 
-/** Looks at each worker, because a series can have any number of dead letters and sleeping jobs. */
+/**
+ * Returns true if a job of the series is running. It searches worker by worker instead of job by
+ * job, because a series can have any number of failed and sleeping jobs.
+ */
 const isRunning = ({ keys, store }: RuleContext, series: string): boolean => {
   let [next] = store.count(keys.job(series)) > 1 ? store.first(keys.running, 1) : []
   while (next !== undefined) {
@@ -71,7 +74,10 @@ const hasSuccessor = ({ keys, store }: RuleContext, series: string, id: string):
   return newest < id && seriesOf(newest) === series && store.get(keys.endOf(newest)) === undefined
 }
 
-/** A job that waits in a step is in the middle of its attempt, so it goes on. */
+/**
+ * Returns true if a newer job replaces this one. A job that waits in a step is never replaced,
+ * because it is in the middle of its attempt.
+ */
 const isReplaced = (context: RuleContext, series: string, { header, id }: Placed): boolean =>
   !continuesAttempt(context.store, header)
   && (hasSuccessor(context, series, id) || overtakerOf(context.store, context.keys, series, id) !== undefined)
@@ -103,7 +109,10 @@ export const holdBack = (context: RuleContext, job: Placed): boolean => {
   return prefix !== undefined
 }
 
-/** Notes that a job begins, and returns its header. It keeps its result for those it replaces. */
+/**
+ * Notes that a job begins, and returns its header. If jobs that it replaces need its result, the
+ * header keeps its record for at least `answerKeepMs`.
+ */
 export const begin = (context: RuleContext, job: Placed): JobHeader => {
   const { keys, store } = context
   const series = seriesOfJob(store, job)
@@ -133,7 +142,7 @@ const answer = (context: RuleContext, job: Placed, ended: Stored): void => {
   moves.fail(job.id, job.header, `a newer job has replaced this one, and has failed: ${error}`, timeMs)
 }
 
-/** A replaced job stays only for its callers, until the newer one has ended. */
+/** Removes a replaced job. If callers need its result, it gets that of the newer job instead. */
 const replace = (context: RuleContext, series: string, job: Placed): void => {
   const { keys, store } = context
   const overtaker = overtakerOf(store, keys, series, job.id)
@@ -145,7 +154,10 @@ const replace = (context: RuleContext, series: string, job: Placed): void => {
   else if (!job.stored.key.startsWith(keys.replaced)) moveTo(context, keys.replaced, series, job)
 }
 
-/** Lets an old held job wait for a worker. Releasing all would move each again for every run. */
+/**
+ * Releases one old held job, so that it waits for a worker. If all were released, each run of the
+ * series would have to hold the others back again.
+ */
 const releaseNext = (context: RuleContext, series: string): void => {
   const { keys, moves, store } = context
   const released = store.placeOf?.(keys, series + read(store, keys, series).next)?.key ?? ""

@@ -8,7 +8,7 @@ import * as DebounceOrder from "./DebounceOrder.ts"
 import type { Keys, Moves, Stored } from "./JobMoves.ts"
 import { continuesAttempt } from "./WakeRules.ts"
 
-/** Returns the place of a job that has not begun. A suspended one has used no attempt either. */
+/** Returns a job's place if it has not begun. `attempts` is also 0 while it waits in a step. */
 const unbegun = (store: Keys, keys: QueueKeys, series: string, id: string): Stored | undefined => {
   const place = store.placeOf?.(keys, id)
   const isOrdered = hasFeature(store, "debounceOrder")
@@ -31,7 +31,10 @@ const latestMsOf = ({ options }: JobHeader, before: JobHeader | undefined, timeM
 const isInSameLine = (a: JobHeader, b: JobHeader): boolean =>
   priorityOf(a) === priorityOf(b) && a.options?.group?.name === b.options?.group?.name
 
-/** The id of `job` is its key. The result has the real id, and counts the job if it is new. */
+/**
+ * Adds or replaces a debounced job. `job.id` is the debounce key. In the result, `last` is the real
+ * id, and `count` is 1 if the job is new.
+ */
 export const add = (store: Keys, keys: QueueKeys, moves: Moves, job: NewJob, timeMs: number): BulkResult => {
   const { dueMs, element: payload, id: key } = job
   const series = debounced(key)

@@ -80,7 +80,8 @@ const dispatch = (
     if (weight > jobsMax) break
     const job = toCandidate(context, stored, attempts)
     const isPrefetched = jobs.length >= room
-    // A worker that dies uses up the attempt, so it gets the last one only to begin it at once.
+    // A crash of the worker uses up the attempt even if the job has not begun. So a last attempt
+    // goes only to a worker that has asked for a job and can begin it at once.
     if (job.header.attempts + 1 >= job.maxAttempts && (isPrefetched || !hasAsked)) break
     if (isPrefetched && (job.isSuspect || rate !== undefined || job.header.payloadBytes > prefetchBytesMax)) break
     if (isPrefetched && !DebounceOrder.mayPrefetch(store, job)) break

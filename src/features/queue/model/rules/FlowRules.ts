@@ -1,8 +1,9 @@
 /**
- * The rules of flows. Workers and clients of every version end, retry and remove the jobs of a flow
- * like any others. The leader then proposes `Follow`, which brings the flow up to date with their
- * keys. From feature level 4 on, a command that completes a job follows it itself. Every server
- * runs these rules, so what they compute is fixed for each feature level.
+ * The rules of flows, which are trees of jobs in which a parent waits for its children. Workers and
+ * clients of every version end, retry and remove the jobs of a flow like any others. The leader
+ * then proposes `Follow`, which *follows* such a job: it updates the flow's records to match the
+ * job's keys. From feature level 4 on, a command that completes a job follows it at once. Every
+ * server runs these rules, so what they compute is fixed for each feature level.
  */
 import { hasFeature } from "../../../../support/Features.ts"
 import {
@@ -116,7 +117,7 @@ export class FlowRules {
     if (member === undefined) return undefined
     const { keys } = this.#queue(queue)
     if (member.blocked !== undefined) {
-      // Without this key, any job with the id is a later one.
+      // If the `blocked` key is gone, the job was removed. Any job with its id is a later one.
       const blocked = store.get(member.blocked)
       return { queue, id, member, keys, blocked, ended: undefined, state: blocked ? "present" : "removed" }
     }
@@ -132,7 +133,10 @@ export class FlowRules {
     return { queue, id, member, keys, blocked: undefined, ended, state }
   }
 
-  /** An earlier flow holds its ids while it is being added, and until the leader has cleared it. */
+  /**
+   * Returns a refusal if an id is in use. An earlier flow holds its ids while it is being added,
+   * and after its end until the leader has cleaned it up.
+   */
   #refuseIds(jobs: ReadonlyArray<FlowJob>, isBeingAdded: boolean): PartResult | undefined {
     const store = this.#store
     const taken = jobs.filter(({ id, queue }) => {
@@ -218,7 +222,10 @@ export class FlowRules {
     return parent && link && textOf(link.value) === encodeChild({ id, queue }) ? this.find(parent) : undefined
   }
 
-  /** Looks at all ancestors, because one between may complete before the leader removes it. */
+  /**
+   * Returns true if an ancestor was cancelled. Checking the parent is not enough, because it may
+   * complete before the leader removes it.
+   */
   #isBelowCancelled(job: Found, levels: number = flowLevelsMax): boolean {
     const parent = levels > 0 && hasFeature(this.#store, "cancelDescendants") ? this.#waiterOf(job) : undefined
     return parent !== undefined && (parent.member.isCancelled === true || this.#isBelowCancelled(parent, levels - 1))
@@ -263,7 +270,10 @@ export class FlowRules {
     if (job.member.siblings !== undefined && parent.state === "present") this.#wake(parent)
   }
 
-  /** The parent's steps check the other failed children, which may only have lost a race. */
+  /**
+   * Deletes a child's failure. If other children have failed too, the parent is woken, so that its
+   * steps can decide whether those matter. They may only have lost a race.
+   */
   #clearFailure({ member }: Found, parent: JobRef, index: number): void {
     const store = this.#store
     const { failed } = flowKeysOf(parent)
@@ -290,7 +300,10 @@ export class FlowRules {
     return hasFeature(this.#store, "failurePolicy") && member.onChildFailure === onChildFailure
   }
 
-  /** The leader may not have followed a retry yet. It then comes back for the other failed jobs. */
+  /**
+   * Returns the first failed descendant, unless it has been retried since. In that case, the leader
+   * checks the other failed jobs when it follows the retry.
+   */
   #failedBelow(job: JobRef): JobRef | undefined {
     const [failed] = this.#store.first(flowKeysOf(job).failed, 1).map(({ value }) => this.find(decodeChild(value)))
     return failed?.state === "present" && failed.ended !== undefined ? failed : undefined
@@ -306,7 +319,10 @@ export class FlowRules {
     this.#wake(parent)
   }
 
-  /** Lets a job run if its flow is complete and its children have ended, or fails it with one. */
+  /**
+   * Lets a job run once its whole flow is added and its children have ended. With
+   * `onChildFailure: "fail"`, a failed child fails the job instead.
+   */
   #unblock(job: Found): void {
     const store = this.#store
     const { blocked, id, keys, member } = job
@@ -324,7 +340,8 @@ export class FlowRules {
       return this.#queue(job.queue).moves.fail(id, ended, error, this.#timeMs)
     }
     if (blocked === undefined) return this.#release(job, undefined, held.value, wokenPlace(store, keys, id, header))
-    // Behind the children of later flows, a parent would keep its results for the whole backlog.
+    // The parent keeps its place. At the end of the queue, it would hold its children's results in
+    // the store until all later flows had run.
     const place = hasFeature(store, "parentKeepsPlace") ? splitKey(keys.blocked, blocked.key).part : undefined
     this.#release(job, member.dueMs, blocked.value, place)
   }
@@ -340,7 +357,7 @@ export class FlowRules {
     if (key === undefined) return
     const stored = key.startsWith(keys.root) && key.endsWith(`/${id}`) ? store.get(key) : undefined
     if (stored === undefined) return
-    // Listeners take a job for completed if its running key goes first.
+    // Delete the payload first. In the other order, listeners would report a completed job.
     if (key.startsWith(keys.running)) store.delete(keys.job(id))
     store.delete(stored.key)
     store.delete(keys.job(id))
@@ -356,7 +373,8 @@ export class FlowRules {
   }
 
   /**
-   * Gives the parent a job's result. The results of its own children last as long as its record.
+   * Gives the parent a job's result. The results of the job's own children stay for as long as its
+   * record does.
    */
   #end(job: Found, waiter: Found | undefined): void {
     const store = this.#store
@@ -376,7 +394,7 @@ export class FlowRules {
       store.delete(ended.key)
       store.delete(keys.expiringAt(decodeOutcome(ended.value).at + childKeepMs, id))
     } else if (ended !== undefined && children > 0) return
-    // The keys below `done` come first, so that a late reader notices that results are missing.
+    // The keys below `done` are deleted first, so a reader notices that results are missing.
     const rest = store.first(own.all, Math.max(2, Math.ceil(this.#left))).filter(({ key }) => key !== own.member)
     for (const { key } of rest) store.delete(key)
     if (store.count(own.all) === 1) store.delete(own.member)

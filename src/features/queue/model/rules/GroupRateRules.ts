@@ -1,7 +1,8 @@
 /**
- * Limits the jobs of each group that begin in a time, from feature level 4 on. Each start has a
- * key, and a group with too many gets no turn. The leader adds its time to a start with `Keep`,
- * because a worker's command can be applied long after its sender has read the clock.
+ * Limits the rate at which the jobs of each group begin, from feature level 4 on. Each start writes
+ * a key, and a group with too many such keys gets no turn. The leader adds the time to a start
+ * later, with `Keep`. The worker's own time would not do, because its command can be applied long
+ * after it has read the clock.
  */
 import { keyBytesMax } from "../../../../layers/kv/model/Limits.ts"
 import { unescape } from "../../../../layers/kv/ReservedPrefixes.ts"
@@ -31,7 +32,7 @@ export const inForce = (store: Keys, keys: QueueKeys): Rate | undefined => {
   return rates.toSorted((a, b) => a.jobs / a.perMs - b.jobs / b.perMs)[0]
 }
 
-/** A rate with another time counts from 0. */
+/** Returns the prefix of a group's starts. It has the period, so a new period counts from 0. */
 const startsOf = (keys: QueueKeys, group: string, { perMs }: Rate): string => `${keys.startsOf(group)}${perMs}-`
 
 /** Returns the number of jobs of a group that may begin now. */

@@ -1,7 +1,8 @@
 /**
- * Gives the jobs of groups their turns. With `revocableTurns`, a job that has not begun can lose
- * its turn: to a more urgent or an older, woken job of its group, or because a lower limit applies
- * now. Turns of earlier levels are empty.
+ * Gives the jobs of groups their *turns*. Only a job with a turn may wait for a worker or run, and
+ * a group has at most `groupLimit` turns. With the feature `revocableTurns`, a job that has not
+ * begun can lose its turn: to a more urgent job of its group, to an older one that was woken, or
+ * because a lower limit applies now. At earlier levels, the key of a turn has an empty value.
  */
 import { hasFeature } from "../../../../support/Features.ts"
 import { type JobHeader, priorityOf } from "../Job.ts"
@@ -49,7 +50,7 @@ export const toHolder = (store: Keys, keys: QueueKeys, { key, value }: Stored): 
   return { id, key, header, place: place ?? placeAfter(0, 0, priorityOf(header)) }
 }
 
-/** Returns about `count` holders of a group, the one that would begin last first. */
+/** Returns about `count` holders of a group, in reverse order of their places. */
 const holders = (store: Keys, keys: QueueKeys, group: string, count: number = turnsMax): Array<Holder> => {
   const turns = keys.turnsOf(group)
   const found = new Array<Holder>()

@@ -1,6 +1,6 @@
 /**
- * The changes that move a job into a state. They read nothing, so both the rules of the servers and
- * the transactions of clients consist of them.
+ * The writes that move a job into a state. They read nothing, so both the servers' rules and the
+ * clients' transactions can use them.
  */
 import { hasFeature } from "../../../../support/Features.ts"
 import type { JobHeader } from "../Job.ts"
@@ -30,7 +30,7 @@ export interface Keys extends Writer {
   readonly revision: number
   readonly level: number
   readonly get: (key: string) => Stored | undefined
-  /** Only the rules of level 4 begin `from` a later key. */
+  /** Returns the first keys below a prefix. Only the rules from level 4 on use `from`. */
   readonly first: (prefix: string, count: number, from?: string) => ReadonlyArray<Stored>
   readonly count: (prefix: string) => number
   /** Returns the key of a job that waits or is delayed. */

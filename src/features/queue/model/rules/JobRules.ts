@@ -55,7 +55,7 @@ export class Rules {
         break
     }
     Groups.giveTurns(context)
-    // A `Bulk` command has no time for the start of a job, so the worker has to ask.
+    // A `Bulk` command carries no time to record as a job's start, so the worker has to ask.
     if (moves.waiting > 0 && action._tag !== "Bulk") Dispatch.toReceiver(context)
     return result
   }

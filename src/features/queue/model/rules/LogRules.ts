@@ -3,8 +3,8 @@
  * has a line of JSON for each line of the log. A value that is older than the job belongs to an
  * earlier one with the same id.
  *
- * From feature level 4 on, further keys have the errors of the attempts, and the steps. They go
- * with the log, so a job with errors or steps has at least an empty log.
+ * From feature level 4 on, further keys have the errors of the attempts, and the steps. They are
+ * deleted together with the log, so a job with errors or steps has at least an empty log.
  */
 import { Buffer } from "node:buffer"
 import { hasFeature } from "../../../../support/Features.ts"
@@ -36,7 +36,7 @@ export const append = (store: Keys, keys: QueueKeys, log: Extract<Action, { read
   store.put(keys.log(id), isFull ? none : Buffer.concat(latest))
 }
 
-/** Gives a job a log of its own, with which its other keys go. */
+/** Makes sure that a job has its own log, so that `sweep` later finds its other keys. */
 export const begin = (store: Keys, keys: QueueKeys, id: string): void => {
   sweep(store, keys, id)
   if (store.get(keys.log(id)) === undefined) store.put(keys.log(id), none)
@@ -49,7 +49,10 @@ export const appendError = (store: Keys, keys: QueueKeys, id: string, error: Sto
   store.put(keys.errorsOf(id), lastLines([earlier, encodeErrorLine(error)], errorsBytesMax))
 }
 
-/** Deletes a log whose job has gone. With `isEnding`, the job goes in this command. */
+/**
+ * Deletes a log, with the errors and steps, if its job is gone. With `isEnding`, this command
+ * removes the job.
+ */
 export const sweep = (store: Keys, keys: QueueKeys, id: string, isEnding: boolean = false): void => {
   const log = store.get(keys.log(id))
   if (log === undefined) return
@@ -66,6 +69,6 @@ export const sweep = (store: Keys, keys: QueueKeys, id: string, isEnding: boolea
   const steps = store.first(keys.stepsOf(id), sweptStepsMax)
   const gone = steps.filter(({ revision }) => isEnding || revision < (job?.createRevision ?? Infinity))
   for (const { key } of gone) store.delete(key)
-  // The log brings the leader back for the rest.
+  // Leave an empty log, so that the leader comes back to delete the remaining steps.
   if (gone.length < steps.length || steps.length === sweptStepsMax) store.put(log.key, none)
 }

@@ -26,7 +26,7 @@ export const maintain = (context: RuleContext, toCheck: ReadonlyArray<string>, s
   for (const key of toCheck) if (context.budget > 0) correct(context, key)
 }
 
-/** Takes the keys below `prefix` whose time has come, and leaves room for other work. */
+/** Takes the due keys below `prefix`. It uses about half of the budget at most. */
 const takeDue = (context: RuleContext, prefix: string): ReadonlyArray<Stored> => {
   const { store, timeMs } = context
   const rest = Math.ceil(context.budget / 2)
@@ -43,10 +43,10 @@ const expire = ({ keys, moves, store }: RuleContext, due: Stored): void => {
   const { id } = splitKey(keys.expiring, due.key)
   Suspects.expire(store, keys, due)
   GroupRates.expire(store, keys, moves, due)
-  // After a worker of an earlier version, the parent may still lack the result.
+  // If an older worker has completed the job, its parent may still lack the result.
   store.follow?.(id)
   const ended = store.get(keys.endOf(id))
-  // Otherwise, the record belongs to a later job with this id.
+  // A record with another revision belongs to a later job with this id.
   if (ended?.createRevision === due.createRevision) store.delete(ended.key)
 }
 

@@ -44,7 +44,7 @@ class Inbox {
     this.#store.put(this.#prefix + path, encodeStep(this.#timeMs, text))
   }
 
-  /** Frees the place of a message that workers have only refused, and returns it. */
+  /** Finds a message that workers have refused and never read, and returns its place for reuse. */
   takeRefused(): number | undefined {
     const later = this.#store.first(`${this.#prefix}+refused/`, refusalsMax)
     for (const path of [pathOf("refused", this.#name), ...later.map(({ key }) => key.slice(this.#prefix.length))]) {
@@ -90,7 +90,10 @@ const admit = (inbox: Inbox, { key, name }: Message): number | undefined => {
   return place
 }
 
-/** The result has the id if the job exists, and counts the message if it is new. */
+/**
+ * Stores a message. In the result, `last` is set if the job exists, and `count` is 1 if the message
+ * is new.
+ */
 export const send = (store: Keys, keys: QueueKeys, moves: Moves, sent: Message, timeMs: number): BulkResult => {
   const { id, key, message, name } = sent
   const job = store.get(keys.job(id))

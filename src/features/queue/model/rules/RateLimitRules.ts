@@ -2,8 +2,9 @@
  * Limits the number of jobs that begin in a time. A limit applies to all workers while one of them
  * has it.
  *
- * The command that dispatches jobs only counts them, because it can be applied long after its
- * sender has read the clock. The leader then adds its time with `Keep`, and removes them later.
+ * The command that dispatches jobs counts their starts, but records no time, because it can be
+ * applied long after its sender has read the clock. The leader adds the time with `Keep`, and
+ * removes the starts when they no longer count.
  */
 import { hasFeature } from "../../../../support/Features.ts"
 import { rateLimitsMax, rateLimitsReadMax } from "../Limits.ts"
@@ -17,7 +18,7 @@ interface Limit extends RateWindow {
   readonly perMs: number
 }
 
-/** Starts in the same part of the time share an entry, so that a value stays short. */
+/** The period is divided into this many parts. Starts in one part share an entry, to save space. */
 const parts = 50
 
 /** Starts so far in the future show that the clock was set back. */
@@ -36,7 +37,10 @@ const extended = (list: ReadonlyArray<Starts>, [at, count]: Starts, joins: (last
     : [...list, [at, count] as const]
 }
 
-/** The limits of earlier deployments stay until their time ends, and must hide no present one. */
+/**
+ * Returns the stored limits. Unused limits of earlier deployments stay until their period ends, so
+ * those in use are also looked up, in case the first read has missed them.
+ */
 const storedLimits = (store: Keys, keys: QueueKeys): ReadonlyArray<Stored> => {
   const first = store.first(keys.limits, rateLimitsReadMax)
   const last = first[rateLimitsReadMax - 1]

@@ -1,6 +1,7 @@
 /**
- * Starts a job anew, from feature level 6 on. Its key is created again, so its steps, messages and
- * idempotency keys belong to an earlier job. A transaction can't do that in one revision.
+ * Starts a job anew, from feature level 6 on. Its key is deleted and created again, so its old
+ * steps, messages and idempotency keys count as those of an earlier job. A client's transaction
+ * can't do both in one revision.
  */
 import { flowKeysOf } from "../FlowRecords.ts"
 import { forRetry } from "../Job.ts"
@@ -10,7 +11,10 @@ import { decodeHeader, decodeIfSound } from "../QueueRecords.ts"
 import type { Keys, Moves } from "./JobMoves.ts"
 import * as Logs from "./LogRules.ts"
 
-/** The result counts the job unless it has moved. It has the id if its flow prevents the start. */
+/**
+ * Restarts a job. `count` is 0 if the job has changed its state since the client read it, or if its
+ * flow prevents the restart. In the second case, `last` is its id.
+ */
 export const restart = (store: Keys, keys: QueueKeys, moves: Moves, { place, revision }: JobPlace): BulkResult => {
   const states = [keys.waiting, keys.waitingInGroups, keys.blocked, keys.delayed, keys.failed]
   const state = states.find((prefix) => place.startsWith(prefix))

@@ -31,5 +31,5 @@ export class RuleContext {
   }
 }
 
-/** Returns true if a worker of an earlier version gives the turns. It relies on being alone. */
+/** Returns true if an older worker gives out the groups' turns. It expects nobody else to. */
 export const hasCoordinator = (store: Keys, keys: QueueKeys): boolean => givesTurns(store.get(keys.coordinator)?.value)

@@ -35,7 +35,8 @@ export const suspend = (
   header: JobHeader,
   { dueMs, isForChildren }: Extract<Outcome, { readonly _tag: "Suspended" }>
 ): void => {
-  // The worker may have looked for a message or a result just before it came.
+  // If a message or result came while the job ran, the worker may have missed it, so the job runs
+  // again at once.
   const unread = store.get(unreadKey(keys, id))
   if (unread !== undefined) store.delete(unread.key)
   if (unread !== undefined && !hasFeature(store, "wokenKeepsPlace")) return moves.offer(id, header)
@@ -56,7 +57,10 @@ export const resumed = (store: Keys, header: JobHeader): JobHeader => {
   return { ...header, options: hasFeature(store, "histories") ? { ...options, hasWaited: true } : options }
 }
 
-/** Workers of format 1 would run a failed step again, or take a repeated name for a mistake. */
+/**
+ * The records that workers of format 1 (`StepRecords.ts`) misread. They would run a failed step
+ * again, or take a repeated name for a mistake.
+ */
 const newerPaths: ReadonlyArray<string> = ["failed/", "attempt/", "+sleep/", "+wait/", "ended/"]
 
 export const isNewer = (worker: string): boolean => worker.endsWith(readsHistories)
@@ -107,8 +111,9 @@ export const wake = (store: Keys, keys: QueueKeys, moves: Moves, id: string): vo
 }
 
 /**
- * At feature level 4, keeps the first message of each name, unless workers have only refused it.
- * The result has the id if the job exists, and counts the message.
+ * Stores a message at feature level 4, which keeps only the first message of each name, unless
+ * workers have refused that one. In the result, `last` is set if the job exists, and `count` is 1
+ * if the message is new.
  */
 export const send = (
   store: Keys,

@@ -1,7 +1,8 @@
 /**
- * Delays jobs whose run has left its history, from feature level 6 on. Only a run can tell whether
- * a worker's code fits, so such a job is offered again after growing pauses. Its header has the
- * reason. Between its runs, a key marks it, so that counting stuck jobs reads none of them.
+ * Delays *stuck* jobs, whose handler makes other calls than their history has recorded. This
+ * applies from feature level 6 on. Only a run can tell whether a worker's code matches, so such a
+ * job is offered again after growing pauses. Its header has the reason. Between its runs, it has a
+ * key below `stuck`, so that stuck jobs can be counted without reading them.
  */
 import { hasFeature } from "../../../../support/Features.ts"
 import { isAmount, type JobHeader, type Mismatch } from "../Job.ts"
@@ -10,7 +11,7 @@ import { placeAfter } from "../QueueKeys.ts"
 import * as Logs from "./LogRules.ts"
 import type { RuleContext } from "./RuleContext.ts"
 
-/** Returns the number of runs in a row that have left the history. */
+/** Returns the number of runs in a row that did not match the history. */
 const runsOf = ({ store }: RuleContext, { options }: JobHeader): number => {
   const runs = options?.stuck?.runs
   return isAmount(runs) && hasFeature(store, "stuckJobs") ? Math.floor(runs) : 0
@@ -20,7 +21,7 @@ const pauseMs = (runs: number): number => stuckPauses.firstMs[runs - 1] ?? stuck
 
 export const mark = (context: RuleContext, id: string, header: JobHeader): void => {
   if (runsOf(context, header) === 0) return
-  // The mark of a removed job goes with its log.
+  // Give the job a log, because `Logs.sweep` deletes the mark of a removed job with it.
   Logs.begin(context.store, context.keys, id)
   context.store.put(context.keys.stuck + id, "")
 }

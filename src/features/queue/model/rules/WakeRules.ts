@@ -13,8 +13,9 @@ export const continuesAttempt = (store: Keys, { options }: JobHeader): boolean =
   options?.suspended !== undefined && hasFeature(store, "wokenKeepsPlace")
 
 /**
- * Returns a place just before the jobs that were added with this one and have not begun. Storing
- * the exact place would cost every job, so the first step, which creates the log, orders the rest.
+ * Returns about the place that a job had when it was added: just ahead of the jobs that were added
+ * with it and have not begun. Storing the exact place would cost every job space. So jobs that were
+ * added together are ordered by their first step, which creates their log.
  */
 export const originalPlace = (store: Keys, keys: QueueKeys, id: string, header: JobHeader): string => {
   const added = store.get(keys.job(id))?.createRevision ?? store.revision

@@ -1,4 +1,7 @@
-/** The calls that the work of a job makes, or the work of one of its steps. */
+/**
+ * A scope holds the calls (steps, sleeps and waits) that one piece of code makes: either the job's
+ * handler, or the work of one of its steps.
+ */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import { type CallKind, endedPath, parsePath, pathOf } from "../../../model/StepRecords.ts"
@@ -34,7 +37,7 @@ export class CallScope {
   readonly failures: Failures
   /** The number of calls with each kind and name. */
   readonly #counts = new Map<string, number>()
-  /** The names that the calls have taken, also those in their own work. */
+  /** The names that the calls have taken, including those of nested steps. */
   readonly names: Array<string> = []
 
   /** `step` is the path of the step whose work this is, and empty for the work of the job. */

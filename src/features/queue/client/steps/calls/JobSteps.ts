@@ -1,6 +1,8 @@
 /**
- * The steps of one run. Each run of a job calls its work from the start, and the calls get their
- * outcomes from the job's history. Once the work only waits, the job leaves its worker.
+ * The steps of one run. A *run* is one execution of a job's handler, always from the start. Its
+ * *calls* are the steps, sleeps and waits. A call that an earlier run has finished gets its outcome
+ * from the job's history. Once all open calls are waiting, the job leaves its worker, and later
+ * gets another run.
  */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
@@ -44,7 +46,10 @@ export interface RunRules extends ScopeRules {
   readonly pauseInWorkerMs: number
   /** True if only stored outcomes reach the work. Any other error of a call ends the run. */
   readonly hidesOwnErrors: boolean
-  /** Runs when a wait begins behind an open one, which may have lost. `refuse` fails the job. */
+  /**
+   * Runs when a wait for a message begins while an earlier one with its name is open, which may
+   * have lost a race. `refuse` fails the job.
+   */
   readonly onLostWait: (refuse: Effect.Effect<never>) => Effect.Effect<void>
 }
 
@@ -95,7 +100,7 @@ export class JobSteps implements RunOfScopes {
   readonly failed = new Map<unknown, string>()
   #timelines: ReadonlyMap<string, History.Timeline> | undefined
   readonly #usedScopes = new Set<string>()
-  /** When the job has left, until its work has gone on. */
+  /** The time at which the job left to wait. `wentOn` clears it. */
   #leftMs: number | undefined
 
   /** The position of the next child among those of the job. */
@@ -186,7 +191,8 @@ export class JobSteps implements RunOfScopes {
   }
 
   /**
-   * Refuses a call. The error of a clean-up, or of a step that has failed, can't change the path.
+   * Refuses a call. In a workflow, that ends the attempt, so that the handler can't catch the error
+   * and take another path. Inside a clean-up or a failed step, an ordinary error is safe.
    */
   refuse(problem: string): Effect.Effect<never, Unrecoverable> {
     const cause = Cause.fail(new Unrecoverable(problem))
@@ -209,7 +215,9 @@ export class JobSteps implements RunOfScopes {
     )
   }
 
-  /** Makes a call. `run` gets its first turn, unless the history has a failure for it. */
+  /**
+   * Makes a call. `run` begins at the call's first turn, unless the history has a failure for it.
+   */
   call<A, E, R>(
     calling: Calling,
     run: (scope: CallScope, call: Call, isReplayed: boolean) => Effect.Effect<A, E, R>
@@ -299,8 +307,8 @@ export class JobSteps implements RunOfScopes {
   }
 
   /**
-   * Ends the attempt as if the work had failed with `cause`. The work stops as at a wait, because
-   * its `catch` would take the error for the outcome of a call.
+   * Ends the attempt as if the handler had failed with `cause`. The handler is interrupted instead
+   * of getting the error, because its `catch` would take the error for the outcome of a call.
    */
   fail(cause: Cause.Cause<unknown>, step?: string): Effect.Effect<never> {
     return Effect.flatMap(unwatched(afterFailure(this.queue, this.job.header, this.options, cause, step)), (ending) => {
@@ -321,7 +329,8 @@ export class JobSteps implements RunOfScopes {
   suspend(waits: ReadonlyArray<Wait>): Effect.Effect<never> {
     if (this.#isOver) return Effect.interrupt
     const dueMs = Math.min(timeMax, ...waits.map((wait) => wait.dueMs))
-    // A newer job must replace a debounced one that awaits a retry, or that would write last.
+    // A debounced job that awaits a retry is delayed, not suspended, so that a newer job replaces
+    // it. Otherwise, the older job would write last.
     const awaitsRetry = seriesOf(this.job.id) !== undefined && waits.every((wait) => wait.isBackoff)
     this.suspension = awaitsRetry
       ? { _tag: "Delayed", dueMs, isCounted: false }
@@ -343,7 +352,7 @@ export class JobSteps implements RunOfScopes {
     )
   }
 
-  /** Hands the job back without using an attempt, because this run has left its history. */
+  /** Hands the job back without using an attempt, because its calls don't match its history. */
   markStuck(expected: string, actual: string | undefined): Effect.Effect<void> {
     const outcome = stuck(expected, actual)
     this.suspension = outcome
@@ -351,7 +360,7 @@ export class JobSteps implements RunOfScopes {
     return isNews ? Effect.logWarning(`${this.title} is ${stuckInWords(outcome)}`) : Effect.void
   }
 
-  /** Does the same while the work goes on, and interrupts it. */
+  /** Like `markStuck`, for a handler that is still running. Also interrupts it. */
   stopAt(expected: string, actual: string | undefined): Effect.Effect<never> {
     return this.#isOver ? Effect.interrupt : Effect.flatMap(this.markStuck(expected, actual), () => this.#interrupt())
   }
@@ -386,13 +395,14 @@ export class JobSteps implements RunOfScopes {
   /** The time from the start of a run before which no wait suspends the job. */
   get #stayMs(): number {
     const stayMs = Number(this.journal.known(pathOf("message", overrun))?.text ?? 0) || 0
-    // The work needs half of this time. The job leaves before its time limit if that half fits.
+    // `stayMs` is twice what the work needs. Shorten it to fit the time limit, but at most by half.
     return Math.min(stayMs, Math.max(stayMs / 2, this.limitAtMs - this.job.sinceMs - 2 * overlapMs))
   }
 
   /**
-   * Wakes a job whose work has ended or reached a step after the job left. The work did not need
-   * its waits, such as the losers of a race, so the next run stays long enough to get as far.
+   * Wakes a job whose handler has ended or reached a step after the job left to wait. That shows
+   * that the handler did not need its open waits, such as the losers of a race. The next run stays
+   * in its worker long enough to get as far.
    */
   readonly wentOn: Effect.Effect<void> = Effect.gen({ self: this }, function*() {
     if (this.#leftMs === undefined) return

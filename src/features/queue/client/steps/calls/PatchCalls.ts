@@ -1,4 +1,4 @@
-/** The call that tells changed code whether a job may take its new steps. */
+/** Implements `job.patched`, which tells changed code whether a job may take the new steps. */
 import * as Effect from "effect/Effect"
 import { nameProblem } from "../../OptionChecks.ts"
 import type { StepError } from "../records/StepJournal.ts"
@@ -8,7 +8,10 @@ import type { JobSteps } from "./JobSteps.ts"
 const passed = "gets false from job.patched, as jobs of earlier code should; "
   + "if it began with this code, call patched at the start of the handler too"
 
-/** A job that left during a request before its patch has the same history as an older job. */
+/**
+ * Warns that `patched` may wrongly have returned false. A new job that left its worker during a
+ * request before the patch has the same history as a job of older code.
+ */
 const warnIfInferred = (run: JobSteps, name: string): Effect.Effect<void> =>
   run.root.sequencer.timeline?.patches.has(name)
     ? Effect.void

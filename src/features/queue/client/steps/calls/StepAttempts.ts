@@ -46,13 +46,19 @@ const spareMs = ({ clock, job, limitAtMs }: JobSteps): number => (job.sinceMs + 
 const staysFor = (run: JobSteps, { jitterMs = 0 }: RetryPolicy, ms: number): boolean =>
   run.pausesInWorker && Math.floor(ms) <= run.rules.pauseInWorkerMs + jitterMs && ms <= spareMs(run)
 
-/** Ends a long wait for a slot, because the step in it may need something that this run holds. */
+/**
+ * Suspends a job that has waited too long for a slot, because the step that has the slot may need
+ * something that this run holds.
+ */
 const evictLater = Effect.fnUntraced(function*(run: JobSteps): Effect.fn.Return<never> {
   yield* Effect.sleep(Math.max(0, Math.min(slotWaitMs, spareMs(run))))
   return yield* run.runAgain()
 })
 
-/** The steps inside of a failed step keep their outcomes, so its repetition could not run them. */
+/**
+ * Refuses to repeat a failed step that has inner steps. Those keep their stored outcomes, so they
+ * would not run again.
+ */
 const refuseRepeatedParts = Effect.fnUntraced(function*(run: JobSteps, call: Call, path: string) {
   const { kind, name, occurrence } = parsePath(call.id)
   if (occurrence === 1) return

@@ -58,7 +58,7 @@ export const step = <A, E, R>(
     )
   })
 
-/** `commit` runs a transaction, and adds the `Seal` of its result to it. */
+/** Runs a transaction step. `commit` runs the transaction, and adds its result's `Seal` to it. */
 export const transaction = <A, E, R>(
   run: JobSteps,
   name: string,

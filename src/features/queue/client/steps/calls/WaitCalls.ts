@@ -22,7 +22,7 @@ import type { OpenWait } from "./MessageWaits.ts"
 /** A duration, or a date by the leader's clock. A negative or past one is due at once. */
 export type Until = Durations.Input | Date
 
-/** Returns the stored end of a wait, so that it is the same in all runs, whatever they pass. */
+/** Returns the time at which a wait ends. The first run stores it, and later runs use that time. */
 const deadlineOf = Effect.fnUntraced(function*({ clock, journal }: JobSteps, path: string, what: string, until: Until) {
   const known = journal.known(path)
   if (known !== undefined) return Number(known.text) || 0
@@ -56,8 +56,9 @@ export const sleep = (run: JobSteps, name: string, until: Until): Effect.Effect<
 }
 
 /**
- * One call of `waitFor`. The Nth call owns the Nth place of its name. It also inherits the places
- * of interrupted calls, so that the loser of a race of effects takes no message with it.
+ * One call of `waitFor`. The messages of a name have numbered places, and the Nth call reads the
+ * Nth place. A call also inherits the places of interrupted calls, so that no message is lost when
+ * a wait loses a race.
  */
 class MessageWait {
   readonly #run: JobSteps
@@ -129,7 +130,7 @@ class MessageWait {
     }
     const isThere = this.#at(this.#place) !== undefined && journal.known(id) === undefined
     const dueMs = isThere ? timeMax : yield* deadlineOf(this.#run, id, "timeout", timeout ?? timeMax)
-    // The servers would apply the old timeouts to these places.
+    // Close the empty inherited places, or the servers would apply their old timeouts.
     while (this.#place !== this.#own && this.#at(this.#place) === undefined) yield* this.#close(this.#place)
     const check = Effect.sync(() => void (wait.event = this.#at(this.#place)))
     const wait: Wait = { dueMs, isForChildren: false, check, event: this.#at(this.#place) }

@@ -1,4 +1,4 @@
-/** Lets a run of `work` go on after it has left its history, by finding its steps by name. */
+/** Lets a run of `work` go on when its calls don't match its history, by finding steps by name. */
 import * as Effect from "effect/Effect"
 import { parsePath } from "../../../model/StepRecords.ts"
 import type { CallScope, RunOfScopes } from "../calls/CallScope.ts"

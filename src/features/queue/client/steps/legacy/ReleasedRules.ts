@@ -11,7 +11,7 @@ export const releasedRules: RunRules = {
   hidesOwnErrors: false,
   pauseInWorkerMs: 0,
   failuresOf: (run, sequencer, scope) => new ReopenedFailures(run, sequencer, scope),
-  // The job is right until the loser gets a message, and fails only then.
+  // The job behaves correctly until the losing wait gets a message, so it fails only then.
   onLostWait: () => Effect.void,
   onSteps: (worker) =>
     worker.logOnce(

@@ -1,6 +1,8 @@
 /**
- * The failures of one timeline in `work`. A failure stays in the history, unless the work fails
- * with it or right after it, or may have misread it. It is then reopened, and its step runs again.
+ * The failures of one timeline in `work`. A failure normally stays in the history, and later runs
+ * get a copy of its error. It is *reopened*, so that its step runs again, in two cases: the handler
+ * fails with it or right after it, or the handler may have treated the copy differently from the
+ * original error.
  */
 import * as Array from "effect/Array"
 import * as Cause from "effect/Cause"
@@ -29,7 +31,10 @@ interface Given {
   readonly copy?: WatchedCopy
 }
 
-/** Programs that know neither `attempts` nor `errors` may rely on getting the original error. */
+/**
+ * Returns true if the handler has looked at a part that the stored error lacks. Programs that use
+ * neither `attempts` nor `errors` may rely on getting the original error.
+ */
 const mayBeMisread = ({ copy, failure }: Given): boolean =>
   copy !== undefined && copy.missed.size > 0 && !copy.isListed && failure.isLast !== true
 

@@ -1,6 +1,7 @@
 /**
- * The copy of a stored error, which later runs of `work` get. It notices when the work looks at a
- * part that it lacks, because only then can the work treat it differently from the original.
+ * The copy of a stored error that later runs of `work` get. It records when the handler looks at a
+ * part that was not stored, because only then can the handler treat it differently from the
+ * original.
  */
 import * as Cause from "effect/Cause"
 import type { ErrorClass } from "../../../model/JobOptions.ts"

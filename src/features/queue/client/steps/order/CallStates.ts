@@ -5,7 +5,10 @@ import type { Entry, Gate } from "../records/History.ts"
 import type { StepError } from "../records/StepJournal.ts"
 import type { Wait } from "./OpenWaits.ts"
 
-/** The first turn of a call. `Implied`: it has succeeded alone in `work`, and has no entry. */
+/**
+ * The answer that a call gets at its first turn: a stored outcome, or `New` if it has to run.
+ * `Implied` means that it has succeeded in `work` with no other call open, and so has no entry.
+ */
 export type Turn = Entry | "Implied" | "New"
 
 export interface Call {
@@ -19,7 +22,10 @@ export interface Call {
 
 export type NextTurn = Deferred.Deferred<Turn, StepError>
 
-/** A call begins as `Asking` or `Probing`, and is `Active` between any two states but `Working`. */
+/**
+ * The state of a call. It begins as `Asking` or `Probing`, and is `Active` whenever the sequencer
+ * has given it the turn. It leaves `Working` without needing the turn.
+ */
 export type CallState =
   /** Has neither got a stored outcome nor started. */
   | { readonly _tag: "Asking"; readonly call: Call; readonly turn: NextTurn }

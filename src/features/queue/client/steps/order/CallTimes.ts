@@ -18,7 +18,9 @@ export class CallTimes {
     return Math.ceil(this.#clock.elapsedMs - this.#startMs) + 1
   }
 
-  /** Returns the time that a later run may need to begin this call, or 0 if the usual one does. */
+  /**
+   * Returns the time that a later run may need to begin this call, or 0 if the default is enough.
+   */
   begin(id: string, isWait: boolean, isReaction: boolean): number {
     const nowMs = this.#clock.elapsedMs
     const [oldestMs = nowMs] = this.#rivals.values()

@@ -1,4 +1,7 @@
-/** The rules by which a run follows its history, and those of a workflow. */
+/**
+ * A *course* decides what a run does when its calls differ from its history. This file has the
+ * interface, and the strict course of workflows.
+ */
 import * as Effect from "effect/Effect"
 import { missingCallMs } from "../../../model/Limits.ts"
 import { parsePath } from "../../../model/StepRecords.ts"
@@ -30,8 +33,9 @@ export const strictCourse = (stop: Stop): Course => ({
     const isBehind = replay.missing !== undefined
     if (next._tag === "Live" && (isBehind || replay.skipped !== undefined)) return replay.blockedAt(undefined)
     if (next._tag !== "Entry" || replay.firstNew === undefined) return next
-    // A new call holds up its branch, so this outcome could win a race that it had lost. Only the
-    // results of steps on which no call depends may pass, because a limiter varies their overlap.
+    // A new call is held back, which holds up its branch of the handler. So this outcome could now
+    // win a race that it had lost. Only the results of steps on which no recorded call depends may
+    // pass, because a limiter can make such steps overlap differently in each run.
     return isBehind || !isStep(next.entry.call) ? replay.blockedAt(next.entry) : next
   },
   patienceMs: (replay, { gate }) => missingCallMs + (replay.firstNew === undefined ? 2 * gate.slowMs : 0),

@@ -23,7 +23,7 @@ export interface RunOfFailures {
   suspension: Ending | undefined
 }
 
-/** Only `legacy/ReopenedFailures.ts` has the optional methods, apart from `isStored`. */
+/** Workflows implement only one optional method, `isStored`. The others are for `work`. */
 export interface Failures {
   /** Stores the failure of a call, and then fails. */
   store<E>(call: Call, cause: Cause.Cause<E>, more?: Partial<Failure>): Effect.Effect<never, E | StepError>

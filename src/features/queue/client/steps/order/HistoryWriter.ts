@@ -6,7 +6,10 @@ import type { NewRecord, StepError, StepJournal } from "../records/StepJournal.t
 import type { Replay } from "./Replay.ts"
 import type { Timers } from "./Timers.ts"
 
-/** Timers of the work can begin calls faster than notes are stored. */
+/**
+ * The most extra notes after one outcome, because timers can begin calls faster than notes are
+ * stored.
+ */
 const amendmentsMax = 3
 
 const unlessEmpty = <A>(all: ReadonlyArray<A>): ReadonlyArray<A> | undefined => all.length === 0 ? undefined : all
@@ -55,8 +58,9 @@ export class HistoryWriter {
   }
 
   /**
-   * Returns the one answer of a job for a patch. It is stored with the next call or outcome, so a
-   * run that stops before leaves the job to old and new code alike.
+   * Answers `job.patched`. A job always gets the same answer for a name. The answer is stored with
+   * the next call or outcome, so if the run stops before that, both old and new code can still run
+   * the job.
    */
   patched(replay: Replay, name: string): boolean {
     replay.unaskedPatches.delete(name)
@@ -123,8 +127,8 @@ export class HistoryWriter {
   )
 
   /**
-   * Stores calls before they start, if that `isRequired`, or a patch or timer may have caused them.
-   * After a crash, the replay must know which path this run has taken.
+   * Stores a note of the new calls before they start, if one of them `isRequired`, or a patch or
+   * timer may have caused them. After a crash, the replay must know which path this run has taken.
    */
   noteCalls(replay: Replay, isRequired: (call: string) => boolean): Effect.Effect<void, StepError> | undefined {
     const calls = this.#newCalls(replay)

@@ -33,7 +33,7 @@ type Waiting<C> = ReadonlyMap<string, { readonly call: C; readonly wait: Wait }>
 export class OpenWaits<C> {
   readonly #journal: StepJournal
   readonly #waiting: Waiting<C>
-  /** The news of the job at the last check of each wait. */
+  /** The result of `journal.look` at the last check of each wait. */
   readonly #checked = new WeakMap<Wait, number>()
 
   constructor(journal: StepJournal, waiting: Waiting<C>) {

@@ -1,9 +1,12 @@
 /**
- * Protects stored outcomes from timers that the history doesn't know, such as `setTimeout`.
+ * Keeps a replay faithful when the handler uses timers that the history doesn't record, such as
+ * `setTimeout`.
  *
- * A replay hands over outcomes at once, and then waits for the call that such a timer begins. The
- * outcomes behind that point wait as long, and may lose against timers of their own. So such a run
- * only measures the wait. Later runs spend it on the outcomes before, as the first run did.
+ * A replay normally hands over stored outcomes at once. If such a timer begins the next call, the
+ * replay then has to wait for it. Later outcomes are held back just as long, and may lose races
+ * against timers of their own. A run that notices this only measures the wait, stores it and starts
+ * over. Later runs hand over the outcomes before that point at their original pace, so the timer
+ * has run out when they get there.
  */
 import { briefWaitMs } from "../../../model/Limits.ts"
 import type { Entry, Gate, Note, Timeline } from "../records/History.ts"

@@ -1,6 +1,8 @@
 /**
- * Chooses the next stored outcome for a run. It follows the order of the timeline, with the jumps
- * that runs of `work` have stored. The `Course` of the run decides what happens if it is blocked.
+ * Chooses the next stored outcome to give to a run. It follows the order of the timeline
+ * (`History.ts`), including the jumps that runs of `work` have stored. The replay is *blocked* if
+ * the handler has not yet made a call that the next outcome needs. The run's `Course` decides what
+ * happens then.
  */
 import type { Entry, Gate, Jump, Timeline } from "../records/History.ts"
 import type { Call, CallStates } from "./CallStates.ts"

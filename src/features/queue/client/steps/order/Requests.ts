@@ -1,7 +1,8 @@
 /**
- * Finds the requests that a handler with Effect makes outside of steps. A request is a fiber that
- * waits for anything but a call, a timer, or the fibers that it has just started. A timer alone
- * doesn't show whether it limits a request, which needs the worker, or a wait, which doesn't.
+ * Detects the *requests* that a handler with Effect makes outside of steps. A request is any fiber
+ * that waits for something other than a call, a timer, or the fibers that it has just started. This
+ * matters for a pending timer. If it is the timeout of a request, the job has to stay in its
+ * worker. If it is the timeout of a wait, the job can leave.
  */
 import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
@@ -63,7 +64,7 @@ export class Requests {
     return Effect.flatMap(Effect.tracer, (tracer) => Effect.withTracer(clocked, this.#around(tracer, clock)))
   }
 
-  /** Only a tracer sees each operation of each fiber. */
+  /** Wraps the tracer, because that is the only hook that sees each operation of each fiber. */
   #around(tracer: Tracer.Tracer, clock: Clock.Clock): Watching {
     return {
       unwatched: tracer,

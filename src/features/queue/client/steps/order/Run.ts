@@ -11,7 +11,7 @@ export interface Run {
   readonly limitAtMs: number
   /** Lets the work go on until it awaits something. */
   readonly settle: Effect.Effect<void>
-  /** Waits for the logs and progress that the work may await, or is nothing without any. */
+  /** Waits for pending log lines and progress reports. `undefined` if there are none. */
   readonly reports: Effect.Effect<void> | undefined
   /** Lets the job leave its worker, unless it must stay. Returns true to be asked again at once. */
   readonly leave: (waits: ReadonlyArray<Wait>) => Effect.Effect<boolean, StepError>

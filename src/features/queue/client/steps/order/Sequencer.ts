@@ -1,7 +1,8 @@
 /**
- * Gives the calls of a job's work their outcomes, one at a time: first the stored ones in their
- * order, and then new ones in the order in which they have happened. The work runs in between.
- * The steps inside of a step have a sequencer of their own.
+ * Gives the calls of a job's handler their outcomes, one at a time, so that every run sees the same
+ * order. The stored outcomes come first, in their order, and then new ones in the order in which
+ * they happen. The call that may go on has the *turn*. The handler runs between two turns. The
+ * steps inside of a step have a sequencer of their own.
  */
 import type * as Context from "effect/Context"
 import * as Deferred from "effect/Deferred"
@@ -82,8 +83,9 @@ export class Sequencer {
   }
 
   /**
-   * Returns true if the success of a call needs no entry, because it has no rival and a record of
-   * its own. That saves a write, and lets jobs finish in a full store.
+   * Returns true if the success of a call needs no entry in the history, because no other call is
+   * open and the call has a record of its own. That saves a write, and lets jobs finish in a full
+   * store.
    */
   endsAlone(call: Call): boolean {
     if (this.#course.recordsAll) return false
@@ -181,8 +183,9 @@ export class Sequencer {
   }
 
   /**
-   * Interrupts the waits, because the work has ended. Steps that have begun go on. After a failure,
-   * a workflow starts no further step, which would keep an operator from retrying the failed one.
+   * Interrupts the waits, because the handler has ended. Steps that have begun go on. After a
+   * failure, a workflow starts no further step, because an operator can retry a failed step only if
+   * no other has followed it.
    */
   close(hasFailed: boolean = false): void {
     this.#isClosed = true
@@ -276,7 +279,8 @@ export class Sequencer {
     if (paced !== undefined) return Effect.flatMap(this.writer.notePace(paced), () => this.#run.runAgain())
     const starting = next._tag === "Live" ? replay.asking.filter(({ id }) => next.only?.includes(id) ?? true) : []
     const mayStart = starting.length > 0
-    // A replay skips lines of the log, so they must not decide a race, or restart its loser.
+    // Wait for pending log lines first. A replay skips lines that are stored already, so the time
+    // that they take must not decide a race, or restart its loser.
     const mayBeLoser = (id: string): boolean => replay.timeline.begunAt.has(id)
     const needsReports = this.#reportsLeft > 0 && (!mayStart || [...this.#asking.keys()].some(mayBeLoser))
     const reports = needsReports ? this.#run.reports : undefined

@@ -2,10 +2,11 @@
  * The timers of a handler with Effect, outside of its steps. They fire only when the sequencer
  * gives them the turn, and the history notes their place among the outcomes.
  *
- * A timer has no name of its own, so its name follows from its duration and from the call that has
- * begun or ended last. With jitter, its place among the timers since that call identifies it.
- * Requests outside of steps have other timers in each run, so a replay never requires a timer. It
- * waits for an unknown one in real time, and checks the calls that this ends.
+ * A timer has no name of its own, so it is identified by its duration and by the call that began or
+ * ended last. If its duration varies, as with jitter, its position among the timers since that call
+ * identifies it. Requests outside of steps create different timers in each run, so a replay never
+ * requires a recorded timer to appear. It waits for an unknown timer in real time, and checks which
+ * calls that timer ends.
  */
 import * as Effect from "effect/Effect"
 import { createHash } from "node:crypto"
@@ -37,8 +38,9 @@ export interface Timer {
 const hashOf = (text: string): string => createHash("sha256").update(text).digest("base64url").slice(0, 12)
 
 /**
- * Effect's jitter is up to a fifth either way. A pause that follows from the clock varies too. Two
- * round durations are constants of the program.
+ * Returns true if two durations may belong to the same timer. Effect's jitter is up to a fifth
+ * either way, and a pause that is computed from the clock varies too. Two round durations are taken
+ * for constants of the program, and must be equal.
  */
 const isSimilar = (a: number, b: number): boolean =>
   a % 100 === 0 && b % 100 === 0 ? a === b : Math.max(a, b) <= 1.5 * Math.min(a, b) + briefWaitMs
@@ -149,7 +151,7 @@ export class Timers {
     return storedMs === undefined ? timer.sinceMs + timer.ms : storedMs - this.#offsetMs
   }
 
-  /** Returns the timer that is due first. Only the history fires the known ones of a replay. */
+  /** Returns the timer that is due first. `"Unknown"` skips those that the history will fire. */
   first(among: "All" | "Unknown" = "All"): Timer | undefined {
     let first: Timer | undefined
     for (const timer of this.#pending.values()) {
@@ -234,7 +236,10 @@ export class Timers {
     return isRenamed && !this.#hasNewFiring && this.first("Unknown") !== undefined
   }
 
-  /** Slows a heartbeat down, which would otherwise wake its job for as long as that waits. */
+  /**
+   * Returns the least pause for a repeating timer, such as a heartbeat. The pause grows, because
+   * the timer would otherwise keep waking its job for as long as that waits.
+   */
   #pauseMs({ ms }: Timer, wakes: Timeline["wakes"]): number {
     const isLikeIt = (name: string): boolean => isSimilar(this.#timeline.timers.get(name)?.ms ?? 0, ms)
     const count = wakes.filter((names) => names.some(isLikeIt)).length

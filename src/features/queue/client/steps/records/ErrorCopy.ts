@@ -1,11 +1,11 @@
-/** Makes the error that the work gets from its stored form. */
+/** Rebuilds the error that the handler gets from its stored form. */
 import * as Cause from "effect/Cause"
 import type { ErrorClass } from "../../../model/JobOptions.ts"
 import { classOf, type StoredError, type StoredObject, type StoredValue } from "./StoredErrors.ts"
 
 const copies = new WeakSet<object>()
 
-/** Titan must pass such an error on without looking at it. */
+/** Returns true for a rebuilt error. Titan must pass it on without inspecting it. */
 export const isCopy = (error: unknown): boolean => copies.has(Object(error))
 
 /** Fills the places of the parts that a copy lacks. */

@@ -1,6 +1,8 @@
 /**
- * Reads the records of a job as its history: the outcomes of its calls in the order in which the
- * work has got them, each with the calls that had begun before. `StepRecords.ts` has the format.
+ * Reads the records of a job as its history. The history has a `Timeline` for the handler, and one
+ * for each step with inner steps. A timeline lists the outcomes of calls as *entries*, in the order
+ * in which the handler got them. Before each entry is a *gate*: the calls that had begun by then,
+ * which a replay waits for. `StepRecords.ts` has the format.
  */
 import { escape } from "../../../../../layers/kv/ReservedPrefixes.ts"
 import { timeMax } from "../../../model/Limits.ts"
@@ -31,7 +33,7 @@ export type TimerFact =
   /** The handler has interrupted a call after a timer had fired. */
   | readonly [kind: "dropped", call: string]
 
-/** Its times are those of the leader. */
+/** A timer as the history has it. Its times are by the leader's clock. */
 export interface StoredTimer {
   readonly name: string
   readonly ms: number
@@ -40,7 +42,10 @@ export interface StoredTimer {
   after?: ReadonlySet<string>
 }
 
-/** Adds to the history what other records don't show. In `work`, a lone step needs none. */
+/**
+ * A record with facts that the other records don't show, such as which calls have begun. In `work`,
+ * a step that runs alone needs no note.
+ */
 export interface Note {
   /** The step in whose work the calls were made. The work of the job has none. */
   readonly scope?: string | undefined
@@ -85,7 +90,10 @@ export interface Failure {
   readonly isMisread?: boolean | undefined
 }
 
-/** The calls that must begin before a replay passes a point, and the last record up to there. */
+/**
+ * The point before an entry. A replay passes it once the calls in `begun` have begun. `atMs` and
+ * `revision` are those of the last record up to this point.
+ */
 export interface Gate {
   readonly begun: Array<string>
   /** The timers that have begun since the entry before this point. */

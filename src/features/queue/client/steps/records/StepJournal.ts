@@ -1,4 +1,4 @@
-/** The stored steps of one running job, and the writes that add to them. */
+/** Reads and writes the stored steps of one running job. */
 import * as Effect from "effect/Effect"
 import * as Semaphore from "effect/Semaphore"
 import { createHash } from "node:crypto"
@@ -78,7 +78,10 @@ export class StepJournal {
     return retrying(request, (error) => this.#job.isCompleted === undefined && passes(Object(error)))
   }
 
-  /** After `roomMs`, a job gives its worker and turn to waiting ones, whose end makes room. */
+  /**
+   * Handles a full store. After `roomMs`, the job gives up its worker and its group's turn if other
+   * jobs wait, because their completion makes room.
+   */
   readonly #lackRoom = Effect.fnUntraced(function*(this: StepJournal, error: RequestError, sinceMs: number) {
     const { clock, keys, store } = this.#queue
     this.#worker.steps.isShortOfRoom = true
@@ -90,7 +93,10 @@ export class StepJournal {
     }
   }, (waiting) => Effect.ignore(waiting))
 
-  /** Leaves the last room to jobs that have begun. An empty write to the log tests for more. */
+  /**
+   * Postpones a job without steps while room is short, so that the rest goes to jobs that have
+   * begun. An empty write to the job's log tests whether there is room again.
+   */
   #admit(): Effect.Effect<void, RequestError> {
     const { id, revision, worker } = this.#job
     const test = this.#queue.send({ _tag: "Log", worker, id, revision, lines: new Uint8Array() })
@@ -108,7 +114,10 @@ export class StepJournal {
     )
   }
 
-  /** Reads the steps at the first one, so that other jobs pay nothing. Call it before the rest. */
+  /**
+   * Reads the job's history, once. Call it before the other methods. It is lazy, so that jobs
+   * without steps pay nothing.
+   */
   readonly load: Effect.Effect<void, StepError> = this.#loading.withPermit(Effect.gen({ self: this }, function*() {
     if (this.#stored !== undefined) return
     const stored = yield* this.#read(this.#worker.steps.take(this.#job.id))
@@ -191,7 +200,7 @@ export class StepJournal {
     const log = this.#queue.keys.log(this.#job.id)
     return Effect.map(this.#queue.clock.nowMs, (nowMs) => ({
       condition: Txn.every(this.#isHeld, Txn.revision(key).isBelow(this.#since + 1)),
-      // The steps go with the log.
+      // Make sure that the job has a log, because the servers delete steps along with the log.
       operation: Txn.all(Txn.put(key, encodeOrdered(nowMs, text)), Txn.if(Txn.isMissing(log)).then(Txn.put(log, "")))
     }))
   }
@@ -237,7 +246,10 @@ export class StepJournal {
     (write) => this.#writing.withPermit(write)
   )
 
-  /** Deletes records, or all below a path with a final "/". Puts the others if there is room. */
+  /**
+   * Deletes the records in `gone`, where a path that ends with "/" means all below it. Also writes
+   * those in `put`, unless the store has no room for them.
+   */
   readonly replace = Effect.fnUntraced(
     function*(this: StepJournal, gone: ReadonlyArray<string>, put: ReadonlyMap<string, string>) {
       const nowMs = yield* this.#queue.clock.nowMs
@@ -254,6 +266,6 @@ export class StepJournal {
   )
 }
 
-/** Another attempt would do the work again, and fail in the same way. */
+/** The error for a result that can't be stored. Another attempt would fail in the same way. */
 export const unstorable = (name: string, reason: string): Unrecoverable =>
   new Unrecoverable(`the result of step ${JSON.stringify(name)} can't be stored: ${reason}`)

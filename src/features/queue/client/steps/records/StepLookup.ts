@@ -45,7 +45,10 @@ const newestOf = (records: Records | undefined): readonly [path: string, revisio
   return [newest, records?.get(newest)?.revision ?? 0]
 }
 
-/** Returns nothing unless `isHeld` lasts: the steps may be gone, or belong to another job. */
+/**
+ * Reads a job's steps. Returns `undefined` if `isHeld` is false, because the steps may then be
+ * gone, or belong to another job.
+ */
 export const read = Effect.fnUntraced(
   function*(queue: QueueClient, id: string, isHeld?: Txn.Condition, cached?: StoredSteps) {
     const { keys, store } = queue
@@ -61,7 +64,8 @@ export const read = Effect.fnUntraced(
     const since = job?.createRevision ?? 0
     const empty: StoredSteps = { since, news: marker?.revision ?? 0, records: new Map(), children: new Map() }
     if (steps.count === 0) return empty
-    // A restored cluster can lack records, and another worker can have reopened failures.
+    // Use the cache only if its newest record is unchanged. A restore can lose records, and another
+    // worker can have reopened failures.
     const known = cached?.since === since && newestNow?.items[0]?.revision === after ? cached : undefined
     const fresh = known && (yield* store.range({ prefix }, { minRevision: after + 1, limit: listLimitMax }))
     const merged = known && fresh && merge(known.records, prefix, since, fresh.items)

@@ -1,4 +1,7 @@
-/** Turns the error of a step into JSON of a bounded size, without secrets. It marks each gap. */
+/**
+ * Turns the error of a step into JSON of a bounded size, without secrets. Each part that is left
+ * out is marked as a *gap*.
+ */
 import * as Cause from "effect/Cause"
 import * as Data from "effect/Data"
 import * as Predicate from "effect/Predicate"
@@ -178,7 +181,10 @@ export const brief = (name: string, message: string): StoredError => (
   { value: { type: "object", classes: ["Error"], fields: {}, hidden: { name, message: message.slice(0, stackMax) } } }
 )
 
-/** The walks get narrower until one fits, so that a huge field displaces no small one. */
+/**
+ * Returns the stored form of an error. It copies fewer entries per value until the result fits, so
+ * that a huge field displaces no small one.
+ */
 export const store = (cause: Cause.Cause<unknown>, listed: ReadonlyArray<ErrorClass>): StoredError => {
   for (let width = 256; width >= 1; width /= 4) {
     const budget = { characters: bytesMax }
@@ -208,7 +214,7 @@ export const summaryOf = ({ value }: StoredError): { readonly name: string; read
   }
 }
 
-/** A getter can make an endless chain of causes. */
+/** The most errors that `thrownBy` collects, because a getter can make an endless chain. */
 const thrownMax = 20_000
 
 const reasonsOf = ({ reasons }: Cause.Cause<unknown>): ReadonlyArray<unknown> =>
