@@ -1,7 +1,7 @@
 /**
- * A rate limit that is learned from the responses of a server. After a response 429, all requests
- * wait for the time in `Retry-After`. The requests that succeed after that, until the next 429, are
- * the limit from then on.
+ * A rate limit that is learned from the responses of a server. After a 429 response, all requests
+ * wait for the time in `Retry-After`. The number of requests that then succeed until the next 429
+ * becomes the limit.
  */
 import * as Duration from "effect/Duration"
 import type { AdaptiveConsumeResult, AdaptiveFeedbackOptions } from "effect/persistence/RateLimiter"

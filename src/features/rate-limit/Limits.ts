@@ -6,5 +6,5 @@ export const refillMsMax = 2 ** 50
 /** The longest window of an adaptive limit, in milliseconds. */
 export const windowMsMax = 3_600_000
 
-/** The time that an adaptive limit outlasts its purpose, so that late feedback finds it. */
+/** The extra time for which an adaptive limit's state is kept, so that late feedback finds it. */
 export const graceMs = 60_000

@@ -1,8 +1,8 @@
 /**
  * The arithmetic of rate limits: fixed windows and token buckets.
  *
- * States remember the options that wrote them, so that a program with other options is not held to
- * the earlier ones. Earlier versions write states without those fields.
+ * Each state records the options that it was written with, so that a program with other options can
+ * adjust it. States from earlier versions of Titan lack those fields.
  */
 import type { Present, Step } from "../expiring-state/TimedStates.ts"
 
@@ -21,7 +21,7 @@ export interface WindowOptions {
   readonly limit: number | undefined
 }
 
-/** Ends a window of other options no later than the caller's options would. */
+/** Shortens a window that began under other options, if the caller's would end it earlier. */
 const shortened = (present: Present<Window>, { limit, refillMs }: WindowOptions): Present<Window> => {
   const { expiresMs, nowMs, state } = present
   if (state === undefined) return present
@@ -47,7 +47,8 @@ export const takeFromWindow =
     const isOpen = state !== undefined
     if (limit !== undefined && taken > limit) {
       const result = [taken, expiresMs - nowMs] as const
-      // Without a known beginning, the shorter window would begin again with each refusal.
+      // Store the window's beginning if it lacks one. Otherwise, the shortened window would begin
+      // again with each refusal.
       return isOpen && state.sinceMs === undefined && expiresMs < found.expiresMs
         ? { result, next: { state: { ...state, ...terms }, expiresMs } }
         : { result }
@@ -68,7 +69,7 @@ export interface Bucket {
   readonly tokens: number
   /** The beginning of the current refill interval. */
   readonly sinceMs: number
-  /** The highest limit so far, so that programs with different limits gain the difference once. */
+  /** The highest limit so far, so that a raised limit adds its extra tokens only once. */
   readonly limit?: number
 }
 
