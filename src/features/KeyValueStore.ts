@@ -2,8 +2,8 @@
  * The key-value state machine: a sorted map that only commands change. Two stores that have applied
  * the same commands at the same indices give the same answer to every query.
  *
- * Values are copied in and out (`StoredValue.ts`). The log hands over views on blocks of many
- * entries, and a view that stayed here would keep its whole block in memory.
+ * The store copies values in and out (`StoredValue.ts`). A value from the log is a view into a
+ * block of many entries, so keeping the view would keep the whole block in memory.
  *
  * The folder `store` has the parts: the replicated state, the operations on it, its history and
  * leases, and both protocols.
@@ -69,8 +69,8 @@ export const make = (): Typed<Protocol.Command, Protocol.Result, Protocol.Query,
  *
  * **Details**
  *
- * The leader refuses writes that need more room than `storeBytesMax` leaves, also if they replace a
- * value, because the history keeps the old one. Deletes and reads always work.
+ * The leader refuses a write that would take the store above `storeBytesMax`. That includes a write
+ * that replaces a value, because the history keeps the old one. Deletes and reads always work.
  *
  * When `historyBytesMax` is reached, the leader deletes the oldest changes on all servers.
  *
@@ -92,7 +92,10 @@ export interface Limits {
   readonly quotas?: ReadonlyArray<string> | undefined
 }
 
-/** Names databases in messages. Released clients search for the kind (`phrases.noDatabase`). */
+/**
+ * Chooses the words for a named machine in error messages, so that a database is called a database.
+ * Released clients search these messages for the `kind` (see `phrases.noDatabase`).
+ */
 const wordsFor: WordsFor = (machine) => {
   const name = databaseOf(machine)
   if (name === undefined) return plainWords(machine)
