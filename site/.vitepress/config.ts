@@ -90,6 +90,7 @@ export default defineConfig({
         ["Tests", "/testing"],
         ["Model your data", "/modelling"],
         ["Guarantees", "/guarantees"],
+        ["In production", "/production"],
         ["How it works", "/ARCHITECTURE"],
         ["Live queries", "/live"],
         ["Change a machine", "/change-machines"],
