@@ -47,7 +47,7 @@ const encodeHeader = ({ index, mainBytes, term }: Header): Uint8Array => {
 const decodeHeader = (header: Buffer): Header => {
   if (header[0] !== format) {
     throw new Error(
-      `a database of the snapshot has format ${header[0]}, and this version of Titan reads formats 1 to 3`
+      `a database of the snapshot has format ${header[0]}, and this version of Titan reads formats 1 to 4`
     )
   }
   return { index: header.readDoubleBE(1), term: header.readDoubleBE(9), mainBytes: header.readDoubleBE(17) }
