@@ -27,10 +27,11 @@ describe("the architecture", () => {
     assert.deepStrictEqual(large.filter((folder) => !mapped().includes(folder)), [])
   })
 
-  it("has only the services at the top of their folder", () => {
+  it("has only the services and their public modules at the top of their folder", () => {
     assert.sameMembers(
       globSync("*.ts", { cwd: join(root, "src/services") }),
-      ["Machine.ts", "RaftClient.ts", "RaftNode.ts", "StateMachine.ts", "Storage.ts", "Transport.ts"]
+      ["LiveQuery", "Machine", "RaftClient", "RaftNode", "SortedMap", "StateMachine", "Storage", "Transport"]
+        .map((name) => `${name}.ts`)
     )
   })
 })
