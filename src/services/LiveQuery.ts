@@ -32,6 +32,12 @@ const canResume = (cause: Cause.Cause<unknown>): boolean =>
     Cause.isInterruptReason(reason) || (Cause.isFailReason(reason) && isPassing(reason.error))
   )
 
+/** Warns of a `MachineError`, because `SubscriptionFailed` lasts if no server can serve the query. */
+const logResumption = (cause: Cause.Cause<unknown>): Effect.Effect<void> =>
+  Predicate.isTagged(Cause.squash(cause), "MachineError")
+    ? Effect.logWarning("a live query has failed, and begins again", cause)
+    : Effect.logDebug("a live query begins again", cause)
+
 const pauses = Schedule.jittered(Backoff.growing({ firstMs: 250, longestMs: 2000 }))
 
 /**
@@ -44,9 +50,10 @@ const pauses = Schedule.jittered(Backoff.growing({ firstMs: 250, longestMs: 2000
  * present answer, so the page may get an answer twice, but never an older one.
  *
  * The passing reasons are `DeadlineExceeded`, `NoLeader`, `Overloaded` and `SubscriptionFailed`.
- * Any other error or a defect fails the stream. If the handler's stream ends, so does this one.
+ * Each logs a warning. Any other error or a defect fails the stream. If the handler's stream ends,
+ * so does this one.
  *
- * **Example**
+ * **Example** (A page that follows a price)
  *
  * ```ts
  * import { Console, Effect, Schema, Stream } from "effect"
@@ -70,7 +77,7 @@ export const follow = <A, E, R>(stream: Stream.Stream<A, E, R>): Stream.Stream<A
     Stream.retry(($) =>
       $(pauses).pipe(
         Schedule.while(({ input }) => canResume(input)),
-        Schedule.tap(({ input }) => Effect.logDebug("a live query begins again", input))
+        Schedule.tap(({ input }) => logResumption(input))
       )
     ),
     // A cause that gets here has ended for another reason than its connection.

@@ -3,6 +3,7 @@ import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
+import * as Logger from "effect/Logger"
 import { RpcClientError } from "effect/rpc/RpcClientError"
 import * as Socket from "effect/socket/Socket"
 import * as Stream from "effect/Stream"
@@ -54,6 +55,16 @@ describe("LiveQuery.follow", () => {
     Effect.map(followed(causeOf(error)), ({ exit, seen }) => {
       assert.deepStrictEqual(seen, [1])
       assert.strictEqual(Exit.isFailure(exit) && Cause.squash(exit.cause), error)
+    }))
+
+  it.effect("warns if the servers refuse the subscription, but not of a lost connection", () =>
+    Effect.gen(function*() {
+      const levels: Array<string> = []
+      const logging = Effect.provide(Logger.layer([Logger.make(({ logLevel }) => levels.push(logLevel))]))
+      yield* logging(followed(Cause.fail(lost)))
+      assert.notInclude(levels, "Warn")
+      yield* logging(followed(Cause.fail(failed("SubscriptionFailed"))))
+      assert.include(levels, "Warn")
     }))
 
   it.effect("pauses between calls, never gives up, and stops when the page interrupts it", () =>
