@@ -161,6 +161,17 @@ describe("equal watches on a server", () => {
       for (const prices of pages) assert.deepStrictEqual(prices, [1, 2])
     }).pipe(Effect.scoped, inCluster))
 
+  it.effect("keep no answer after the last has ended", () =>
+    Effect.gen(function*() {
+      yield* Effect.flatMap(Lot.client, (lot) => lot.Bid())
+      const { watch } = yield* clientAt("n1")
+      const growth = memoryGrowth()
+      for (let i = 0; i < 60; i++) yield* Stream.runHead(watch.Lot({ bytes: 500_000 + i }))
+      yield* TestClock.adjust(200)
+      const { buffers, heap } = growth()
+      assert.isBelow(buffers + heap, 10_000_000)
+    }).pipe(Effect.scoped, inCluster))
+
   let listings = 0
   const Shelf = StateMachine.make({
     command: Schema.Int,

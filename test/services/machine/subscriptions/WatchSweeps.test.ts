@@ -171,6 +171,17 @@ describe("equal watches", () => {
       haveSeen([ahead], [3])
     }))
 
+  it.effect("give it none either if the last run was for a client that has stopped reading", () =>
+    Effect.gen(function*() {
+      const { apply, clock, open, watch } = yield* machineOf(0)
+      const ahead = yield* open(0, Effect.void, clock, 3)
+      yield* settled
+      const slow = yield* watch(1, Effect.never)
+      yield* apply(2)
+      haveSeen(slow, [1])
+      haveSeen([ahead], [3])
+    }))
+
   it.effect("give a new watch no answer from before its start", () =>
     Effect.gen(function*() {
       let time = 1
