@@ -6,6 +6,7 @@ import type * as ResultModule from "effect/Result"
 import type * as RpcModule from "effect/rpc/Rpc"
 import type * as SchemaModule from "effect/Schema"
 import type * as StreamModule from "effect/Stream"
+import { hash } from "node:crypto"
 import { createRequire } from "node:module"
 import { join } from "node:path"
 import type * as Titan from "../../src/index.ts"
@@ -13,7 +14,7 @@ import type * as Titan from "../../src/index.ts"
 export interface Options {
   readonly streams: number
   readonly queries: number
-  /** The steps that a query computes. */
+  /** The bytes that a query hashes. */
   readonly work: number
   readonly commands: number
   readonly port: number
@@ -46,12 +47,13 @@ const Lots = Machine.make("lots", {
 let runs = 0
 let queryMs = 0
 
-/** Allocates nothing, so that its cost depends on neither caches nor the garbage collector. */
-const feesOf = (lot: number): number => {
-  let hash = lot | 0
-  for (let i = 0; i < work; i++) hash = Math.imul(hash ^ i, 16_777_619)
-  return hash
-}
+const hashed = new Uint8Array(work)
+
+/**
+ * Runs in native code, so that it costs the same in every checkout. V8 leaves a loop that is called
+ * very often in its middle compiler, Maglev, where it takes three times as long.
+ */
+const feesOf = (): number => hash("md5", hashed).length
 
 const cpuMsSince = (before: NodeJS.CpuUsage): number => {
   const { system, user } = process.cpuUsage(before)
@@ -64,7 +66,7 @@ const LotsLive = Lots.implement({ state: Schema.Array(Schema.Int), initial: Arra
     Price: (prices, { lot }) => {
       runs++
       const before = process.cpuUsage()
-      const fees = feesOf(lot)
+      const fees = feesOf()
       queryMs += cpuMsSince(before)
       return Result.succeed((prices[lot] ?? 0) + fees)
     }
