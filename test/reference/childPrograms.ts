@@ -22,7 +22,7 @@ The other copies get the next ports. \`Server.layerConfig\` reads the variables 
 
 \`.titan/n1.pid\` has the id of the first copy's process. With \`--watch\`, that is Node's watcher, and the server is its child.
 
-\`titan dev\` deletes only data that it has created, which it records in the file \`created-by-titan-dev\`. If such data doesn't fit an edited program, the server's refusal also says how to delete it. Other servers never give that advice.
+\`titan dev\` deletes only data that it has created, which it records in the file \`created-by-titan-dev\` in each server's directory. If such data doesn't fit an edited program, the server's refusal also says how to delete it. Other servers never give that advice.
 
 ## Commands under a lock
 

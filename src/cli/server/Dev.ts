@@ -355,7 +355,7 @@ export const command = Command.make("dev", {
     yield* lockDirectory(resolve(directory))
     yield* checkPorts(directory, members)
     if (fresh) yield* DevData.clear(resolve(directory))
-    const isOwnData = yield* DevData.claim(resolve(directory))
+    const isOwnData = yield* DevData.claim(resolve(directory), members)
     const shared = { directory, members, semiSpace, values }
     const client = Layer.orDie(RaftClientHttp.layer({ endpoints: members.map(({ url }) => url) }))
     const led = Effect.provide(awaitLeader(members), client)

@@ -3,12 +3,18 @@ import * as Effect from "effect/Effect"
 import { existsSync, rmSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { lock } from "../../layers/storage/wal/DirectoryLock.ts"
+import { makeDirectory } from "../../layers/storage/wal/File.ts"
 import { CommandFailed, failed, usageError } from "../ExitCodes.ts"
 
 export const nodesMax = 9
 
-/** Records that the data began under `titan dev`, because `--data-dir` can name any directory. */
+/**
+ * Records that `titan dev` has created a server's directory. The file is inside that directory, so
+ * that it doesn't apply to other data that somebody puts in its place.
+ */
 const markName = "created-by-titan-dev"
+
+const isForeign = (path: string): boolean => !existsSync(join(path, markName))
 
 const existing = (directory: string): ReadonlyArray<string> =>
   Array.from({ length: nodesMax }, (_, i) => join(directory, `n${i + 1}`)).filter((path) => existsSync(path))
@@ -16,24 +22,30 @@ const existing = (directory: string): ReadonlyArray<string> =>
 const attempt = (change: () => void): Effect.Effect<void, CommandFailed> =>
   Effect.try({ try: change, catch: (error) => new CommandFailed({ exitCode: failed, message: String(error) }) })
 
-/** Marks the directory if it has no data yet. Returns whether its data began under `titan dev`. */
-export const claim = Effect.fnUntraced(function*(directory: string): Effect.fn.Return<boolean, CommandFailed> {
-  const mark = join(directory, markName)
-  if (existing(directory).length === 0) {
-    yield* attempt(() => writeFileSync(mark, "titan dev --fresh may delete the directories n1 to n9 here.\n"))
+/** Creates the missing directories of servers. Returns whether `titan dev` has created them all. */
+export const claim = Effect.fnUntraced(function*(
+  directory: string,
+  servers: ReadonlyArray<{ readonly id: string }>
+): Effect.fn.Return<boolean, CommandFailed> {
+  for (const path of servers.map(({ id }) => join(directory, id)).filter((path) => !existsSync(path))) {
+    yield* Effect.mapError(makeDirectory(path), ({ message }) => new CommandFailed({ exitCode: failed, message }))
+    yield* attempt(() =>
+      writeFileSync(join(path, markName), "titan dev --fresh deletes this directory.\n", { mode: 0o600 })
+    )
   }
-  return existsSync(mark)
+  return !existing(directory).some(isForeign)
 })
 
 /** Deletes the data of all servers, or nothing if one of them still runs. */
 export const clear = Effect.fnUntraced(function*(directory: string) {
-  if (!(yield* claim(directory))) {
+  const paths = existing(directory)
+  const foreign = paths.find(isForeign)
+  if (foreign !== undefined) {
     return yield* usageError(
-      `nothing was deleted, because ${directory} has no record that titan dev created its data; ` +
-        "choose another directory with --data-dir"
+      `nothing was deleted, because ${foreign} has no record that titan dev created it; ` +
+        "delete the data yourself if you don't need it, or choose another directory with --data-dir"
     )
   }
-  const paths = existing(directory)
   yield* Effect.forEach(paths, lock, { discard: true }).pipe(
     Effect.mapError(({ message, path, reason }) =>
       new CommandFailed({

@@ -114,5 +114,6 @@ export const run = Effect.fnUntraced(function*(options: Options): Effect.fn.Retu
   for (;;) {
     yield* Effect.scoped(once)
     yield* DevData.clear(directory)
+    yield* DevData.claim(directory, copies)
   }
 })

@@ -1,7 +1,7 @@
 /** @module-tag slow */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import { existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs"
+import { existsSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs"
 import { dirname, join } from "node:path"
 import * as Titan from "../titan.ts"
 
@@ -106,6 +106,22 @@ describe.skipIf(process.platform !== "linux")("titan dev with a program", () => 
       assert.include(stderr, "nothing was deleted")
       assert.isTrue(existsSync(join(cwd, ".titan/n1")))
     }))
+
+  it.live.each(["n1", "n7"])(
+    "deletes nothing if somebody else has created %s since its last run",
+    (name) =>
+      Effect.gen(function*() {
+        const { cwd, dev } = yield* project("")
+        yield* (yield* dev([])).ended
+        const foreign = join(cwd, ".titan", name)
+        rmSync(foreign, { recursive: true, force: true })
+        mkdirSync(foreign)
+        const { code, stderr } = yield* (yield* dev(["--fresh"])).ended
+        assert.isTrue(existsSync(foreign))
+        assert.strictEqual(code, 2)
+        assert.include(stderr, `nothing was deleted, because ${foreign} has no record`)
+      })
+  )
 
   it.live(
     "keeps the data through an edit, and offers to delete it after an edit that is refused",
