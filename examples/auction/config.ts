@@ -19,7 +19,7 @@ export const users = Config.map(
   (entries) => Object.fromEntries(entries.map(split))
 )
 
-/** The key that signs cookies. With it, anybody can sign in as any user. */
+/** The key that signs cookies. With it and a cookie, anybody can try passwords without a server. */
 export const secret = Config.schema(Schema.Redacted(Schema.String.check(Schema.isMinLength(32))), "AUCTION_SECRET")
 
 /** Other URLs have the origin `null`, which a foreign page can send too. */

@@ -33,7 +33,8 @@ const sessions = Effect.gen(function*() {
         : undefined,
     userOf: (cookie: string, nowMs: number) => {
       const [user = "", until] = cookie.split(".")
-      return nowMs < Number(until) && isSame(cookie, cookieOf(user, Number(until))) ? user : undefined
+      const isValid = passwords.has(user) && nowMs < Number(until) && isSame(cookie, cookieOf(user, Number(until)))
+      return isValid ? user : undefined
     }
   }
 })

@@ -177,4 +177,24 @@ describeInBrowser("the auction in a browser", () => {
         await eve.page.getByText("Prices may be out of date").waitFor()
       })
     }), 240_000)
+
+  it.live("a page sends nothing in the name of a user who has signed in in another tab", () =>
+    Effect.gen(function*() {
+      const servers = yield* Servers.make(1, yield* Servers.copy)
+      const [origin] = servers.urls
+      const { page } = yield* signIn(origin, "ada")
+      const form = { user: "bob", password: "password-of-bob" }
+      yield* Effect.promise(() => page.request.post(`${origin}/login`, { form, headers: { origin } }))
+      yield* servers.stop(0, "SIGKILL")
+      yield* servers.start(0)
+      yield* Effect.promise(async () => {
+        await page.getByLabel("Title").fill("Ada's lamp")
+        await page.getByLabel("Starting price").fill("1")
+        await page.getByRole("button", { name: "Open the lot" }).click()
+        await page.locator("#me, #about", { hasText: "bob" }).waitFor()
+        assert.strictEqual(await page.textContent("#me"), "bob")
+        await sell(page, "Bob's lamp")
+        assert.strictEqual(await page.textContent("#about"), "Lot 1, offered by bob")
+      })
+    }), 120_000)
 })

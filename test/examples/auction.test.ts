@@ -28,9 +28,9 @@ const call = async (url: string, cookie: string, tag: string, payload: unknown =
   return String(reply)
 }
 
-const cookieUntil = (untilMs: number, key: string = secret) =>
-  `auction=ada.${untilMs}.${
-    createHmac("sha256", key).update(JSON.stringify(["ada", untilMs, ada.password])).digest("base64url")
+const cookieUntil = (untilMs: number, key: string = secret, { password, user }: Partial<typeof ada> = ada) =>
+  `auction=${user}.${untilMs}.${
+    createHmac("sha256", key).update(JSON.stringify([user, untilMs, password])).digest("base64url")
   }`
 
 it.live("a copy of the auction has no type errors", () =>
@@ -55,7 +55,8 @@ it.live("the auction lets in only its users, from its own page", () =>
 
       const later = Date.now() + 600_000
       for (const good of [cookie, cookieUntil(later)]) assert.include(await call(url, good, "Me"), `"value":"ada"`)
-      for (const bad of ["", cookie.replace("ada", "bob"), cookieUntil(1), cookieUntil(later, "another")]) {
+      const ofNobody = cookieUntil(later, secret, { user: "nobody" })
+      for (const bad of ["", cookie.replace("ada", "bob"), cookieUntil(1), cookieUntil(later, "another"), ofNobody]) {
         assert.include(await call(url, bad, "Me"), "SignedOut")
       }
       assert.include(await call(url, cookie, "Me", null, foreign), "403")

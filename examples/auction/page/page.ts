@@ -3,7 +3,7 @@ import { Effect, FiberMap, Schedule, Stream } from "effect"
 import { RpcClient, type RpcClientError } from "effect/rpc"
 import * as LiveQuery from "titan-raft/LiveQuery"
 import { type Listing, positionOf } from "../auction.ts"
-import { Api } from "../protocol.ts"
+import { Api, SignedOut } from "../protocol.ts"
 import { ConnectionLive, insist } from "./connection.ts"
 import { element, money, showLot, showLots, showTimes } from "./view.ts"
 
@@ -52,11 +52,15 @@ const followLots = (api: Client, listing: typeof Listing.Type): Task => {
   )
 }
 
-const bid = (api: Client, key: string): Task => {
+/** If another tab signs in as somebody else, this page's next connection has their cookie. */
+const checkUser = (api: Client, me: string) =>
+  Effect.filterOrFail(api.Me(), (user) => user === me, () => new SignedOut())
+
+const bid = (api: Client, me: string, key: string): Task => {
   const lot = chosenLot()
   const cents = centsIn("amount")
   element("reply").textContent = "Sending your bid…"
-  return insist(api.Bid({ key, lot, cents })).pipe(
+  return insist(Effect.andThen(checkUser(api, me), api.Bid({ key, lot, cents }))).pipe(
     Effect.as(`Your bid of ${money(cents)} is accepted.`),
     Effect.catchTags({
       TooLow: ({ minimum }) => Effect.succeed(`Bid at least ${money(minimum)}.`),
@@ -68,11 +72,11 @@ const bid = (api: Client, key: string): Task => {
   )
 }
 
-const sell = (api: Client, key: string): Task => {
+const sell = (api: Client, me: string, key: string): Task => {
   const title = element<HTMLInputElement>("item").value
   const minutes = Number(element<HTMLSelectElement>("minutes").value)
   return Effect.map(
-    insist(api.Open({ key, title, cents: centsIn("start"), minutes })),
+    insist(Effect.andThen(checkUser(api, me), api.Open({ key, title, cents: centsIn("start"), minutes }))),
     (id) => location.hash = `#${id}`
   )
 }
@@ -116,7 +120,7 @@ const showApp = Effect.fnUntraced(function*(api: Client, me: string) {
   for (const [id, send] of [["bid", bid], ["sell", sell]] as const) {
     element(id).addEventListener("submit", (event) => {
       event.preventDefault()
-      run(id, submit(id, (key) => send(api, key)))
+      run(id, submit(id, (key) => send(api, me, key)))
     })
   }
   // Only a command changes an answer, so the page counts the time down itself.
