@@ -32,7 +32,7 @@ const canResume = (cause: Cause.Cause<unknown>): boolean =>
     Cause.isInterruptReason(reason) || (Cause.isFailReason(reason) && isPassing(reason.error))
   )
 
-/** Warns of a `MachineError`, because `SubscriptionFailed` lasts if no server can serve the query. */
+/** Warns of a `MachineError`, because it lasts if no server can serve the query. */
 const logResumption = (cause: Cause.Cause<unknown>): Effect.Effect<void> =>
   Predicate.isTagged(Cause.squash(cause), "MachineError")
     ? Effect.logWarning("a live query has failed, and begins again", cause)
