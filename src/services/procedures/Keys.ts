@@ -2,7 +2,8 @@
 import * as PrimaryKey from "effect/PrimaryKey"
 import * as SchemaAST from "effect/SchemaAST"
 import { keepSecondsMax } from "../machine/encoding/KeyEntries.ts"
-import { allParts } from "../machine/encoding/SchemaLayout.ts"
+import { allParts, findRepresentation } from "../machine/encoding/SchemaLayout.ts"
+import { defaultOf } from "../machine/keys/FilledFields.ts"
 import type { KeyRule } from "../machine/keys/KeyedCommands.ts"
 import * as Durations from "../options/Durations.ts"
 import { type AnyRequest, hasKey, plain, type Procedure } from "./Procedures.ts"
@@ -46,11 +47,17 @@ export const problem = (options: Options): string | undefined => {
     : "keepKeys must be a time from a second to 136 years, such as \"24 hours\""
 }
 
+/** True if a caller need not fill this part, so that it may be the same in all its calls. */
+const mayBeUnfilled = (ast: SchemaAST.AST): boolean =>
+  SchemaAST.isOptional(ast) || defaultOf(ast) !== undefined || ast._tag === "Null" || ast._tag === "Undefined"
+  || (ast._tag === "Objects" && ast.indexSignatures.length > 0) ||
+  /\/(Option|HashMap|ReadonlyMap)$/.test(findRepresentation(ast)?.id ?? "")
+
 /** Returns the fields that an older client may leave out, as a whole or in part. */
 const optionalFieldsOf = (procedure: Procedure): ReadonlySet<PropertyKey> => {
   const { ast } = plain(procedure).payloadSchema
   const fields = ast._tag === "Objects" ? ast.propertySignatures : []
-  return new Set(fields.filter(({ type }) => allParts(type).some(SchemaAST.isOptional)).map(({ name }) => name))
+  return new Set(fields.filter(({ type }) => allParts(type).some(mayBeUnfilled)).map(({ name }) => name))
 }
 
 /** True if a `primaryKey` function looks at one of these fields, or lists all fields. */

@@ -158,12 +158,12 @@ const servedSchemasOf = (running: RunningVersion, chain: Chain, matching: KeyMat
   return { ...versionSchemasOf(chain), running: () => running.number, ...(hasKeys && { matchKey }) }
 }
 
-const deliveryOf = (running: RunningVersion, chain: Chain, { used }: KeyMatching): Delivery => {
+const deliveryOf = (running: RunningVersion, chain: Chain, { recordOf, used }: KeyMatching): Delivery => {
   const convertsEvents = (): boolean =>
     chain.some(({ conversions, version }) => version > running.number && conversions?.event)
   return {
     keys: running.keys,
-    keyRecordOf: keyRecordsOf(chain),
+    keyRecordOf: recordOf,
     usedKeys: used,
     lossOf: (record) => {
       const own = running.find(record.version)?.definition
@@ -197,7 +197,7 @@ const inspectionOf = (running: RunningVersion): Inspection => ({
 })
 
 export const make = (chain: Chain, running: RunningVersion = new RunningVersion(chain)): Service => {
-  const matching = new KeyMatching(chain, versionSchemasOf(chain).convert, running.keys)
+  const matching = new KeyMatching(chain, versionSchemasOf(chain).convert, running.keys, keyRecordsOf(chain))
   const { all, apply, consumers, history } = running
   const { levels } = Arr.lastNonEmpty(chain).declared()
   const usesTime = chain.some((definition) => definition.usesTime)

@@ -66,7 +66,7 @@ const samplesOf = ({ schemas: { command: { ast }, [rule]: keys } }: Contract): R
  * A *mark* is the hash of the key of a procedure's sample command. This value stands in for it if
  * the `primaryKey` throws on the sample, or depends on a clock or random numbers.
  */
-const unknown = ""
+export const unknown = ""
 
 /** Returns the mark for a sample command, or `undefined` if the command has no key. */
 const markOf = ({ schemas }: Contract, command: unknown): string | undefined => {

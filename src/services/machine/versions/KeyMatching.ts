@@ -8,12 +8,14 @@ import * as Result from "effect/Result"
 import * as KeyEntries from "../encoding/KeyEntries.ts"
 import { kinds } from "../encoding/plain/Parts.ts"
 import * as Reply from "../encoding/Reply.ts"
+import type { Delivery } from "../interface/NodeHooks.ts"
 import type { Matched, VersionSchemas } from "../interface/VersionSchemas.ts"
 import { departs, fieldsOf } from "../keys/FilledFields.ts"
 import { Fingerprints, hashOf } from "../keys/Fingerprints.ts"
 import { rule, tagOf } from "../keys/KeyedCommands.ts"
 import type { Kept, KeyTable } from "../keys/KeyTable.ts"
 import type { Contract, Versions } from "../typed/Contract.ts"
+import { unknown } from "./KeyChanges.ts"
 
 const attempt = <A>(work: () => A): A | undefined => Result.getOrUndefined(Result.try(work))
 
@@ -51,6 +53,7 @@ const procedureIn = (command: Uint8Array): number | undefined => {
 export class KeyMatching {
   /** The procedures for which this server, as the leader, has seen a key that wasn't stored yet. */
   readonly used: Set<string> = new Set()
+  readonly recordOf: Delivery["keyRecordOf"]
   readonly #chain: Versions
   readonly #convert: VersionSchemas["convert"]
   readonly #keys: KeyTable
@@ -60,10 +63,11 @@ export class KeyMatching {
    */
   readonly #withoutKey = new Map<number | undefined, Contract>()
 
-  constructor(chain: Versions, convert: VersionSchemas["convert"], keys: KeyTable) {
+  constructor(chain: Versions, convert: VersionSchemas["convert"], keys: KeyTable, recordOf: Delivery["keyRecordOf"]) {
     this.#chain = chain
     this.#convert = convert
     this.#keys = keys
+    this.recordOf = recordOf
   }
 
   #fingerprintsOf(contract: Contract): Fingerprints<unknown> {
@@ -123,6 +127,26 @@ export class KeyMatching {
   }
 
   /**
+   * True if all servers have computed the same key for this procedure's sample. Otherwise its
+   * `primaryKey` may read the clock or the host's name, and give the key of another call.
+   */
+  #isAgreed({ contract, value }: Form): boolean {
+    const mark = this.recordOf(contract.version)?.marks[tagOf(value)]
+    return mark !== undefined && mark !== unknown && mark === this.#keys.record?.marks[tagOf(value)]
+  }
+
+  /**
+   * Takes the command of a client with another `primaryKey` function, under the leader's key. That
+   * key counts only if it is stored, and not for another payload. Otherwise the client keeps its
+   * own, which may rightly tell more calls apart.
+   */
+  #rekeyed(command: Uint8Array, running: Form): Matched | undefined {
+    if (!this.#keys.has(command) || !this.#isAgreed(running)) return undefined
+    const matched = this.#withFingerprint(command, running)
+    return matched.finish === undefined && this.#keys.isReused(matched.command) ? undefined : matched
+  }
+
+  /**
    * Returns the command with the key and the fingerprint under which the table knows it, or
    * `undefined` if it needs no change. The command must be one of the running version.
    */
@@ -158,10 +182,7 @@ export class KeyMatching {
     const id = hashOf(key)
     if (isKeyed) {
       if (KeyEntries.hasId(command, id)) return undefined
-      // The client has another `primaryKey` function than the leader. Use the leader's key only if
-      // it is stored already. Otherwise keep the client's, which may rightly tell more calls apart.
-      const rekeyed = KeyEntries.withHash(command, "id", id)
-      return this.#keys.has(rekeyed) ? this.#withFingerprint(rekeyed, running) : undefined
+      return this.#rekeyed(KeyEntries.withHash(command, "id", id), running)
     }
     const fingerprint = this.#fingerprintsOf(contract).supplied(value, command)
     const matched = this.#withFingerprint(KeyEntries.keyed(keepSeconds, id, fingerprint, command), running)

@@ -1,9 +1,10 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
 import * as Rpc from "effect/rpc/Rpc"
 import * as Schema from "effect/Schema"
 import * as TestCluster from "../../../../src/testing/TestCluster.ts"
-import { a, call, deploy, following, keyed, release, running, unkeyed } from "../keys/releases.ts"
+import { a, call, deploy, fields, following, keyed, release, running, unkeyed } from "../keys/releases.ts"
 
 const first = release({ commands: [keyed("Pay")] })
 const reasonOf = (...given: Parameters<typeof call>) => Effect.map(Effect.flip(call(...given)), ({ reason }) => reason)
@@ -50,6 +51,49 @@ describe("the leader", () => {
       yield* call(older, "Pay", a)
       assert.strictEqual(yield* call(older, "Pay", a), total)
     }).pipe(running(release({ commands: [Pay] }), 1)))
+
+  it.effect.each([
+    {
+      field: "a constructor's default",
+      key: Schema.String.pipe(Schema.withConstructorDefault(Effect.succeed("none")))
+    },
+    { field: "null", key: Schema.NullOr(Schema.String), given: { key: null } },
+    { field: "an Option", key: Schema.Option(Schema.String), given: { key: Option.none() } },
+    { field: "a record", key: Schema.Record(Schema.String, Schema.String), given: { key: {} } }
+  ])(
+    "adds no key from a field that an older client has, but may not fill: $field",
+    ({ given, key }) =>
+      Effect.gen(function*() {
+        const older = release({ commands: [Rpc.make("Pay", { payload: { ...fields, key }, success: Schema.Int })] })
+        for (const total of [100, 200]) assert.strictEqual(yield* call(older, "Pay", { ...a, ...given }), total)
+      }).pipe(running(release({ commands: [keyed("Pay", { key }, byKey)] }), 1))
+  )
+
+  it.effect("leaves a client its key if each server computes another one", () =>
+    Effect.gen(function*() {
+      const on = (host: string) => release({ commands: [keyed("Pay", {}, ({ order }) => `${host}/${order}`)] })
+      const cluster = yield* TestCluster.TestCluster
+      for (const id of cluster.ids) yield* deploy(on(id), [id])
+      const leader = yield* cluster.awaitLeader
+      assert.strictEqual(yield* call(on(leader), "Pay", a), 100)
+      assert.strictEqual(yield* call(on("other"), "Pay", a), 200)
+    }).pipe(running(first)))
+
+  it.effect("leaves a client its key if its own depends on the clock", () => {
+    const daily = release({ commands: [keyed("Pay", {}, ({ order }) => `${order}/${Math.sign(Date.now())}`)] })
+    return Effect.gen(function*() {
+      yield* call(daily, "Pay", a)
+      const tomorrow = release({ commands: [keyed("Pay", {}, ({ order }) => `${order}/2`)] })
+      assert.strictEqual(yield* call(tomorrow, "Pay", a), 200)
+    }).pipe(running(daily, 1))
+  })
+
+  it.effect("leaves a client its key if that tells another payload from the stored one", () =>
+    Effect.gen(function*() {
+      const edited = release({ commands: [keyed("Pay", {}, ({ cents, order }) => `${order}/${cents}`)] })
+      yield* call(first, "Pay", a)
+      for (let i = 0; i < 2; i++) assert.strictEqual(yield* call(edited, "Pay", { ...a, cents: 1 }), 101)
+    }).pipe(running(first, 1)))
 
   it.effect("finds the stored key for a client with another primaryKey, and leaves it its new ones", () =>
     Effect.gen(function*() {
