@@ -242,10 +242,14 @@ describe("a state with a SortedMap", () => {
     }
   })
 
-  it("reserves as much of the heap for a snapshot as a HashMap does", () => {
+  it("has a copy as large as that of a HashMap, which may exceed the map itself, as for a Map", () => {
     const { size } = StateContent.surveying(Prices, snapshot)(SortedMap.fromIterable(many))
     assert.isAbove(size.objectBytes, 10 * many.length)
-    assert.deepStrictEqual(size, StateContent.surveying(Hashed, snapshot)(HashMap.fromIterable(many)).size)
+    assert.strictEqual(size.pairBytes, 80 * many.length)
+    const hashed = StateContent.surveying(Hashed, snapshot)(HashMap.fromIterable(many))
+    assert.deepStrictEqual(hashed.size, { ...size, pairBytes: 0 })
+    const native = StateContent.surveying(Schema.ReadonlyMap(Schema.String, Schema.Int), snapshot)(new Map(many))
+    assert.deepStrictEqual(native.size, size)
   })
 
   it.each<[string, AnySchema, unknown]>([

@@ -11,6 +11,8 @@ export interface MemoryUser {
   readonly hasChanged?: () => boolean
   /** Estimates the further heap that writing or reading a snapshot takes, from the state alone. */
   readonly copyBytes: () => number
+  /** Returns the part of `copyBytes` by which the copy may be larger than the state. */
+  readonly pairBytes?: () => number
   /** Returns the buffers that reading a snapshot holds outside of the heap, until it has ended. */
   readonly bufferBytes?: () => number
   /** Frees the state. No read begins until its next `restore` has ended. */

@@ -47,6 +47,8 @@ interface Collection {
   readonly begin: () => Builder
   /** Only for collections whose order follows the hashes of their keys. */
   readonly keyOf?: (item: unknown) => unknown
+  /** True for a map that has no object for each entry, and so is smaller than its list of pairs. */
+  readonly isCompact?: boolean
   /** Returns the reason why an item can't follow the previous one in a snapshot. */
   readonly disorderAt?: (item: unknown, previous: unknown) => string | undefined
 }
@@ -64,6 +66,7 @@ const collections: Readonly<Record<string, Collection>> = {
   Chunk: { is: Chunk.isChunk, begin: listing(Chunk.fromIterable) },
   ReadonlyMap: {
     is: (value) => value instanceof Map,
+    isCompact: true,
     begin: () => {
       const map = new Map<unknown, unknown>()
       return { add: ([key, value]: Pair) => map.set(key, value), end: () => map }
@@ -86,6 +89,7 @@ const collections: Readonly<Record<string, Collection>> = {
   },
   [sortedMapId]: {
     is: SortedTree.isSorted,
+    isCompact: true,
     disorderAt: (item, previous) => SortedTree.disorderAt((item as Pair)[0], (previous as Pair | undefined)?.[0]),
     begin: () => {
       const { addNew, end } = SortedTree.builder()
@@ -195,6 +199,7 @@ const collection = (compiler: Compiler, ast: SchemaAST.Declaration, type: string
       i++
       if (run.pace.isDue()) yield
     }
+    if (compiler.isStored && kind.isCompact) run.lists.onPairs(i)
     return keyOf === undefined || order === undefined
       ? builder.end()
       : yield* sortCollisions(builder.end() as Array<unknown>, order.collisions, keyOf, run)

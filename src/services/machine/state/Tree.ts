@@ -27,12 +27,17 @@ export const put = (object: Properties, key: string, value: unknown): void => {
 /** Passes the keys of large objects on to the next stage, because V8 can't list them in slices. */
 export class KeyLists {
   readonly #lists = new Map<object, ReadonlyArray<string>>()
-  readonly size: TreeSize = { objectBytes: 0, textBytes: 0 }
+  readonly size: TreeSize = { objectBytes: 0, textBytes: 0, pairBytes: 0 }
 
   /** Counts a piece of the tree that was written or read. */
   onPiece(tokens: number, textBytes: number): void {
     this.size.objectBytes += 16 * tokens
     this.size.textBytes += textBytes
+  }
+
+  /** Counts the entries of a compact map, each of which is an array of two items in the tree. */
+  onPairs(count: number): void {
+    this.size.pairBytes += 80 * count
   }
 
   keep(object: object, keys: ReadonlyArray<string>): void {
@@ -52,8 +57,11 @@ export class KeyLists {
   }
 }
 
-/** The estimated memory of a tree. Its texts are counted apart, because the state shares them. */
-export type TreeSize = Record<"objectBytes" | "textBytes", number>
+/**
+ * The estimated memory of a tree. Its texts are counted apart, because the state shares them.
+ * `pairBytes` is the part of `objectBytes` by which the tree may be larger than the state itself.
+ */
+export type TreeSize = Record<"objectBytes" | "textBytes" | "pairBytes", number>
 
 /** Returns the entry of a stack that a cycle repeats sooner or later (Brent's algorithm). */
 export const landmark = <A>(stack: ReadonlyArray<A>): A | undefined =>

@@ -121,7 +121,7 @@ export class CommandRunner<S, C, R> {
   results: ResultSum | undefined
   readonly unfit = new UnfitReport()
   /** The size of the state when it was last written or read. */
-  size: TreeSize = { objectBytes: 0, textBytes: 0 }
+  size: TreeSize = { objectBytes: 0, textBytes: 0, pairBytes: 0 }
   readonly onTree: Observer = (found, size) => {
     this.size = size
     return this.unfit.observe(found)

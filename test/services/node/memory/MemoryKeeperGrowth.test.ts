@@ -9,7 +9,7 @@ import { reducer, StateMachine } from "../../../../src/services/StateMachine.ts"
 import { FakeHeap } from "./fakeHeap.ts"
 
 /** Starts a keeper after the replay of one entry, which has left `live` bytes in the heap. */
-const setup = Effect.fnUntraced(function*(sizeBytes: number, live: number, keyBytes = 0) {
+const setup = Effect.fnUntraced(function*(sizeBytes: number, live: number, keyBytes = 0, pairBytes = 0) {
   const done: Array<string> = []
   const heap = new FakeHeap()
   const copyWork = new CopyWork(undefined)
@@ -17,7 +17,14 @@ const setup = Effect.fnUntraced(function*(sizeBytes: number, live: number, keyBy
   const state = { id: "n1", lastApplied: 2, snapshot, log: {} }
   const keeper = new MemoryKeeper({
     machine: {
-      nodeHooks: { stateInHeap: { copyBytes: () => 0, bufferBytes: () => keyBytes, drop: () => done.push("drop") } }
+      nodeHooks: {
+        stateInHeap: {
+          copyBytes: () => pairBytes,
+          pairBytes: () => pairBytes,
+          bufferBytes: () => keyBytes,
+          drop: () => done.push("drop")
+        }
+      }
     },
     state: () => state,
     now: () => 0,
@@ -53,6 +60,11 @@ it.effect("a server measures its machines once if its start has filled much of t
 it.effect("a container keeps room for the buffers from which a start reads the keys", () =>
   Effect.gen(function*() {
     assert.deepInclude((yield* setup(10, 100_000, 1_000_000)).keeper.limit(), { used: 1_100_000, isOfContainer: true })
+  }))
+
+it.effect("a server keeps room for the pairs of a map, although they are larger than the state", () =>
+  Effect.gen(function*() {
+    assert.deepInclude((yield* setup(10, 250_000, 0, 600_000)).keeper.limit(), { used: 850_000, isReached: true })
   }))
 
 it.effect("hashing that began on a small state does not hide its growth", () =>
