@@ -28,8 +28,8 @@ export type NodeOptions = Omit<RaftNode.Options, "configuration">
 const commandOverheadBytes = 256
 
 /**
- * Returns the longest command. Clients of `/rpc` send encoded commands, so the limit for values
- * becomes a limit for commands there.
+ * Returns the size limit for commands. Clients of `/rpc` send commands that are already encoded, so
+ * the store's limit for values has to be enforced as a limit for commands.
  */
 const longestCommand = ({ commandBytesMax, valueBytesMax }: Options): number =>
   valueBytesMax === undefined

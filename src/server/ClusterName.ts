@@ -40,8 +40,9 @@ export const write = Effect.fnUntraced(
 )
 
 /**
- * Ignores a failed change of the file, which only guards against mistakes. A failed sync of the
- * directory stays an error, because the log is there too.
+ * Only warns if `change` fails to write or delete the file, because the file only guards against
+ * mistakes. A failed sync of the directory stays an error, because the log is in that directory
+ * too.
  */
 export const ifPossible = (change: Effect.Effect<void, StorageError>): Effect.Effect<void, StorageError> =>
   Effect.catchIf(

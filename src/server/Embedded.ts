@@ -36,13 +36,16 @@ import * as DevelopmentAdvice from "./start/DevelopmentAdvice.ts"
 import { beforeStop, describeOtherCluster, type Failure, runUntilStopped, Server } from "./start/RunningServer.ts"
 import * as Startup from "./start/Startup.ts"
 
-/** The options that only programs have, whatever the state machine is. */
+/** The options that a server in a program has beyond the flags of `titan serve`. */
 export interface Given extends Pick<Options.Options, "client">, Pick<ServerLayer.Options, "storage" | "transport"> {
   readonly commandBytesMax?: number | string | undefined
   /** State machines beside the store. */
   readonly machines?: Machines | undefined
   readonly shareMetrics?: boolean | undefined
-  /** `Server.layer` has the types of their errors and of the services that they need. */
+  /**
+   * The program's own HTTP routes. Only the signature of `Server.layer` has the types of their
+   * errors and of the services that they need.
+   */
   readonly routes?: Layer.Layer<never> | undefined
 }
 
@@ -53,8 +56,9 @@ export interface Settings extends Pick<Options.Options, "token"> {
 }
 
 /**
- * Requires a token if the cluster has tokens and other servers. The program needs it while this
- * server is no voter, and under a leader of an earlier version.
+ * Fails if the program has no token, although the cluster has tokens and other servers. The program
+ * needs one to call the leader while this server is not a voter, or while the leader runs an
+ * earlier version of Titan.
  */
 const checkToken = ({ cluster, values: { tokens } }: Startup.Checked, token: Settings["token"]) => {
   const hasOthers = cluster.begins._tag === "Join" || cluster.urls.size > 1
@@ -100,7 +104,10 @@ const otherCluster = (cluster: Cluster, found: OtherCluster): ServerError => {
   return new ServerError({ reason: "OtherCluster", message })
 }
 
-/** Watches the server. Before anything closes, requests finish and then the leader hands over. */
+/**
+ * Provides `Server`, whose `running` fails when the server stops by itself. On shutdown, open
+ * requests finish first, then a leader hands over, and only then do the other layers close.
+ */
 const watched = ({ composition: { cluster, security }, isNew, membership }: Startup.Prepared, requests: OpenRequests) =>
   Layer.effect(
     Server,
@@ -136,8 +143,8 @@ const served = (composition: ServerLayer.Options, routes: Given["routes"], reque
   )
 
 /**
- * The whole server. `machine` returns its state machine, and `clients` has further clients of this
- * program.
+ * Builds the whole server. `machine` replaces the key-value store if it is given. `clients` builds
+ * further clients for the program, such as `KeyValueClient`.
  */
 export const layer = <A, E>(
   { client: options, commandBytesMax: commandSize, machines, routes, shareMetrics, storage, transport }: Given,
@@ -167,7 +174,7 @@ export const layer = <A, E>(
       watched(prepared, requests).pipe(
         Layer.provide(sql.migrating),
         Layer.provideMerge(served(composition, routes, requests, given.name)),
-        // Two servers in one program must not share these.
+        // `Layer.fresh` keeps two servers in one program from sharing these clients.
         Layer.provideMerge(Layer.fresh(clients)),
         Layer.provideMerge(client(prepared, { ...options, token: given.token }, sql)),
         Layer.provideMerge(ServerLayer.node(composition, verifying)),

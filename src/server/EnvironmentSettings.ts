@@ -41,7 +41,7 @@ const makeConfig = (key: Key): Config.Config<unknown> => {
 const configError = (message: string): Config.ConfigError =>
   Object.defineProperty(new Config.ConfigError(new SourceError({ message })), "message", { value: message })
 
-/** Leaves out the text, because it may be the PEM text of a key. */
+/** Fails for an invalid text value. The message omits the value, which may be a private key. */
 const invalidText = (variable: string) =>
   Effect.fail(configError(`Invalid value for ${variable}. Expected: ${ValidValues.unixLines}`))
 

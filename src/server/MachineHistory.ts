@@ -39,7 +39,9 @@ export interface Options {
   /** The first and the last index. By default, the replay covers all that the source has. */
   readonly from?: LogIndex | undefined
   readonly to?: LogIndex | undefined
-  /** Must be true if this machine is the servers' `StateMachine`, instead of the store. */
+  /**
+   * Set this to true if the servers ran this machine as their `stateMachine`, without the store.
+   */
   readonly alone?: boolean | undefined
   /** Switches to the newest version before the first command, and compares results and events. */
   readonly upgrade?: boolean | undefined
@@ -57,7 +59,7 @@ export type Outcome<P extends Procedure> = P extends unknown ?
   : never
 
 /**
- * The place of a step, and its states.
+ * One step of a replay: its place in the log, and the machine's state before and after it.
  *
  * **Gotchas**
  *
@@ -75,8 +77,9 @@ export interface Change<S> {
   readonly before: S
   readonly state: S
   /**
-   * True if the replay arrives at the state of a later snapshot or checksum of the servers. With
-   * `upgrade`, this and the other flags concern the versions that the cluster ran.
+   * True if the replay goes on to reach the same state as a later snapshot or checksum of the
+   * servers. With `upgrade`, this flag and the other `…Verified` flags are about the versions that
+   * the cluster ran, not about the newest one.
    *
    * @since 0.7.0
    */
@@ -128,8 +131,9 @@ export interface Switch<S> extends Change<S> {
 }
 
 /**
- * A command under the newest version, beside its result under the version that the cluster ran. A
- * timer that only the cluster fired has no `result`.
+ * A command that was replayed with `upgrade`. `result` comes from the newest version, and
+ * `recorded` from the version that the cluster ran. If the cluster fired a timer that the newest
+ * version does not fire, there is no `result`.
  *
  * @category models
  * @since 0.6.0
@@ -185,7 +189,10 @@ const sourceOf = ({ archive, directory = "", ...range }: Options) => {
 
 const startsMax = 10
 
-/** Turns an error into a `HistoryError`, without its advice on how to repair a server. */
+/**
+ * Turns an error into a `HistoryError`. If the error has advice on how to repair a server, advice
+ * for a replay takes its place.
+ */
 const explained = (
   error: ArchiveError | CommandUnreadable | HistoryError | StorageError,
   isAlone: boolean,
@@ -202,7 +209,8 @@ const explained = (
 }
 
 /**
- * A machine reports that it can't go on as a defect, which stops a server. A replay fails instead.
+ * A machine that can't go on throws one of these errors as a defect, which stops a server. A replay
+ * turns the defect into an ordinary failure.
  */
 const isRefusal = (defect: unknown): defect is CommandUnreadable | HistoryError | StorageError =>
   [CommandUnreadable, HistoryError, StorageError].some((kind) => defect instanceof kind)

@@ -80,9 +80,9 @@ export interface Options extends Omit<OptionNames.FlagOptions, WithOtherTypes | 
   /** A file with the hashes of the tokens that clients may use. Without it, clients need none. */
   readonly tokens?: string | undefined
   /**
-   * Is required if the servers have `tokens`. The program of a voter has all rights. It has only
-   * those of this token while its server joins or is a learner, or the leader runs Titan 0.6 or
-   * older.
+   * The program's token, which is required if the cluster has `tokens` and other servers. While
+   * this server is a voter, its program has all rights. The program has only the rights of this
+   * token while the server joins or is a learner, or while the leader runs Titan 0.6 or older.
    */
   readonly token?: string | Redacted.Redacted | undefined
   /** A file with that token, instead of `token`. */
@@ -92,8 +92,8 @@ export interface Options extends Omit<OptionNames.FlagOptions, WithOtherTypes | 
   /** Forwards HTTP requests without a token to the leader too, instead of redirecting them. */
   readonly forwardAll?: boolean | undefined
   /**
-   * Keeps the cluster at its feature levels and versions of machines, so that the previous program
-   * can come back. One member with this option is enough. Default false.
+   * Keeps the cluster at its present feature levels and machine versions, so that you can still
+   * roll back to the previous program. One member with this option is enough. Default false.
    */
   readonly holdUpgrades?: boolean | undefined
   /**
@@ -181,7 +181,7 @@ const otherNames = {
   ...OwnLayers.names
 } as const
 
-/** Options of a program, which may have others from elsewhere. */
+/** The options as a program passes them. Any may be missing, because variables can supply it. */
 export type Given = Partial<Options> & StoreLimits & {
   readonly machines?: NamedLayers.Machines | undefined
   readonly databases?: Databases | undefined
@@ -192,7 +192,10 @@ export type Given = Partial<Options> & StoreLimits & {
 
 const tlsNames = { certificate: true, key: true, ca: true } as const
 
-/** A server whose certificates come from unset variables must not start without TLS. */
+/**
+ * Refuses a `tls` with missing fields. They may come from unset environment variables, and the
+ * server must not start without TLS by accident.
+ */
 const tlsProblem = (tls: Options["tls"]): string | undefined => {
   if (tls === undefined) return undefined
   if (tls === null) return "tls must be an object with certificate, key and ca, but is null"
@@ -211,7 +214,7 @@ const machineProblem = ({ machines, stateMachine }: Given): string | undefined =
     : "machines: not possible with stateMachine, which replaces the key-value store; list all of them as machines"
 }
 
-/** Returns true for a list as `TITAN_PEERS` has it. */
+/** Returns true if `peers` has the `ID=URL` form of the variable `TITAN_PEERS`. */
 const isPeerList = (peers: unknown): boolean =>
   [peers].flat().every((one) => typeof one === "string" && one.includes("="))
 
@@ -285,8 +288,8 @@ export const describe = Effect.fnUntraced(function*(options: Given): Effect.fn.R
 })
 
 /**
- * A `heartbeatMs` that is too slow for the default election timeout brings its own, with the same
- * ratio as the defaults have.
+ * Raises the election timeout if the program sets none, and its `heartbeatMs` is too slow for the
+ * default. The new timeout has the same ratio to the heartbeat as the defaults have.
  */
 const withElectionTimeout = (options: Given, described: Described): Described => {
   const heartbeatMs = Durations.normalized(options.heartbeatMs)
@@ -305,7 +308,10 @@ const withElectionTimeout = (options: Given, described: Described): Described =>
   return { ...described, description: { ...description, raft } }
 }
 
-/** Like `describe`, for options that no variables add to. */
+/**
+ * Like `describe`, for a server that reads no environment variables. Also adapts the default
+ * election timeout to `heartbeatMs`.
+ */
 export const describeAlone = (options: Given): Effect.Effect<Described, SettingsError> =>
   Effect.map(describe(options), (described) => withElectionTimeout(options, described))
 

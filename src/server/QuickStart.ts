@@ -11,8 +11,9 @@ const isDamagedSnapshot = (error: unknown): boolean =>
 /**
  * Returns the server that `make` creates, with its storage and its state machines.
  *
- * A restore that meets damage leaves the machines with a part of the state. So a second attempt
- * builds them again, and verifies the whole snapshot before it chooses one.
+ * The first attempt verifies blocks of the snapshot only as it reads them. If it finds damage, the
+ * machines already hold a part of the state. So the second attempt builds them again, and verifies
+ * each snapshot as a whole before it chooses one.
  */
 export const layer = <A, E, R>(
   { databases = [] }: { readonly databases?: ReadonlyArray<unknown> | undefined },

@@ -129,12 +129,15 @@ type Provided = RaftNode | RaftClient
 /** The services that only the key-value store provides. */
 type StoreClient = KeyValueClient
 
-/** The options without the types of the layers in them, which only matter to the compiler. */
+/** The options without the type parameters of their layers, which only the compiler needs. */
 interface Untyped extends Embedded.Given, Partial<Options>, StoreLimits, WithMachines {
   readonly stateMachine?: unknown
 }
 
-/** Other services, such as the router with Titan's API, would replace those of the program. */
+/**
+ * Picks the services that the layer declares. Any others, such as the router with Titan's API,
+ * would replace the program's own services of the same type.
+ */
 const declared = Context.pick(Server, RaftNode, RaftClient, KeyValueClient)
 
 const make = <E>(

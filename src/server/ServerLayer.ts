@@ -80,7 +80,7 @@ export interface Options extends Assembly.Options {
   readonly peerProtocol: PeerProtocol
   readonly limits: OpenFileLimit.Limits
   readonly security: Pick<Security.Open, "tls" | "tokens">
-  /** Servers of the program that pass on requests. */
+  /** The program's own HTTP servers, which pass Titan's requests on to this server. */
   readonly programServers?: ProgramServers | undefined
   /** Adds the server's metrics to Effect's registry, for the exporters of the program. */
   readonly shareMetrics?: boolean
@@ -194,7 +194,10 @@ const makeListener = (
   }
 }
 
-/** With some versions of Effect, `HttpRouter.serve` would share the router of the program. */
+/**
+ * A separate router for Titan. With some versions of Effect, `HttpRouter.serve` would otherwise
+ * share the router of the program.
+ */
 const ownRouter: Layer.Layer<HttpRouter.HttpRouter> = Layer.provide(
   Layer.fresh(HttpRouter.layer),
   Layer.succeed(HttpRouter.RouterConfig, KvHttp.routerConfig)
@@ -269,9 +272,9 @@ export const served = <E, R>(
 }
 
 /**
- * Returns the store, with the machines beside it. Warns if it could not hold a single one of the
- * longest values, because such a limit is probably in the wrong unit. The server starts anyway, as
- * earlier versions do.
+ * Returns the store, with the machines beside it. Warns if the store's size limit is below the
+ * limit for a single value, because it is then probably in the wrong unit. The server starts
+ * anyway, as earlier versions do.
  */
 export const store = (
   { cluster: { id }, storeLimits, valueBytesMax }: StoreOptions,

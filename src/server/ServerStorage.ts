@@ -1,8 +1,9 @@
 /**
  * Opens the storage of a server, which its program may decorate or replace.
  *
- * A log that is kept elsewhere leaves its identity in the file `own-storage` of the data directory.
- * The file tells a later start that the server is not new, and to which log its databases belong.
+ * If a program's own storage keeps the log elsewhere, the server writes the log's identity to the
+ * file `own-storage` in the data directory. The file tells a later start that the server is not
+ * new, and to which log the directory's databases belong.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -48,7 +49,10 @@ export const readMark = Effect.fnUntraced(function*(directory: string) {
   )
 })
 
-/** With another storage, the server would forget its votes and its acknowledged writes. */
+/**
+ * The error for a directory that belongs to another storage. If the server started anyway, it would
+ * forget its votes and its acknowledged writes.
+ */
 const otherStorage = (directory: string, diskId: string): StorageError =>
   new StorageError({
     reason: "Foreign",
@@ -65,7 +69,10 @@ const identityProblem = ({ cluster, clusterId }: Options, identity: Identity): s
     : undefined
 }
 
-/** Ties the data directory to the storage. `StorageFile` has locked a directory that has a log. */
+/**
+ * Records which storage the data directory belongs to, or fails if it belongs to another one. Locks
+ * the directory unless it has a log, in which case `StorageFile` has locked it already.
+ */
 const claim = Effect.fnUntraced(function*(options: Options, identity: Identity) {
   const problem = identityProblem(options, identity)
   if (problem !== undefined) return yield* invalid(`storage: identity.${problem}`)
@@ -79,7 +86,7 @@ const claim = Effect.fnUntraced(function*(options: Options, identity: Identity) 
   } else if (owner.diskId !== identity.diskId) return yield* otherStorage(directory, owner.diskId)
 })
 
-/** `files` is the storage in the data directory. */
+/** Returns the server's storage. `files` is the standard storage, in the data directory. */
 export const layer = (
   options: Options,
   files: Layer.Layer<Storage, StorageError>

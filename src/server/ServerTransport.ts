@@ -20,8 +20,8 @@ export class Peers extends Context.Service<Peers, {
 }>()("titan/layers/server/Peers") {}
 
 /**
- * Finds servers without the transport: the URLs of this server's flags, which are its own view of
- * the network, come before those of the configuration in force.
+ * Looks up a server's URL without the transport. A URL in this server's flags wins over the one in
+ * the current configuration, because the flags say how this server sees the network.
  */
 export const findUrl = (urls: ReadonlyMap<NodeId, string>, { status }: RaftNode["Service"]): UrlOf => (id) =>
   urls.get(id) ?? Effect.runSync(status).configuration.addresses.get(id)
@@ -51,7 +51,7 @@ interface Options {
   readonly transport?: OwnLayers.OwnTransport | undefined
 }
 
-/** `sockets` is the transport on the server's port. */
+/** Returns the server's transport. `sockets` is the standard transport, on the server's port. */
 export const layer = (
   options: Options,
   sockets: Layer.Layer<Transport | PeerInbox, never, Storage>
@@ -60,7 +60,8 @@ export const layer = (
     const { cluster: { id, urls }, transport } = options
     const storage = yield* Storage
     const { clusterId } = storage.identity
-    // A decorator provides only the transport, and hides the inbox.
+    // A program's decorator provides only `Transport`, so capture the inbox of the standard layer
+    // when that layer is built.
     let inbox: PeerInbox["Service"] | undefined
     const standard: Layer.Layer<Transport> = sockets.pipe(
       Layer.tap((built) => Effect.sync(() => void (inbox = Context.get(built, PeerInbox)))),

@@ -27,9 +27,10 @@ const publicPaths: ReadonlySet<string> = new Set(["/livez", "/readyz"])
 const isOpen = (path: string): boolean => publicPaths.has(path) || RpcPaths.all.has(path) || path === RpcPaths.passPath
 
 /**
- * The tokens that may use a route. "all": those with the role for all data. "part": also limited
- * ones, because the route gets its node from `nodes`. "status": also limited ones, because the
- * route reveals no data, and servers without the store have it too.
+ * Says if a limited token, which has a role for only a part of the data, may use a route. With
+ * "all", it may not. With "part", it may, because the route uses the node from `nodes`, which
+ * checks each access. With "status", it may, because the route reveals no data; servers without the
+ * store have these routes too.
  */
 type Reach = "all" | "part" | "status"
 
@@ -139,8 +140,9 @@ const guarded = (node: Service, grant: Tokens.Grant | undefined): Node => ({
 })
 
 /**
- * Returns a function that gives each request the node as its token may use it. The routes of the
- * store have no other access to the node. `refuseRole` has decided about tokens without limits.
+ * Returns a function that gives each request a node that enforces the limits of its token. The
+ * routes of the store have no other access to the node. A token without limits gets the plain node,
+ * because `refuseRole` has already checked its role.
  */
 export const nodes = (tokens: Tokens.Tokens | undefined): Effect.Effect<(request: Request) => Node, never, RaftNode> =>
   Effect.map(RaftNode, (node) => (request: Request): Node => {

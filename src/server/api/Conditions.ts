@@ -73,8 +73,7 @@ export const refusal = (
 }
 
 /**
- * Returns the revisions that can satisfy the condition, or `undefined` if their number is
- * unlimited.
+ * Returns all revisions that satisfy the condition, or `undefined` if infinitely many do.
  */
 export const candidates = (condition: Condition): ReadonlyArray<number> | undefined => {
   const { ifMatch, ifNoneMatch, ifRevision } = condition
@@ -130,7 +129,9 @@ export const statusOfRead = ({ headers }: Request, revision: number): 200 | 304 
 
 const conditional = ["if-match", "if-none-match", "if-unmodified-since", "content-range"] as const
 
-/** Refuses conditions on requests that change something without a revision. */
+/**
+ * Refuses conditional headers on a route that can't check them, because it writes no single key.
+ */
 export const refuseAll = ({ headers }: Request): Effect.Effect<void, Api.BadRequest> => {
   const name = conditional.find((one) => headers[one] !== undefined)
   return name === undefined ? Effect.void : rejected(`${name}: only writes of keys take this; nothing was changed`)

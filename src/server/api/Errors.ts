@@ -14,8 +14,8 @@ const notApplied = { outcome: Schema.tag("not-applied") }
 const explained = { message, ...notApplied }
 
 /**
- * The outcome of a write that this request did not make. It is "unknown" if the write has a number
- * in a session, so that an earlier request may have made it.
+ * The outcome of a refused write. It is "unknown" if the write has a sequence number in a session,
+ * because an earlier request with that number may have been applied.
  */
 const refused = {
   outcome: Schema.Literals(["not-applied", "unknown"]).pipe(
@@ -78,9 +78,10 @@ export class NotReady extends Schema.TaggedError<NotReady>()("NotReady", { messa
 export class NotAlive extends Schema.TaggedError<NotAlive>()("NotAlive", { message }, status("NotAlive")) {}
 
 /**
- * Describes the response to an error of the node or of the store, which writes that response itself
- * (`ErrorResponse.ts`). The decoding step gives the body the name that a class has in OpenAPI, such
- * as `NoLeaderEncoded`. Generated clients know it by that name.
+ * Declares, for OpenAPI, the body of an error of the node or the store. Such an error writes its
+ * response itself (`ErrorResponse.ts`). The decoding step is only there for the schema's name: it
+ * becomes `NoLeaderEncoded`, for example, as for an error class, and generated clients use that
+ * name.
  */
 const body = <Tag extends ErrorTable.Tag, Fields extends Schema.Struct.Fields>(tag: Tag, fields: Fields) => {
   const json = Schema.TaggedStruct(tag, fields)

@@ -69,7 +69,7 @@ const pick = (
     )
   )
 
-/** Every server answers these requests, so they need not wait for a leader. */
+/** Returns true for requests that any server can answer, so they need not wait for a leader. */
 const worksWithoutLeader = (request: Request): boolean =>
   isRead(request) &&
   (/^\/v1\/(?:status|events|members|watch|log-level)(?:\?|$)/.test(request.url) ||
@@ -94,8 +94,9 @@ type Place = { readonly _tag: "Here" } | { readonly _tag: "Leader"; readonly id:
 const here: Place = { _tag: "Here" }
 
 /**
- * Returns the server that should answer. After `untilMs`, or if any server can answer, it is this
- * one if no leader is known.
+ * Returns the server that should answer, which is normally the leader. While no leader is known, it
+ * waits until `untilMs` and then returns this server. It doesn't wait if the request needs no
+ * leader.
  */
 const findPlace = ({ node, urlOf }: Options, request: Request, untilMs: number): Effect.Effect<Place> =>
   Effect.gen(function*() {
@@ -109,7 +110,10 @@ const findPlace = ({ node, urlOf }: Options, request: Request, untilMs: number):
     }
   })
 
-/** Fails some time after another server leads, because a leader that hangs never answers. */
+/**
+ * Fails `replacedMs` after `leader` has lost the leadership. This ends a forwarded request to a
+ * leader that hangs and would never answer.
+ */
 const replaced = ({ node }: Options, leader: string): Effect.Effect<never, MemberRequests.NoAnswer> =>
   node.status.pipe(
     Effect.repeat({ until: ({ leaderId }) => leaderId !== leader, schedule: Schedule.spaced(retryMs) }),
@@ -140,9 +144,9 @@ const notForwarded = (request: Request, leader: string, { reason }: MemberReques
   })
 
 /**
- * Sends the request to the leader, or answers it here if this server leads. Asks again while an
- * election changes the leader, unless the previous one may have made the change. The caller
- * keeps the body (`RequestBody.keeping`), because each attempt reads it.
+ * Sends the request to the leader, or answers it with `own` if this server leads. Retries while an
+ * election changes the leader, but never repeats a write that the previous leader may have applied.
+ * The caller must keep the body (`RequestBody.keeping`), because each attempt reads it.
  */
 const answerAtLeader = <E, R>(
   options: Options,
@@ -188,7 +192,10 @@ const answerAtLeader = <E, R>(
     }
   })
 
-/** Returns the request as a program would send it to `/v1/…`, which refuses web pages. */
+/**
+ * Turns a request of the dashboard into a request to `/v1/…`. It drops the browser's headers,
+ * because the API refuses requests of web pages.
+ */
 const toApi = (request: Request): Request =>
   request.modify({
     url: request.url.slice("/ui".length),
@@ -196,7 +203,8 @@ const toApi = (request: Request): Request =>
   })
 
 /**
- * Answers the dashboard's `/ui/v1/…` as the leader answers `/v1/…`. `routed` has the own routes.
+ * Answers the dashboard's `/ui/v1/…` as the leader answers `/v1/…`. `routed` runs this server's own
+ * routes.
  */
 export const answerPage = <E, R>(
   options: PageOptions,
@@ -219,7 +227,10 @@ export interface ApiOptions extends Pick<Options, "node" | "urlOf"> {
   readonly forwardAll: boolean
 }
 
-/** Calls of procedures are always forwarded, so that any server answers them. */
+/**
+ * Returns true if the request may be forwarded instead of redirected. Calls of procedures always
+ * may, so that any server answers them. A request is forwarded at most once.
+ */
 const mayForward = ({ headers, url }: Request, forwardAll: boolean): boolean =>
   (forwardAll || headers["authorization"] !== undefined || url.startsWith("/v1/machines/")) && url.startsWith("/v1/") &&
   headers[MemberRequests.passedOn] === undefined

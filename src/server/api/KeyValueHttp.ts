@@ -149,7 +149,9 @@ const node = (options: Urls & Pick<Options, "tokens">) =>
                 : Effect.fail(new Api.NotReady({ message: problem })))))
     }))
 
-/** Servers whose clients send no statements never load their code. */
+/**
+ * The SQL route. Its code is loaded at the first request, so a server without SQL never loads it.
+ */
 const sql = (options: Store.Options) =>
   HttpApiBuilder.group(Api.Api, "sql", (handlers) =>
     Effect.gen(function*() {

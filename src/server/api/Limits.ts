@@ -15,7 +15,7 @@ export const jsonValuesMax = 20_000
 /** The deepest nesting of a JSON body. No valid transaction reaches it. */
 export const jsonDepthMax = 64
 
-/** A list of leases gets no more keys once they take this much room, in bytes. */
+/** A response that lists leases stops adding their keys once these take this many bytes. */
 export const listedBytesMax = 4 << 20
 
 /** The time after a transfer in which this server must learn who leads, in milliseconds. */

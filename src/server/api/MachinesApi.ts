@@ -10,10 +10,13 @@ import { writes } from "./store/KeysApi.ts"
 
 export const machinesPath = "/v1/machines"
 
-/** This header marks a procedure's declared error, whose tag and status may equal Titan's own. */
+/**
+ * This header marks a procedure's declared error, whose tag and status may be the same as those of
+ * one of Titan's errors.
+ */
 export const failureHeader = "titan-failure"
 
-/** The status of a typed failure that names none. */
+/** The HTTP status of a procedure's declared error, unless its schema sets `httpApiStatus`. */
 export const failureStatus = 422
 
 const running = { name: Schema.String, version: Schema.Int.annotate({ description: "The running version." }) }

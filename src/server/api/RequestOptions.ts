@@ -9,10 +9,10 @@ import * as RaftNode from "../../services/RaftNode.ts"
 import type * as StateMachine from "../../services/StateMachine.ts"
 import * as Errors from "./Errors.ts"
 
-/** The node as the token of a request may use it (`Access.nodes`). */
+/** The node, restricted to the rights of a request's token (`AccessControl.nodes`). */
 export type Node = GuardedNode & { readonly roleFor?: RaftNode.Service["roleFor"] }
 
-/** A node that may give commands their numbers in a session. */
+/** A node whose `propose` may send the command with the request's session and sequence number. */
 export type Target = Omit<Node, "propose"> & {
   readonly propose: (
     command: Uint8Array
@@ -73,8 +73,8 @@ export const parseSession = (headers: SessionHeaders): Effect.Effect<InSession |
 }
 
 /**
- * The store returned the first answer to this sequence number (rule R4), which belongs to a
- * different kind of request.
+ * The error for a sequence number that the client has already used for another kind of write. The
+ * store then returns the stored answer of that earlier write (rule R4).
  */
 export const otherWrite: Effect.Effect<never, Errors.BadRequest> = bad(
   "titan-sequence: another write was applied with this number, and this one was not; use a new number for a new write"
@@ -83,8 +83,9 @@ export const otherWrite: Effect.Effect<never, Errors.BadRequest> = bad(
 /**
  * Sends a write with its number in a session, if it has one. `send` gets the node as its target.
  *
- * The store returns the first answer to a number, which can belong to a different kind of write.
- * `send` then finds an answer that it can't decode or doesn't expect, which is otherwise a defect.
+ * For a repeated sequence number, the store returns its first answer, which may belong to another
+ * kind of write. `send` then dies on an answer that it can't decode or doesn't expect. That is the
+ * client's mistake, so the defect becomes a `BadRequest`.
  */
 export const write = <A, E>(
   node: Node,
@@ -123,7 +124,8 @@ export const read = <A, E1, E2>(
 }
 
 /**
- * A `follower` read is never redirected, because the client chose this server and may ask it again.
+ * Turns a redirect into `ReadUnconfirmed`. A `follower` read is never redirected, because the
+ * client chose this server and may ask it again.
  */
 export const atFollower = <E>(error: E): E | RaftNode.ReadUnconfirmed =>
   error instanceof RaftNode.NotLeader && error.leader !== undefined ? new RaftNode.ReadUnconfirmed() : error

@@ -46,8 +46,8 @@ const isAnswered = <E>(error: E): error is E & Answered =>
   error instanceof Forbidden || HttpServerRespondable.isRespondable(error)
 
 /**
- * Responds to the errors of the node and of the store, which know their response. The errors of
- * this API (`Errors.ts`) stay, because `Api.ts` declares them for each route.
+ * Turns the errors of the node and of the store into their responses. The errors of this API
+ * (`Errors.ts`) remain failures, because `Api.ts` declares them for each route.
  */
 export const answerErrors = ({ urlOf }: Urls, request: Request) =>
 <A, E, R>(

@@ -31,9 +31,9 @@ const ofChanges: ReadonlySet<string> = new Set(["dry-run"])
 const none: ReadonlySet<string> = new Set()
 
 /**
- * The parameters of paths whose requests would do something else if a parameter were ignored: with
- * a misspelled `?dryrun=true`, a change that should only be previewed, and with `?form=7`, a watch
- * that misses changes. `/v1/snapshot` is here because it returns all data, which takes another role
+ * The allowed parameters of paths where ignoring an unknown one would do harm. A misspelled
+ * `?dryrun=true` would make a change instead of previewing it, and `?form=7` would start a watch
+ * that misses changes. `/v1/snapshot` is here because it returns all data, and needs a higher role
  * than other reads.
  */
 const parameters: Readonly<Record<string, ReadonlySet<string>>> = {
@@ -64,7 +64,8 @@ const invalid = (problem: string): Checked => ({ _tag: "Invalid", problem })
 /** Returns `undefined` if the text is not percent-encoded UTF-8. */
 const decodeText = (text: string): string | undefined => {
   try {
-    // The bundler removes calls of this function whose result is not used.
+    // Return the result even to callers that only validate. The bundler removes a call of
+    // `decodeURIComponent` whose result is unused.
     return decodeURIComponent(text)
   } catch {
     return undefined

@@ -36,7 +36,10 @@ export class AutomaticBackups
 
 const refuse = (problem: string): Effect.Effect<never, SettingsError> => Effect.fail(invalid(problem))
 
-/** Returns the problem of a directory for backups that would be lost together with the data. */
+/**
+ * Returns a problem if the directory for backups or the archive is inside the data directory, where
+ * it would be lost together with the data.
+ */
 export const placeProblem = (key: "backupDir" | "archive", values: Complete, name: Name): string | undefined => {
   const { directory: dataDirectory, [key]: directory = "" } = values
   return directory === "" || isWithin(dataDirectory, directory)
@@ -49,7 +52,8 @@ export const placeProblem = (key: "backupDir" | "archive", values: Complete, nam
 export const parse = (values: Complete, name: Name): Effect.Effect<Options | undefined, SettingsError> => {
   const { backupDir: directory, backupEvery, backupKeep: keep, directory: dataDirectory } = values
   if (directory === undefined) {
-    // The output of --print-config has the defaults, and must work as a file of settings.
+    // Refuse only values that differ from the defaults. The output of --print-config lists the
+    // defaults, and must work as a settings file.
     const idle = (["backupEvery", "backupKeep"] as const).find((key) => values[key] !== complete({})[key])
     return idle === undefined
       ? Effect.undefined
@@ -69,8 +73,8 @@ const pauses: Backoff.Growth = { firstMs: 10_000, longestMs: 600_000 }
 type Node = Pick<RaftNode["Service"], "read" | "takeSnapshot" | "openSnapshot">
 
 /**
- * Saves a backup with every acknowledged write. Without a majority it waits, so that copies of an
- * outdated state neither replace older backups nor count as fresh.
+ * Saves a backup with every acknowledged write. While the cluster has no majority it waits, because
+ * a copy of an outdated state must neither replace older backups nor count as fresh.
  */
 const save = Effect.fnUntraced(function*(node: Node, place: BackupDirectory.Options) {
   yield* Effect.retry(node.read(noQuery, { consistency: "follower" }), Schedule.spaced("1 second"))
@@ -93,7 +97,7 @@ export const run = Effect.fnUntraced(function*(
   const resume = Effect.gen(function*() {
     latest = yield* BackupDirectory.findLatest(place)
     const ageMs = clock.currentTimeMillisUnsafe() - (latest?.timeMs ?? Infinity)
-    // A backup from the future has an unknown age.
+    // If the clock says that the latest backup is from the future, save a new one at once.
     if (ageMs >= 0) {
       savedMs = bootMs(clock) - ageMs
       dueMs = savedMs + everyMs
@@ -111,7 +115,7 @@ export const run = Effect.fnUntraced(function*(
   })
   const report = (cause: Cause.Cause<unknown>) => {
     const pauseMs = Math.min(everyMs, Backoff.pauseMs(pauses, failures++))
-    // A backup that is saved stays valid if old ones can't be deleted.
+    // If the backup was saved and only deleting old ones failed, the next is due at the usual time.
     dueMs = Math.max(dueMs, bootMs(clock) + pauseMs)
     problem = Cause.prettyErrors(cause).map(({ message, name }) => message || name).join("; ")
     return Effect.logError(`an automatic backup has failed; the server goes on, and tries again: ${problem}`)

@@ -24,10 +24,13 @@ export interface Options {
 
 const measureEveryMs = 5000
 
-/** The least usage in this many measurements is what garbage collection leaves. */
+/**
+ * Memory use is the minimum of this many measurements, which approximates the use after a garbage
+ * collection.
+ */
 const memoryMeasurements = 12
 
-/** Memory of one kind: the latest measurements, and the limit. */
+/** The latest measurements of the heap or of the process's memory, and its limit. */
 interface Memory {
   readonly used: ReadonlyArray<number>
   readonly max: number
@@ -102,7 +105,7 @@ export const makeReport = (node: string) => {
         ? "near"
         : undefined
       const { advice, warnFrom } = Limits.findKind(limit)
-      // Limits whose usage goes up and down around the threshold are reported once.
+      // Report a limit only once if its usage goes up and down around the threshold.
       if (now === before || (now === "near" && before === "reached")) return Effect.void
       if (now === undefined && usedShare(limit) > 0.9 * warnFrom) return Effect.void
       if (now === undefined) said.delete(name)
@@ -115,7 +118,10 @@ export const makeReport = (node: string) => {
     }, { discard: true })
 }
 
-/** A member that has just joined or started needs this long to catch up. */
+/**
+ * The number of measurements in a row for which a member must lag before a warning. A member that
+ * has just joined or started needs this long to catch up.
+ */
 const lagMeasurements = 12
 
 /**

@@ -69,7 +69,8 @@ export const parse = Effect.fnUntraced(function*(
     ? archive === undefined ? undefined : yield* locate(archive, values, name)
     : { layer: checked(own) }
   if (place === undefined) {
-    // The output of --print-config has the default, and must work as a file of settings.
+    // Refuse only a value that differs from the default. The output of --print-config lists the
+    // default, and must work as a settings file.
     if (archiveKeep === complete({}).archiveKeep) return undefined
     return yield* invalid(`${name("archiveKeep")} needs ${name("archive")}, a directory or s3://BUCKET/PREFIX`)
   }
@@ -79,8 +80,9 @@ export const parse = Effect.fnUntraced(function*(
 })
 
 /**
- * Returns `node` with its uploads, which end before the node closes. All loading comes before the
- * node starts, because the node could otherwise compact entries that the archive lacks.
+ * Returns `node` together with the uploads to the archive, which stop before the node closes. The
+ * archive's code and Layer are loaded before the node starts. Otherwise the node could compact
+ * entries in the meantime that the archive doesn't have yet.
  */
 export const layer = <E, R>(
   options: Options | undefined,

@@ -19,7 +19,7 @@ export type Header = Given<TypeOf<typeof ResponseHeader>>
 
 export type Description = Extract<StoreAnswer, { readonly _tag: "Description" }>
 
-/** The permission that a caller needs. A plain role must count for all data. */
+/** The permission that a caller needs. A plain `Role` means that role for all data. */
 export type Need = Role | {
   readonly role: Role
   /** The data for which a limited token needs the role. */
@@ -37,15 +37,15 @@ export interface Here {
   readonly tokens: Tokens | undefined
   /** Returns the header of a response. `revision` is the last one that the response knows. */
   readonly header: (revision: number) => Header
-  /** Returns the highest revision that a response of this server has had. */
+  /** Returns the highest revision that this server has sent in any response. */
   readonly told: () => number
   /** Waits until this server has caught up with a leader since its start. See `LocalState.ts`. */
   readonly caughtUp: Effect.Effect<void, EtcdError>
-  /** Waits for everything that was acknowledged before, if there is a leader. */
+  /** Waits until this server has applied all acknowledged writes. Without a leader, it gives up. */
   readonly catchUp: Effect.Effect<void>
   /** The size and the last revision of this server's store, which every caller may learn. */
   readonly described: Effect.Effect<Description, EtcdError>
-  /** The calls that wait in a queue. */
+  /** Counts the calls that wait for a lock or an election. */
   readonly places: Places
 }
 
@@ -55,11 +55,13 @@ export interface Call extends Omit<Here, "node"> {
   readonly grant: Grant | undefined
   /** This server, with the caller's permissions. Every caller may learn its status. */
   readonly node: Omit<GuardedNode, "status"> & Pick<Here["node"], "status">
-  /** Returns this server without a guard, if the caller has the role for all data. */
+  /**
+   * Returns the node without permission checks. Fails unless the caller has the role for all data.
+   */
   readonly unguarded: (needed: Role) => Effect.Effect<Here["node"], EtcdError>
   /**
-   * Returns true if the caller may read all these keys. etcd refuses a partly visible range,
-   * whereas the guard would leave out the hidden keys.
+   * Returns true if the caller may read all these keys. etcd refuses a range that is only partly
+   * visible, whereas `GuardedNode` would just leave out the hidden keys.
    */
   readonly mayRead: (keys: Keys) => boolean
   /** Sends commands and queries to the leader, with the caller's permissions. */

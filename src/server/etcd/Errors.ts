@@ -100,7 +100,10 @@ export const counterparts: Readonly<Record<string, () => EtcdError>> = {
   tooManyRequests
 }
 
-/** True while a cluster is being upgraded, so that clients send the request again. */
+/**
+ * Returns true for the errors that occur while a cluster is being upgraded. `from` gives them the
+ * code `unavailable`, so that clients send the request again.
+ */
 export const isTooNew = (error: object): boolean =>
   "reason" in error && (error.reason === "TooNew" || error.reason === "Unreadable")
 
@@ -109,7 +112,8 @@ export const from = (error: { readonly _tag: string; readonly message: string })
   if (error instanceof EtcdError) return error
   // A client reports this for a request beyond the rights of a limited token.
   if (error._tag === "Unauthorized" && "part" in error && error.part !== undefined) return permissionDenied()
-  // etcd's own text would send the operator to an alarm that isn't raised.
+  // For a full quota, keep Titan's text. etcd's text would make the operator look for an alarm, and
+  // none is raised.
   if ("quota" in error && error.quota !== undefined) {
     return new EtcdError({ code: resourceExhausted, message: `etcdserver: ${error.message}` })
   }

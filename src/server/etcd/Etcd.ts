@@ -83,7 +83,10 @@ export const methods: ReadonlyArray<Method> = [
 /** The term in a header may be this old, in milliseconds. */
 const termMs = 100
 
-/** Returns a function that reads the present term, but not for every response. */
+/**
+ * Returns a function that gives the present term. It caches the term for `termMs`, so that not
+ * every response has to read the node's status.
+ */
 const makeTerm = (node: RaftNode["Service"], clock: Clock.Clock) => {
   let term = 0n
   let readMs = -Infinity

@@ -3,7 +3,7 @@
 /** The longest message, in bytes. A transaction may have many values. */
 export const messageBytesMax = 32 << 20
 
-/** With more bytes of requests in its queue, a call takes no further ones. */
+/** A call stops reading requests while its queue has more than this many bytes. */
 export const queuedBytesMax = 1 << 20
 
 /** The most bytes of incomplete requests and of responses that clients don't read, in total. */

@@ -56,9 +56,10 @@ export const untilCaughtUp = (
 }
 
 /**
- * Reads this server's store, with everything that earlier responses of this server have told.
- * Clients expect to find their own writes at the same server. `ask` takes the revision that the
- * store must have reached. Without a leader, the store may stay behind, and answers as it is.
+ * Reads this server's store once it has reached the highest revision that this server has sent in a
+ * response (`told`). Clients expect to find their own writes at the same server. `ask` gets that
+ * revision as `minIndex`. If the store is still behind after `patience`, as it can be without a
+ * leader, it answers from the state that it has.
  */
 export const readTold = <
   A extends { readonly revision: number },
@@ -79,9 +80,9 @@ export const readTold = <
   })
 
 /**
- * Reads this server's store at a past revision. If an earlier response of this server has told that
- * revision, the store waits for it instead of refusing it as a future one. Clients send the request
- * again after the error "request timed out".
+ * Reads this server's store at a past revision. If this server has already sent that revision in a
+ * response, the store waits for it instead of refusing it as a future one. If the wait is too long,
+ * the error is "request timed out", after which clients retry.
  */
 export const readAt = <A, E extends { readonly _tag: string; readonly message: string }>(
   { caughtUp, told }: Pick<Call, "caughtUp" | "told">,
@@ -119,8 +120,9 @@ export const describe = (node: RaftNode["Service"]): Effect.Effect<Description, 
   )
 
 /**
- * Returns the description for answers that are not about keys. They must not wait for the last
- * member of a new cluster, because operators use them to find out which member is missing.
+ * Returns the store's description, or an empty one if the store is not ready. It is for responses
+ * that are not about keys. These must not wait for the last member of a new cluster, because
+ * operators use them to find out which member is missing.
  */
 export const summary = ({ described }: Pick<Call, "described">): Effect.Effect<Description, EtcdError> =>
   Effect.catchIf(described, (error) => error === notReady, () => Effect.succeed(nothing))
@@ -139,6 +141,6 @@ const confirmationPatience = "2 seconds"
 export const catchUp = (node: Node): Effect.Effect<void> =>
   Effect.ignore(Effect.timeout(node.read(noQuery, { consistency: "follower" }), confirmationPatience))
 
-/** Does the same, but fails if this server has not caught up with any leader since its start. */
+/** Like `catchUp`, but fails if this server has not caught up with any leader since its start. */
 export const catchUpOrFail = (call: Pick<Call, "caughtUp" | "catchUp">): Effect.Effect<void, EtcdError> =>
   Effect.andThen(call.caughtUp, call.catchUp)

@@ -9,8 +9,8 @@ import type { RaftNode, Status } from "../../services/RaftNode.ts"
 import { hasLasted } from "../../services/status/LeaderlessClock.ts"
 
 /**
- * A removed server may never learn that its removal is committed. Without a leader for so many of
- * the longest election timeouts, it counts as committed.
+ * A removed server may never learn that its removal is committed. It assumes so once it has had no
+ * leader for this many times the longest election timeout.
  */
 const electionsMax = 5
 

@@ -28,7 +28,10 @@ export const json: Form<Protobuf.JsonValue> = {
   encodeLong: Protobuf.encodeJsonLong
 }
 
-/** Also admits limited tokens with the role for some part. The guard decides about each request. */
+/**
+ * Requires the role for at least a part of the data, so that limited tokens are admitted too.
+ * `GuardedNode` then checks each request against the token's rights.
+ */
 export const somewhere = (role: Role, refusal = permissionDenied): Need => ({ role, scope: "some", refusal })
 
 interface Described<I, O> {

@@ -28,7 +28,7 @@ interface Field<T> {
   readonly isRepeated: boolean
   /** The name of the message or enum. */
   readonly typeName?: () => string
-  /** Only for types. */
+  /** Never set. It only carries the type `T`. */
   readonly value?: T
 }
 
@@ -154,7 +154,7 @@ const describeMessage = ({ fields, name }: Message<unknown>) => {
   }
 }
 
-/** Made for the first message, when all are declared. */
+/** Created when the first message is encoded or decoded, because all are declared by then. */
 let registry: ReturnType<typeof createFileRegistry> | undefined
 
 const descriptorOf = ({ name }: Message<unknown>): DescMessage => {
@@ -204,8 +204,9 @@ const partsOf = (items: ReadonlyArray<unknown>): ReadonlyArray<ReadonlyArray<unk
   )
 
 /**
- * Encodes a message whose list `property` may be long, and lets other work run in between. Encoded
- * messages that follow each other are one message with the items of all.
+ * Encodes a message whose list `property` may be long, and lets other work run in between. Each
+ * part of the list is encoded as a message of its own. Protobuf reads concatenated messages as one
+ * message with the items of all.
  */
 export const encodeLong = <T>(
   of: Message<T>,
@@ -308,7 +309,7 @@ const withCurrentName = (field: DescField, value: JsonValue): JsonValue =>
 const withoutUnknown = ({ fields }: DescMessage, json: JsonValue): JsonValue => {
   if (typeof json !== "object" || json === null || Array.isArray(json)) return json
   const known = fields.flatMap((field) => {
-    // etcd accepts both names in one message, and prefers this one.
+    // A request may have a field under both names. As in etcd, the camel case name wins.
     const value = json[field.jsonName] ?? json[field.name]
     if (value === undefined) return []
     const inner = field.message

@@ -1,6 +1,7 @@
 /**
- * Counts the calls that wait in a queue. When the server stops, they leave their queues before the
- * connections to the other servers close. Otherwise, others would wait for the end of their leases.
+ * Counts the calls that wait for a lock or an election. When the server stops, it lets them leave
+ * their queues before it closes its connections to the other servers. Otherwise the callers behind
+ * them would have to wait until their leases expire.
  */
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"

@@ -14,12 +14,13 @@ export interface ArchiveProgress {
 
 type Report = NonNullable<ServerStatus["archive"]>
 
-/** Allows for servers that report at different moments. */
+/** A margin for the fact that servers report their status at different moments. */
 const marginMs = 10_000
 
 /**
- * Returns true if a server's list lacked a snapshot that another server knew before. Servers never
- * delete the latest snapshot, so a list of the same place has that one or a later one.
+ * Returns true if the first server's listing of the archive lacked a snapshot that `other` knew
+ * before that listing. Servers never delete the latest snapshot, so a listing of the same archive
+ * would have that snapshot or a later one.
  */
 const misses = ({ listAgeMs, location, snapshot: own }: Report, other: Report): boolean => {
   const { snapshot } = other

@@ -41,7 +41,8 @@ export const leadership = (answers: ClusterAnswers): ReadonlyArray<Finding> => {
   if (statuses.length === 0 || answers.servers.some((one) => failureOf(one)?.obstacle === "Pending")) return []
   const all = findConfiguration(answers).configuration.voters.length
   if (all === 0) return [finding("notAdded", [])]
-  // A majority of the members counts, because one that is cut off lost its leader much earlier.
+  // Use the time for which a majority has had no leader, because a single member that is cut off
+  // may have lost its leader much earlier.
   const times = answers.servers.flatMap((one) => one.member === undefined ? [] : answeredStatus(one) ?? [])
     .flatMap(({ leaderlessMs }) => leaderlessMs ?? []).toSorted((a, b) => b - a)
   const forMs = times[majority(all) - 1] ?? times[0] ?? 0
@@ -62,7 +63,7 @@ export const leadership = (answers: ClusterAnswers): ReadonlyArray<Finding> => {
 
 const is = (wanted: Obstacle) => ({ obstacle }: Explanation): boolean => obstacle === wanted
 
-/** The first cause that fits counts. */
+/** The possible causes of a server's silence. The first one that matches is reported. */
 const causes: ReadonlyArray<readonly [Name, (failure: Explanation, found: Found, answers: ClusterAnswers) => boolean]> =
   [
     ["notAsked", is("NotAsked")],
@@ -94,7 +95,10 @@ const causeOf = (answers: ClusterAnswers, found: Found): Name | undefined => {
   })?.[0]
 }
 
-/** A new leader has no contact with a server that was down at its election; the peers know it. */
+/**
+ * Returns how long a server has been silent. A new leader has never heard from a server that was
+ * down at its election, so the other servers' last contact is used then.
+ */
 const silentMs = (answers: ClusterAnswers, found: Found): number =>
   findContactAge(answers, found) ?? findContactAge({ ...answers, leader: undefined }, found) ?? 0
 
@@ -142,7 +146,7 @@ export const refusals = (answers: ClusterAnswers): ReadonlyArray<Finding> => {
   })]
 }
 
-/** Finds the servers that don't answer the asker or the leader. */
+/** Finds the servers that don't answer the command or dashboard that asks, or the leader. */
 export const silence = (answers: ClusterAnswers): ReadonlyArray<Finding> =>
   [...new Set(answers.servers.flatMap((one) => causeOf(answers, one) ?? []))].map((name) => {
     const silent = answers.servers.filter((one) => causeOf(answers, one) === name)

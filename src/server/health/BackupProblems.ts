@@ -36,7 +36,7 @@ export const problems = {
   },
   archiveGap: {
     ...ofArchive,
-    // In milliseconds. A gap rarely closes, so the problem ends by its age.
+    // The age in milliseconds up to which a gap is reported, because a gap rarely closes.
     threshold: 86_400_000,
     text: "the archive has a gap{detail}, which {servers} found {time} ago",
     advice:

@@ -74,7 +74,7 @@ export const findContactAge = ({ leader, servers }: ClusterAnswers, { id }: Foun
   return ages.length === 0 ? undefined : Math.min(...ages)
 }
 
-/** Returns "ok" or a short description of the problem that this server has, unlike the others. */
+/** Returns "ok" or a short description of a problem that concerns only this server. */
 export const describeOwnHealth = ({ answer }: Found): string => {
   if ("reason" in answer) return `does not answer: ${answer.reason}`
   const { disk, notReady, stalled } = answer.status
@@ -83,7 +83,7 @@ export const describeOwnHealth = ({ answer }: Found): string => {
   return stalled === undefined || stalled === null ? "ok" : stalledText(stalled)
 }
 
-/** Returns "ok" or a short description of the problem. All servers have the same store. */
+/** Like `describeOwnHealth`, but also reports a full store, which concerns all servers. */
 export const describeHealth = (found: Found): string => {
   const own = describeOwnHealth(found)
   return own === "ok" && isStoreFull(answeredStatus(found)?.limits)
@@ -111,7 +111,8 @@ export const isUp = ({ leader, servers }: ClusterAnswers, found: Found): boolean
   if (ageMs !== undefined) {
     return ageMs < silentMax * (leader.electionTimeoutMsMax ?? 1000) + (leader.electionGraceMs ?? 0)
   }
-  // A new leader hasn't heard from all members yet. Those count that run and are connected to it.
+  // A new leader hasn't heard from all members yet. Such a member is up if it answers and the
+  // leader's connection to it has no problem.
   const isCut = leader.peers?.some(({ id, problem }) => id === found.id && problem !== null) === true
   return answeredStatus(found) !== undefined && !isCut
 }
@@ -125,8 +126,8 @@ export const findNotStoring = (answers: ClusterAnswers): ReadonlyArray<Found> =>
   answers.servers.filter((one) => isUp(answers, one) && !isFull(one) && !isStoring(answers.leader, one.id))
 
 /**
- * Returns true if a server helps a majority. Its own report of a full disk counts too, because the
- * leader may not answer, or run an earlier version.
+ * Returns true if a server can count toward a majority. Its own report of a full disk rules it out
+ * too, because the leader may not answer, or may run an earlier version that doesn't report this.
  */
 const takesPart = (answers: ClusterAnswers, one: Found): boolean =>
   isUp(answers, one) && isStoring(answers.leader, one.id) && !isRemoved(answeredStatus(one)) &&
@@ -147,7 +148,7 @@ export const failuresTolerated = (survey: ClusterAnswers): number => {
   const up = new Set(survey.servers.filter((one) => takesPart(survey, one)).map(({ id }) => id))
   const left = (ids: ReadonlyArray<string>): number => {
     const spare = ids.filter((id) => up.has(id)).length - majority(ids.length)
-    // A server without room in its memory can't stand in for another, but it still votes.
+    // A server that is out of memory can't make up for a failed one, but it still votes.
     const able = ids.filter((id) => up.has(id) && survey.leader?.withoutMemory?.includes(id) !== true)
     const pairs = findPairs(currentStatuses(survey), able)
     return Math.min(spare, Math.max(0, spareDespite(pairs, able.length - majority(ids.length))))

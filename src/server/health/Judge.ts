@@ -36,7 +36,10 @@ const oldLeaders = (statuses: Statuses, { clusterId, id, term }: ServerStatus): 
   return ifAny("oldLeader", idsOf(old), { leader: id })
 }
 
-/** Followers count too, because the leader may not answer, or run an earlier version. */
+/**
+ * Finds stalled commits. It reads the followers' reports too, because the leader may not answer, or
+ * may run an earlier version.
+ */
 const stalledCommits = (statuses: Statuses): Findings => {
   const stalled = statuses.filter(({ commitStalledMs }) => commitStalledMs !== undefined)
   const ms = Math.max(0, ...stalled.map(({ commitStalledMs = 0 }) => commitStalledMs))
@@ -58,7 +61,10 @@ const differingStates = (name: "diverged" | "disputed", statuses: Statuses): Fin
   })
 }
 
-/** Deletes reach a follower through the log, so they free nothing while it is behind. */
+/**
+ * Returns true for a follower with a full disk that is also behind. Deleting data doesn't help it,
+ * because deletes reach it through the log, and it has no room to catch up.
+ */
 const isFullAndBehind = ({ disk, failedCheck, role }: ServerStatus): boolean =>
   disk === "full" && role !== "Leader" && (failedCheck === "log" || failedCheck === "state")
 
@@ -138,7 +144,7 @@ const certificates = ({ certificates = [], id, timeMs = 0 }: ServerStatus): Find
     })
   })
 
-/** Finds the members whose copy one of the servers has met lately. */
+/** Finds the members that have recently run twice, from copies of one data directory. */
 const copies = (statuses: Statuses): Findings => {
   const met = statuses.flatMap(({ peers = [] }) => peers.flatMap(({ copy, id }) => copy ? [{ id, ...copy }] : []))
   const latest = new Map(met.toSorted((a, b) => b.ageMs - a.ageMs).map((one) => [one.id, one]))
@@ -235,7 +241,10 @@ const unsharedArchives = (statuses: Statuses): Findings =>
 
 const describeKeep = ({ archive }: ServerStatus): string => `--archive-keep ${exactDuration(archive?.keepMs ?? 0)}`
 
-/** A limited token sees no locations, so only a missing archive shows. */
+/**
+ * Finds servers whose archive settings differ. A limited token sees no locations, so it can only
+ * notice that a server has no archive.
+ */
 const archives = (statuses: Statuses): Findings => {
   const isHidden = statuses.some(({ archive }) => archive !== undefined && archive.location === undefined)
   const places = differences("archivesDiffer", statuses, ({ archive }) => {
@@ -266,7 +275,10 @@ const measures: ReadonlyArray<readonly [Name, (status: ServerStatus) => number]>
   ["sessionsRefused", count("sessionsRefused")]
 ]
 
-/** Gives the figure of the worst servers, and names the others. */
+/**
+ * Returns a finding for each of the `measures`. It gives the value of the worst servers, and only
+ * names the other affected ones.
+ */
 const measured = (statuses: Statuses): Findings => {
   const blocked = idsOf(statuses.filter((status) => count("eventLoopBlocks")(status) > 0))
   const cause = blocked.length > 0
@@ -311,7 +323,10 @@ export const slowestRoundTrip = (answers: Answers): (Finding & { readonly share:
   return { ...finding("slowNetwork", [slowest.id], values), share: slowest.ms / timeout }
 }
 
-/** Finds a value that all servers should share. Example: "0.1.0 (n1 and n2), 0.2.0 (n3)". */
+/**
+ * Reports a value that should be the same on all servers, but isn't. Example: "0.1.0 (n1 and n2),
+ * 0.2.0 (n3)".
+ */
 const differences = (name: Name, statuses: Statuses, of: (status: ServerStatus) => string): Findings => {
   const values = [...new Set(statuses.map(of))].map((value) =>
     `${value} (${listed(idsOf(statuses.filter((status) => of(status) === value)))})`

@@ -1,6 +1,6 @@
 /**
- * The words and the advice for the limits of a server. `docs/reference/limits.md` says what
- * happens beyond them. `titan status`, `titan doctor` and the log warn at the same shares.
+ * The names and the advice for the limits of a server. `docs/reference/limits.md` says what happens
+ * beyond them. `titan status`, `titan doctor` and the log all warn at the thresholds defined here.
  */
 import { partLimitedBy, quotaWarnFrom } from "../../layers/teams/QuotaLimits.ts"
 import {
@@ -30,7 +30,7 @@ type SettingName = (setting: keyof typeof flags) => string
 interface Kind {
   /** The words for messages, such as "the store". */
   readonly of: string
-  /** The share from which on operators are warned. */
+  /** The used share of the limit at which warnings begin, such as 0.9. */
   readonly warnFrom: number
   readonly advice: (name: SettingName) => string
 }

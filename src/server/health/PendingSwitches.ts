@@ -2,7 +2,10 @@
 import type { ServerStatus } from "../../services/status/ServerStatus.ts"
 import { type Finding, finding } from "./Problems.ts"
 
-/** The leader's view counts, unless its program lacks the new version. */
+/**
+ * Finds the machines that have not switched to their newest version. The leader's report wins,
+ * unless its program lacks that version.
+ */
 export const pendingSwitches = (statuses: ReadonlyArray<ServerStatus>, leaderId?: string): ReadonlyArray<Finding> => {
   const pending = statuses
     .toSorted((a, b) => Number(a.id === leaderId) - Number(b.id === leaderId))

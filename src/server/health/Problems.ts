@@ -1,9 +1,9 @@
 /**
- * The problems of a cluster, with their thresholds and words. `Judge.ts` finds them, and
- * `titan status`, `titan doctor` and the dashboard show them. `test/tidy/health.test.ts` compares
- * `ops/prometheus/alerts.yaml` with this table.
+ * The problems that a cluster can have, with their thresholds and messages. `Judge.ts` finds them,
+ * and `titan status`, `titan doctor` and the dashboard show them. `test/tidy/health.test.ts`
+ * compares `ops/prometheus/alerts.yaml` with this table.
  *
- * Facts that no server's status has are judged by the front end that has them:
+ * Some problems don't show in any server's status. The tool that can see them reports them itself:
  *
  * - `titan doctor` measures its own machine, and reads the delays of event loops from `/metrics`.
  * - The dashboard notices that it has lost its server, and forecasts the size of the store.
@@ -30,12 +30,15 @@ export interface Problem {
   /** The page of the dashboard's help, which names a page of the documentation. */
   readonly topic: string
   readonly threshold?: number
-  /** The judge replaces names in braces, here and in `advice`. */
+  /** The message. `finding` fills in the names in braces, here and in `advice`. */
   readonly text: string
   readonly advice: string
   /** The alert rules. A problem has none if the metrics lack its facts, or it needs no action. */
   readonly alerts?: ReadonlyArray<string>
-  /** True if the dashboard can't have the facts, because they are the flags of a command. */
+  /**
+   * True if only a command can have this problem, because it is about the command's flags. The
+   * dashboard never shows it.
+   */
   readonly isOfCommand?: true
 }
 

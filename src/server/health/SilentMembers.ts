@@ -53,7 +53,10 @@ export const silentMembers = (answers: ClusterAnswers): ReadonlyArray<Finding> =
     .map((member) => describeFate(leader, member))
 }
 
-/** The advice about members that won't come back, if the leader replaces them by itself. */
+/**
+ * Replaces the usual advice about members that won't come back, if the leader replaces them by
+ * itself.
+ */
 const keepingAdvice: Partial<Record<Name, string>> = {
   forgotten: "leave it stopped, because the leader treats it as a silent member",
   otherServer:
@@ -64,6 +67,9 @@ const keepingAdvice: Partial<Record<Name, string>> = {
 export const withKeepingAdvice = ({ leader }: ClusterAnswers, found: Finding): Finding =>
   leader?.keptVoters === undefined ? found : { ...found, advice: keepingAdvice[found.name] ?? found.advice }
 
-/** Returns a server's flags. One before 0.7.0 counts as having no `--keep-voters`. */
+/**
+ * Returns a server's `--keep-voters` and `--replace-after` as flags. A server before 0.7.0 counts
+ * as having no `--keep-voters`.
+ */
 export const describeKeptVoters = ({ keptVoters }: ServerStatus): string =>
   keptVoters === undefined ? "no --keep-voters" : keepingFlags(keptVoters).join(" ")

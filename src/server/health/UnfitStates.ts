@@ -2,7 +2,7 @@
 import type { ServerStatus } from "../../services/status/ServerStatus.ts"
 import { type Finding, finding } from "./Problems.ts"
 
-/** Returns one finding for all servers that report the same. */
+/** Returns one finding for each distinct problem, with all servers that report it. */
 export const unfitStates = (statuses: ReadonlyArray<ServerStatus>): ReadonlyArray<Finding> => {
   const all = statuses.flatMap(({ id, unfitStates = [] }) =>
     unfitStates.map((state) => ({ id, state, key: JSON.stringify(state) }))

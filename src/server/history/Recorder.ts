@@ -27,8 +27,9 @@ interface Applied {
 }
 
 /**
- * The budget for detecting a handler that modifies its old state, which means encoding that state
- * twice. It begins with so many bytes, and grows with each entry.
+ * The budget in bytes for detecting a handler that modifies its old state. Each check encodes that
+ * state twice, and uses up its size. The budget begins with `watchBytesFirst`, and grows by
+ * `watchBytesPerEntry` with each entry.
  */
 const watchBytesFirst = 4 << 20
 const watchBytesPerEntry = 8
@@ -100,11 +101,11 @@ export interface Options {
 
 export class Recorder {
   readonly service: Service
-  /** The caller takes the steps out. */
+  /** The steps recorded so far. The caller removes those that it has read. */
   readonly steps: Array<AnyStep> = []
   /** The first command of the range that the schema has refused. */
   firstSkipped: number | undefined
-  /** Gets the entries before the range. */
+  /** Called for each entry before `from`, with the runs of its handlers. */
   observe: ((entry: Committed, runs: ReadonlyArray<Run>) => void) | undefined
   readonly #options: Options
   /** Runs the versions that the cluster ran. */
@@ -165,8 +166,9 @@ export class Recorder {
     const { running, service } = tried
     yield* service.restore(yield* this.#recorded.service.snapshot)
     service.nodeHooks?.onTitanLevel?.(levelMax, index)
-    // This copy needs no keys, because the recorded machine already drops repetitions. It must have
-    // no consumers, because their positions would never advance, and it would keep all events.
+    // This copy needs no idempotency keys, because the recorded machine already drops repeated
+    // commands. It must have no consumers: their positions would never advance, so it would keep
+    // all events.
     running.keys.clear()
     running.consumers.restore([])
     for (let next = running.number + 1; next <= version; next++) {

@@ -1,6 +1,6 @@
 /**
- * Replays a backup or a data directory for one machine. A second copy of the machine runs ahead to
- * the next snapshot or checksum of the servers, and compares itself with that. So a reader who
+ * Replays an archive or a data directory for one machine. A second copy of the machine runs ahead
+ * to the next snapshot or checksum of the servers, and is compared with it. So even a reader who
  * stops early never gets a step that the servers' data contradicts.
  */
 import * as Cause from "effect/Cause"
@@ -55,7 +55,7 @@ const restored = Effect.fnUntraced(function*(options: Options, content: Content)
   return { machine, recorder, running: recorder.running, names, hashing, level, sessions }
 })
 
-/** Divides entries into blocks, and puts each check behind its entry. */
+/** Divides entries into blocks, and yields each check right after the entry at its index. */
 function* tasksOf(entries: ReadonlyArray<Entry>, checks: Array<Check>): Generator<ReadonlyArray<Entry> | Check> {
   for (let at = 0; at < entries.length;) {
     const { index } = entries[at] as Entry
@@ -76,7 +76,10 @@ const tasksIn = ({ checks, entries }: Source) => {
 
 type Failure = HistoryError | StorageError
 
-/** Runs the second copy. It emits at each snapshot, and at the last checksum of a directory. */
+/**
+ * Runs the second copy of the machine. It emits a `Verified` at each snapshot, and at the last
+ * checksum of a directory.
+ */
 const verifying = Effect.fnUntraced(function*(source: Source, given: Options) {
   const options = { ...given, from: Infinity }
   const copy = yield* restored(options, source.content)

@@ -96,7 +96,8 @@ export const ofDirectory = Effect.fnUntraced(function*(
   if (damage !== undefined) return yield* unreadable(`${damage.path} is damaged: ${damage.problem}`)
   const notes = (file: MachineFile.Name) =>
     identity && { path: file, read: MachineFile.read(directory, identity, file) }
-  // The end of the log may be uncommitted. Only the server's notes show up to where it is safe.
+  // The end of the log may be uncommitted. The server's checksum and verdict files show up to which
+  // index it is known to be committed.
   const noted = yield* findExpected(
     { checksumNotes: notes("checksums"), verdictNotes: notes("verdict") },
     { entries, prev: snapshot.last, snapshot, ...(movesTo !== undefined && { movesTo }) }

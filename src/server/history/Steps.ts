@@ -62,7 +62,7 @@ export class Steps {
   readonly #errors: ReadonlyMap<string, Decode>
   readonly #events: ReadonlyMap<number, Encoding>
   readonly #eventConverters: ReturnType<typeof eventConvertersOf>
-  /** Caches the latest converted state, which is read after one command and before the next. */
+  /** Caches the latest converted state, because one step's `state` is the next step's `before`. */
   #latest: Versioned & { readonly converted: unknown } | undefined
 
   constructor(chain: Chain, definition: Previous<never>) {
@@ -166,7 +166,10 @@ export class Steps {
     return this.#withStates(step, { version, state: before }, { version, state })
   }
 
-  /** `run` has states of the newest version. `was` is the cluster's run of the same command. */
+  /**
+   * Returns the step of a replay with `upgrade`. `run` is the newest version's run of a command,
+   * and `was` is the run of the same command in the version that the cluster ran.
+   */
   ofComparison(index: LogIndex, run: Run, was: Run | undefined): AnyStep {
     const step = this.ofRun(index, { ...run, command: this.#commandOf(run), version: this.#newest.version })
     return Object.assign(step, {

@@ -35,7 +35,10 @@ export const statesOf = (hashing: StateHashing): Effect.Effect<Checksums.Checksu
     (copies) => Effect.map(new StateHashes(() => 0).hash(copies), Checksums.ofStates)
   )
 
-/** The outcome for the entries up to one snapshot, or for all of a directory. */
+/**
+ * Says which states, results and events are verified, for the entries up to one snapshot or for all
+ * entries of a directory.
+ */
 export class Verified {
   upTo: LogIndex = 0
   /** The checksum of the state at `index`, which the servers had too. */
@@ -116,7 +119,10 @@ export class Verifier {
     return this.#kept !== undefined
   }
 
-  /** Takes the next snapshot, before the entries that lead to it. */
+  /**
+   * Stores the records of the next snapshot. Call it before applying the entries that lead to that
+   * snapshot, so that their replies can be compared.
+   */
   expect({ hashing, running: { history, keys }, sessions }: Copy): Effect.Effect<void> {
     const answers = sessions.save().sessions.flatMap(({ answers, id }) =>
       answers.map(({ result, sequence }) => [`${id} ${sequence}`, result] as const)

@@ -20,7 +20,10 @@ export type Accept = (headers: Headers, stream: Stream) => Receiver
 /** Every client sends this first. */
 const preface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 
-/** The bytes that a client may send on all streams together before they are received. */
+/**
+ * The connection's flow control window: the bytes that a client may send on all streams together
+ * before it needs a WINDOW_UPDATE.
+ */
 const window = 16 << 20
 
 /** The most requests in flight on one connection. */
@@ -83,7 +86,7 @@ const checkLength = ({ payload }: Frame, length: number): void => {
   if (payload.length !== length) throw new Violation(errors.frameSize, "a frame has the wrong length")
 }
 
-/** The turns of all connections of this process. */
+/** Shares the event loop's time for frames among all connections of this process. */
 const allTurns = new FramePacing()
 
 export class Connection {
@@ -92,18 +95,23 @@ export class Connection {
   readonly #shared: Shared
   readonly #decoder = new Decoder()
   readonly #turns: FramePacing
-  /** The beginning of a frame, or all frames that wait for their turn. */
+  /**
+   * Unprocessed input: an incomplete frame, or frames that wait for a later turn of the event loop.
+   */
   #rest: Buffer = none
   #isWaiting = false
   #hasPreface = false
   #partial: Partial | undefined
-  /** The newest stream of the client. */
+  /** The highest stream id that the client has opened. */
   #last = 0
-  /** The bytes since the client was last told that it may send more. */
+  /** The bytes of data received since the last WINDOW_UPDATE for the connection. */
   #received = 0
   #isLeaving = false
 
-  /** `onHeld` gets each change of the bytes that requests and responses take in memory. */
+  /**
+   * Calls `onHeld` whenever the memory held for requests and responses changes, with the difference
+   * in bytes.
+   */
   constructor(socket: Socket, accept: Accept, onHeld: (change: number) => void, turns = allTurns) {
     this.#socket = socket
     this.#turns = turns
@@ -145,7 +153,7 @@ export class Connection {
     this.#shared.output.push(frame)
   }
 
-  /** Cancels all requests. Thousands take several turns. */
+  /** Cancels all requests. If there are thousands, it spreads them over turns of the event loop. */
   #end(): void {
     for (const stream of this.#shared.streams.values()) {
       if (this.#turns.isOver()) return this.#turns.wait(() => this.#end())
@@ -153,7 +161,7 @@ export class Connection {
     }
   }
 
-  /** Reads from the client again, and sends it what has waited. */
+  /** Resumes reading and sends the waiting data, after the socket has drained. */
   #goOn(): void {
     if (!this.#isWaiting) this.#socket.resume()
     this.#send()
@@ -299,7 +307,7 @@ export class Connection {
     const partial = this.#partial
     if (partial?.frame.stream !== frame.stream) throw new Violation(errors.protocol, "there is nothing to continue")
     partial.blocks.push(Keepable.bytes(frame.payload))
-    // Empty frames would never end.
+    // Count the frame's head too, or a client could send empty CONTINUATION frames for ever.
     partial.bytes += frame.payload.length + headBytes
     if (partial.bytes > headerBytesMax) throw new Violation(errors.enhanceYourCalm, "the headers are too long")
     if (!has(frame, flags.endHeaders)) return
@@ -310,7 +318,8 @@ export class Connection {
   #request(frame: Frame, block: Buffer): void {
     const { stream: id } = frame
     const isLast = has(frame, flags.endStream)
-    // Later headers refer to these, even if nobody needs them.
+    // Decode even if the request is then ignored, because later headers may refer to table entries
+    // that this block adds.
     const headers = this.#decoder.decode(block)
     const { streams } = this.#shared
     if (id <= this.#last) {
@@ -348,7 +357,7 @@ export class Connection {
     if (window !== before) this.#changeWindows(window, window - before)
   }
 
-  /** Changes what the client permits on each stream, also on those that are open. */
+  /** Applies the client's new initial window size, also to the streams that are already open. */
   #changeWindows(window: number, change: number): void {
     this.#shared.streamWindow = window
     for (const stream of this.#shared.streams.values()) {
@@ -375,7 +384,9 @@ export class Connection {
     else stream.send()
   }
 
-  /** Sends what has waited. A stream that waits again comes last, so that each gets its turn. */
+  /**
+   * Sends the data of blocked streams. A stream that blocks again goes to the end, for fairness.
+   */
   #send(): void {
     const { blocked, output } = this.#shared
     let turns = blocked.size

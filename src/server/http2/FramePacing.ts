@@ -3,10 +3,10 @@
  * once, and other work, such as the heartbeats of a leader, must continue in between.
  */
 
-/** The time for frames in one turn, in milliseconds. */
+/** The time that one turn of the event loop may spend on frames, in milliseconds. */
 const turnMs = 5
 
-/** Reading the clock takes time, too, so one reading is for this many frames. */
+/** The clock is read only once for this many frames, because reading it takes time too. */
 const framesPerReading = 16
 
 export class FramePacing {
@@ -33,7 +33,10 @@ export class FramePacing {
     return this.#isOver = nowMs >= this.#endMs
   }
 
-  /** Once this turn is over, calls `go` in a later one, after those that wait already. */
+  /**
+   * Calls `go` in a later turn of the event loop, after the callbacks that already wait. Call it
+   * only after `isOver` has returned true.
+   */
   wait(go: () => void): void {
     this.#waiting.add(go)
   }

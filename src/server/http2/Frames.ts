@@ -40,10 +40,10 @@ export const settings = {
 /** A frame begins with its length (3 bytes), type (1), flags (1) and stream (4). */
 export const headBytes = 9
 
-/** The longest payload, unless the other end allows more. */
+/** The longest payload of a frame, unless the other end allows more. */
 export const payloadBytesMax = 16_384
 
-/** The bytes that each end may send at first, on a stream and on the connection. */
+/** The initial flow control window in bytes, of each stream and of the connection. */
 export const initialWindow = 65_535
 
 /** The largest window. */
@@ -79,7 +79,7 @@ export const make = (type: number, set: number, stream: number, ...parts: Readon
   return bytes
 }
 
-/** Returns numbers of 4 bytes each, as several frames have them. */
+/** Encodes 32-bit numbers in big-endian order, for the payload of a frame. */
 export const numbers = (...values: ReadonlyArray<number>): Buffer => {
   const bytes = Buffer.allocUnsafe(4 * values.length)
   for (const [i, value] of values.entries()) bytes.writeUInt32BE(value, 4 * i)

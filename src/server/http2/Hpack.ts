@@ -10,7 +10,7 @@ export type Headers = ReadonlyMap<string, string>
 
 type Entry = readonly [name: string, value: string]
 
-/** Appendix A. Entries are counted from 1. */
+/** The static table (appendix A). Its entries are counted from 1. */
 const fixed: ReadonlyArray<Entry> = [
   [":authority", ""],
   [":method", "GET"],
@@ -32,7 +32,7 @@ const fixed: ReadonlyArray<Entry> = [
   ).split(" ").map((name): Entry => [name, ""])
 ]
 
-/** The most bytes that a decoder remembers, as clients expect before they are told otherwise. */
+/** The size limit of the dynamic table in bytes. It is the default, which clients assume. */
 const tableBytesMax = 4096
 
 /** The bytes that an entry counts in addition to its name and value. */
@@ -41,7 +41,7 @@ const entryBytes = 32
 /** The most bytes of all headers of a request. */
 export const headerBytesMax = 64 << 10
 
-/** The most different blocks of headers whose result is remembered. */
+/** The most header blocks whose decoded headers are cached. */
 const rememberedMax = 64
 
 /** Headers that a client must not send. The connection can't go on after them. */
@@ -93,13 +93,13 @@ class Reader {
 }
 
 export class Decoder {
-  /** Newest last. */
+  /** The dynamic table, with the newest entry last. */
   readonly #entries: Array<Entry> = []
   #bytes = 0
   #bytesMax = tableBytesMax
   /**
-   * The headers of blocks that only refer to entries. Most requests of a client have the same
-   * block. Valid until the entries change.
+   * Caches the decoded headers of blocks that only refer to table entries. Most requests of a
+   * client have the same block. The cache is cleared when the dynamic table changes.
    */
   readonly #remembered = new Map<string, Headers>()
 
@@ -159,7 +159,7 @@ export class Decoder {
     this.#changed()
   }
 
-  /** Forgets the oldest entries above the limit, and what was remembered. */
+  /** Evicts the oldest entries until the table is within its limit, and clears the cache. */
   #changed(): void {
     while (this.#bytes > this.#bytesMax) {
       const oldest = this.#entries.shift()
@@ -183,11 +183,14 @@ const encodeText = (text: string): Buffer => {
   return Buffer.concat([Buffer.from(length), bytes])
 }
 
-/** Encodes headers in a form that no end has to remember. */
+/** Encodes headers as literals without indexing, so that neither end needs a dynamic table. */
 export const encode = (headers: Readonly<Record<string, string>>): Buffer =>
   Buffer.concat(
     Object.entries(headers).flatMap(([name, value]) => [Buffer.of(0), encodeText(name), encodeText(value)])
   )
 
-/** Says that the encoder remembers nothing. Clients that shorten their table wait for this. */
+/**
+ * A dynamic table size update to 0. A client that changes its table size expects such an update
+ * before the next headers.
+ */
 export const noTable = Buffer.of(0x20)

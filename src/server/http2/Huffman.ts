@@ -1,7 +1,7 @@
 /** Decodes texts of HPACK that are compressed with its Huffman code (RFC 7541, appendix B). */
 import { Buffer } from "node:buffer"
 
-/** The number of bits for each byte, and at last for the end of a text. */
+/** The length of the code in bits for each byte value. The last entry is for the EOS symbol. */
 // dprint-ignore
 const lengths: ReadonlyArray<number> = [
   13, 23, 28, 28, 28, 28, 28, 28, 28, 24, 30, 28, 28, 30, 28, 28, 28, 28, 28, 28, 28, 28, 30, 28, 28, 28, 28, 28, 28, 28, 28, 28,
@@ -24,7 +24,10 @@ const longest = Math.max(...lengths)
  */
 const tree = new Int16Array(2 * lengths.length)
 
-/** Codes of the same length follow each other, in the order of their bytes. */
+/**
+ * Builds the tree. The code is canonical: codes of the same length are consecutive, in the order of
+ * their bytes.
+ */
 const grow = (): void => {
   let code = 0
   let nodes = 1
@@ -48,9 +51,9 @@ grow()
 export const decode = (bytes: Uint8Array): string | undefined => {
   const text: Array<number> = []
   let node = 0
-  /** The bits since the last byte of the text. */
+  /** The number of bits read since the last decoded byte. */
   let bits = 0
-  /** At the end, up to 7 bits of value 1 fill a byte. */
+  /** True while those bits are all 1. Valid padding at the end is up to 7 such bits. */
   let onlyOnes = true
   for (const byte of bytes) {
     for (let bit = 7; bit >= 0; bit--) {

@@ -23,8 +23,8 @@ export class MemoryBudget {
   }
 
   /**
-   * Returns a function that takes each change of the number of bytes held for `socket`. `close`
-   * closes it.
+   * Returns a function to call with each change in the bytes held for `socket`. The budget calls
+   * `close` if it has to drop this connection.
    */
   count(socket: Socket, close: () => void = () => socket.destroy()): (change: number) => void {
     const held = { socket, close, bytes: 0 }

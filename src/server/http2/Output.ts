@@ -5,16 +5,16 @@ import { Buffer } from "node:buffer"
 import type { Socket } from "node:net"
 import * as Keepable from "../../support/Keepable.ts"
 
-/** More than this is written at once. */
+/** Once the collected frames exceed this many bytes, they are written without waiting for more. */
 const togetherBytesMax = 64 << 10
 
 /**
- * With more bytes that the client has not read, no further requests are taken from it. Nothing else
- * limits short answers, because they need no permission of the client.
+ * The server stops reading requests while a client has more than this many bytes left to read.
+ * Nothing else limits short answers, because flow control doesn't apply to them.
  */
 const unreadBytesMax = 4 << 20
 
-/** The longest time that a frame waits for others, in milliseconds. */
+/** The longest time that a deferred frame waits for the next write, in milliseconds. */
 const deferredMsMax = 100
 
 export class Output {

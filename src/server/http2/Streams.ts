@@ -5,17 +5,21 @@ import type { Output } from "./Output.ts"
 
 /** Gets the request of a stream. */
 export interface Receiver {
-  /** Call {@link Stream.consumed} when the bytes are used, so that the client may send more. */
+  /**
+   * Call {@link Stream.consumed} once the bytes are processed, so that the client may send more.
+   */
   readonly onData: (bytes: Buffer) => void
   readonly onEnd: () => void
   /** The request has ended without a response. */
   readonly onReset: () => void
 }
 
-/** The bytes that a client may send on a stream before they are used. */
+/**
+ * A stream's flow control window: the most bytes that a client may send before they are consumed.
+ */
 export const streamWindow = 1 << 20
 
-/** Data that waits until the client permits it. */
+/** Response data that waits for room in the client's flow control window. */
 interface Waiting {
   readonly bytes: Uint8Array
   sent: number
@@ -25,14 +29,14 @@ interface Waiting {
 /** The state that all streams of a connection share. */
 export interface Shared {
   readonly output: Output
-  /** The bytes that the client permits on all streams together. */
+  /** The connection's send window: the bytes that may still be sent on all streams together. */
   window: number
-  /** The bytes that the client permits at first on a new stream. */
+  /** The initial send window of a new stream, in bytes. */
   streamWindow: number
-  /** Goes before the next headers, if anything. */
+  /** A table size update (`noTable`) that must precede the next block of headers. */
   prefix: Uint8Array | undefined
   readonly streams: Map<number, Stream>
-  /** Streams that wait for the connection, and not for permission of their own. */
+  /** Streams that wait for the connection's window or socket, and not for their own window. */
   readonly blocked: Set<Stream>
   /** Gets each change of the number of bytes in memory. */
   readonly onHeld: (change: number) => void
@@ -49,9 +53,9 @@ export class Stream {
   receiver: Receiver = nobody
   /** False when the response is complete, or when there will be none. */
   isOpen = true
-  /** The client sends nothing more. */
+  /** True once the client has sent its whole request. */
   isComplete = false
-  /** The bytes that the client permits. */
+  /** This stream's send window: the bytes that may still be sent. */
   window: number
   /** The bytes that were received and not used yet. */
   unused = 0
@@ -82,7 +86,7 @@ export class Stream {
     if (this.isOpen) this.#shared.output.push(this.#headers(headers, 0))
   }
 
-  /** Sends data, and calls `onSent` when the client has permitted all of it. */
+  /** Sends data, and calls `onSent` once flow control has let all of it through. */
   write(bytes: Uint8Array, onSent?: () => void): void {
     if (!this.isOpen) return
     this.#waiting.push({ bytes, sent: 0, onSent })
@@ -98,7 +102,10 @@ export class Stream {
     this.send()
   }
 
-  /** Sends a whole response at once if the client permits that, which is faster. */
+  /**
+   * Sends a whole response. If flow control allows it, all frames go into one buffer, which is
+   * faster.
+   */
   respond(headers: Uint8Array, data: Uint8Array, trailers: Uint8Array): void {
     const { blocked, output, prefix, window } = this.#shared
     const isFast = prefix === undefined && blocked.size === 0 && !output.isFull && data.length <= payloadBytesMax &&

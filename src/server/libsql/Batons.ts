@@ -1,7 +1,8 @@
 /**
- * Keeps streams between their requests. The baton carries a stream's counters, so most streams cost
- * nothing, never expire, and go on at any server. Only a transaction or stored texts tie a stream
- * to the server that the baton then names.
+ * Keeps libSQL streams between their requests. A baton is the text that a response gives the client
+ * for the stream's next request. It carries the stream's counters, so most streams cost nothing,
+ * never expire, and can continue at any server. Only an open transaction or stored SQL texts tie a
+ * stream to one server, which the baton then names.
  */
 import * as Effect from "effect/Effect"
 import { randomUUID } from "node:crypto"
@@ -28,7 +29,10 @@ export const expired = (): LibsqlError =>
       "this baton. Run the transaction again, unless an earlier request had its commit"
   )
 
-/** `server` is "" if no server keeps the stream. Returns `undefined` if the text is no baton. */
+/**
+ * Parses a baton, or returns `undefined` if it is invalid. `server` is "" if no server keeps the
+ * stream.
+ */
 export const parse = (baton: string | undefined): { readonly state: State; readonly server: string } | undefined => {
   const [, changes = 0, rowid = 0, foreignKeys = "1", server] = format.exec(baton ?? "") ?? []
   if (baton !== undefined && server === undefined) return undefined
@@ -53,13 +57,20 @@ export class Batons {
     return [...this.#kept.values()].flatMap((ofToken) => Array.from(ofToken.values(), ({ stream }) => stream))
   }
 
-  /** A baton works once, so two requests never share a stream. */
+  /**
+   * Removes and returns the stream of a baton. A baton works only once, so two requests never share
+   * a stream.
+   */
   take({ database, token }: Owner, baton: string): Stream | undefined {
     const kept = this.#kept.get(token)?.get(baton)
     return kept?.database === database && this.#kept.get(token)?.delete(baton) === true ? kept.stream : undefined
   }
 
-  /** Returns the next baton. Beyond the limit it closes the stream, and the baton has expired. */
+  /**
+   * Keeps the stream if it needs this server, and returns its next baton. If the token already has
+   * `streamsMax` streams, it closes the stream instead, and the next request finds the baton
+   * expired.
+   */
   put({ database, token }: Owner, stream: Stream): Effect.Effect<string> {
     const { connection: { close, state: { changes, hasForeignKeys, lastInsertRowid } }, needsServer } = stream
     const baton = `${randomUUID()} ${changes} ${lastInsertRowid} ${+hasForeignKeys} ${needsServer ? this.#server : ""}`

@@ -59,12 +59,12 @@ export class Connection {
     return this.#transaction === undefined
   }
 
-  /** The time for which a server keeps it between two requests. */
+  /** The time for which a server keeps this connection between two requests, in milliseconds. */
   get idleMs(): number {
     return Math.max(idleMs, this.#host.database()?.transactionIdleMs ?? 0)
   }
 
-  /** Takes the open transaction back. */
+  /** Rolls back the open transaction. */
   readonly close: Effect.Effect<void> = Effect.suspend(() => {
     const open = this.#transaction
     this.#transaction = undefined
@@ -75,7 +75,7 @@ export class Connection {
     this.#transaction?.yieldLock()
   }
 
-  /** Checks a statement after which its new stream closes. */
+  /** Checks the only statement of a stream that closes right after it. See `TableRebuilds.ts`. */
   checkOnly(sql: string): Effect.Effect<void, LibsqlError> {
     return Effect.mapErrorEager(TableRebuilds.check(this.#access, sql), fromError)
   }
@@ -120,7 +120,10 @@ export class Connection {
     })
   }
 
-  /** Runs a whole transaction in one request, so that it holds the lock for no round trip. */
+  /**
+   * Runs a whole transaction in one request to the leader, so that the write lock is not held
+   * across round trips. `inSteps` is the fallback, which runs it as an open transaction.
+   */
   #whole(statements: ReadonlyArray<Statement>, inSteps: Running): Running {
     const options = this.#optionsOfSeveral()
     let failed: Required<Ran> | undefined
@@ -134,7 +137,8 @@ export class Connection {
       Effect.map(({ results }) => afterBegin({ results: [...results, noResult] })),
       Effect.catchTag("DatabaseError", (cause): Running => {
         if (failed === undefined || cause.reason === "TimeLimit") return Effect.fail(cause)
-        // Steps may return more than one request, and are never taken for a single statement.
+        // Some failures may not occur in an open transaction. It can return more data than one
+        // request, and it never treats the transaction as a single statement.
         const mayPass = cause.reason === "Limit" || (cause.reason === "Refused" && statements.length === 1)
         if (mayPass || options.keepsResults !== true) return inSteps
         const { error, results } = failed
@@ -159,7 +163,8 @@ export class Connection {
     }
     const needsLock = kind === "immediate" || (kind === "begin" && statements.some(({ sql }) => writes(sql)))
     if (!needsLock) return inSteps
-    // Without a rollback, the transaction must keep its lock after a failure.
+    // Use one request only if the client rolls back after a failure. Otherwise the transaction must
+    // stay open, with its lock.
     if (rollsBack) return this.#whole(statements, inSteps)
     return kind === "immediate" ? inSteps : this.#begin(pending, "immediate", false)
   }
@@ -169,7 +174,8 @@ export class Connection {
     const rows = [[+this.state.hasForeignKeys]]
     if (isOn === undefined) return Effect.succeed({ results: [{ ...noResult, columns: ["foreign_keys"], rows }] })
     if (open === undefined) this.state = { ...this.state, hasForeignKeys: isOn }
-    // SQLite ignores the pragma here, and the rebuild of a table then deletes the referring rows.
+    // SQLite ignores this pragma inside a transaction, so rebuilding a table would delete the rows
+    // that refer to it. Turn foreign keys off anyway, if that is still possible.
     else if (!isOn) return open.migrate()
     return done
   }
@@ -178,7 +184,8 @@ export class Connection {
     const { isOfSavepoint, savepoints } = open
     const at = savepoints.indexOf(name)
     if (kind === "release" && at === 0 && isOfSavepoint) return this.#commit(open)
-    // Before the first write, there is nothing to take back.
+    // Before the first write there is nothing to roll back, so the leader needn't see the
+    // savepoint.
     const isLocal = !open.hasLock && isWellFormed(statement.sql)
     if (isLocal && kind !== "savepoint" && at < 0) return refuse(`no such savepoint: ${name}`)
     const ran = Effect.map(isLocal ? done : open.write([statement]), (answer) => {
@@ -191,7 +198,7 @@ export class Connection {
     return Effect.onExit(ran, () => isOfSavepoint && savepoints.all.length === 0 ? this.close : Effect.void)
   }
 
-  /** Runs the first statement, and those that can travel with it. */
+  /** Runs the first pending statement, and any later ones that can go in the same request. */
   #runFirst(pending: ReadonlyArray<Bound>, rollsBack: boolean): Running {
     const { control, statement } = pending[0] as Bound
     const open = this.#transaction
@@ -231,7 +238,10 @@ export class Connection {
     }
   }
 
-  /** Notes a result, and returns the part that the client wants. */
+  /**
+   * Updates the connection's counters from a result, and drops the rows unless the client wants
+   * them.
+   */
   #note({ statement, wantsRows }: Bound, result: StatementResult): StatementResult {
     const { changes, columns, lastInsertRowid, types = [] } = result
     if (changes > 0 || (changesRows(statement.sql) && statement.isDescribed !== true)) {
@@ -256,7 +266,8 @@ export class Connection {
       rollsBack: boolean = false
     ) {
       for (let next = all.next(); next.done !== true;) {
-        // Pauses for heartbeats, because statements may fail here, or return many rows.
+        // Yield so that heartbeats can go out. Statements may fail without any wait, or return many
+        // rows.
         yield* Effect.yieldNow
         if (next.value instanceof LibsqlError) return yield* next.value
         const pending: Array<Bound> = []

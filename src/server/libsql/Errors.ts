@@ -24,7 +24,10 @@ const ofReason: Readonly<Record<DatabaseError["reason"], string>> = {
   NoDatabase: "CANTOPEN"
 }
 
-/** The other errors pass by themselves, so a client may retry them like a locked file. */
+/**
+ * The codes for Titan's errors, by tag. All others are temporary and become `SQLITE_BUSY`, so that
+ * a client may retry them as it would for a locked file.
+ */
 const ofTag: Readonly<Record<string, string>> = {
   Forbidden: "AUTH",
   Unauthorized: "AUTH",

@@ -10,7 +10,10 @@ import { probeMs, silenceMs } from "./Limits.ts"
 
 type Members = Pick<MemberRequests, "send">
 
-/** A migration may take minutes, so the deadline is for the server's signs of life. */
+/**
+ * Probes the stream's server, and fails once it has not answered for `silenceMs`. The request
+ * itself has no deadline, because a migration may take minutes.
+ */
 const untilSilent = (members: Members, probe: MemberRequest): Effect.Effect<never, LibsqlError> =>
   Effect.suspend(() => members.send(probe)).pipe(
     Effect.map((response) => response.destroy()),

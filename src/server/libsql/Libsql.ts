@@ -32,7 +32,7 @@ export interface Options extends ApiOptions {
   readonly id: string
   readonly urlOf: UrlOf
   readonly databases: ReadonlyMap<string, LocalDatabase>
-  /** Gets the work that a planned stop must wait for. */
+  /** Registers an effect that a planned stop must wait for. */
   readonly beforeStop: (drain: Effect.Effect<void>) => void
   readonly tls: MemberRequests.Tls
   readonly clientOf: (token: string | undefined) => Layer.Layer<RaftClient, SettingsError>

@@ -3,16 +3,21 @@
 /** A server closes a stream with a transaction or stored texts after so many idle milliseconds. */
 export const idleMs = 30_000
 
-/** A stream keeps the write lock for so many milliseconds after its connections have closed. */
+/**
+ * A stream keeps the write lock for this many milliseconds after its HTTP connections have closed.
+ */
 export const goneMs = 8000
 
-/** The most streams with a transaction or stored texts of one token on one server. */
+/**
+ * The most streams that one server keeps for one token. It keeps only those with a transaction or
+ * stored SQL texts.
+ */
 export const streamsMax = 256
 
 /** A planned stop waits so many milliseconds for the transactions of this server's streams. */
 export const drainMs = 5000
 
-/** A request that was passed on fails when its server has been silent for so many milliseconds. */
+/** A forwarded request fails when its server has been silent for this many milliseconds. */
 export const silenceMs = 15_000
 /** The pause between two probes of that server. */
 export const probeMs = 3000

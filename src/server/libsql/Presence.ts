@@ -1,6 +1,6 @@
 /**
- * Tells a program that has gone from one that is slow. The protocol has no heartbeat, so the only
- * sign is the early end of connections that the program wanted to keep.
+ * Distinguishes a client that has gone from one that is slow. The protocol has no heartbeat, so the
+ * only sign is that the client's keep-alive connections close earlier than expected.
  */
 import { type Server, ServerResponse } from "node:http"
 import * as NodeHttpServerRequest from "../../layers/http/platform/NodeHttpServerRequest.ts"
@@ -10,7 +10,7 @@ import { goneMs } from "./Limits.ts"
 /** The HTTP connection of a request. */
 export interface Link {
   readonly socket: { readonly destroyed: boolean }
-  /** The idle time for which a running program keeps it open. */
+  /** The idle time for which a running client is expected to keep the connection open. */
   readonly keptMs: number
 }
 
@@ -35,7 +35,10 @@ export class Presence {
     return this.#absentMs >= goneMs
   }
 
-  /** A request proves that the program has outlived the connections that have closed so far. */
+  /**
+   * Notes a request. It proves that the client is alive, so connections that have closed are
+   * forgotten.
+   */
   onRequest(link: Link | undefined): void {
     this.#absentMs = 0
     for (const [socket, leftMs] of this.#links) {

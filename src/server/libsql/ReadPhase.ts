@@ -1,6 +1,7 @@
 /**
- * A transaction before its first write. It reads a snapshot of this server's file, and keeps a hash
- * of each result. So it can go on with a later state that gives the same results.
+ * The part of a transaction before its first write. It reads from a snapshot of this server's file,
+ * and keeps a hash of each result. So it can continue on a later state if the same reads give the
+ * same results there.
  */
 import * as Effect from "effect/Effect"
 import { type Access, unexpected } from "../../features/sql/client/Access.ts"
@@ -16,7 +17,7 @@ import { keptBytesMax } from "./Limits.ts"
 
 type Reading<A> = Effect.Effect<A, SqlFailure | LibsqlError>
 
-/** A statement may be the reason why its process ends, so its attempts are limited. */
+/** The most attempts at one read. A statement may itself crash the process that runs it. */
 const attemptsMax = 3
 
 const tooMany = `not applied: this server has ${snapshotLimits.count} read transactions of the database; try again`
@@ -36,9 +37,9 @@ export class ReadPhase {
   readonly #local: LocalDatabase | undefined
   readonly #counters: Counters
   #snapshot: Snapshot | undefined
-  /** The revision at which all reads have their results. */
+  /** The revision at which all reads so far are known to give the results that the client got. */
   #revision: number | undefined
-  /** Absent once the reads have become too many to keep. */
+  /** The reads so far, with their hashes. It is `undefined` once they exceed `keptBytesMax`. */
   #transcript: Transcript | undefined = new Transcript()
 
   constructor(access: Access, local: LocalDatabase | undefined, counters: Counters) {
@@ -57,7 +58,7 @@ export class ReadPhase {
     return snapshot?.close ?? Effect.void
   })
 
-  /** The cluster answers only a token that may read. */
+  /** Asks the cluster for the latest revision. This also checks that the token may read. */
   readonly #latestRevision: Reading<number> = Effect.flatMap(
     Effect.suspend(() => this.#access.ask({ _tag: "Revision" })),
     (outcome) => outcome._tag === "Done" ? Effect.succeed(outcome.revision) : unexpected(outcome)
@@ -66,7 +67,10 @@ export class ReadPhase {
   /** Returns true if nothing was committed since the snapshot. */
   readonly isCurrent: Reading<boolean> = Effect.map(this.#latestRevision, (latest) => latest === this.#revision)
 
-  /** Returns false if the snapshot ends meanwhile, and fails if a result differs. */
+  /**
+   * Repeats the earlier reads on a new snapshot. Returns false if that snapshot ends meanwhile, and
+   * fails if a result differs.
+   */
   readonly #repeatOn = Effect.fnUntraced(function*(this: ReadPhase, snapshot: Snapshot) {
     if (this.reads?.length === 0 || (yield* this.isCurrent)) return true
     if (this.reads === undefined) return yield* problem("SQLITE_BUSY", ended)

@@ -13,7 +13,10 @@ const typed = <const T extends string, F extends Schema.Struct.Fields>(type: T, 
 
 const pieceLength = 64 << 10
 
-/** Decodes long texts piece by piece, because the pattern alone would delay heartbeats. */
+/**
+ * Checks a long text piece by piece, because a regular expression over all of it would block for
+ * long enough to delay heartbeats.
+ */
 const isBase64 = (text: string): boolean => {
   let at = 0
   for (; at + pieceLength + 2 < text.length; at += pieceLength) {

@@ -7,7 +7,7 @@ import { LibsqlError } from "./Errors.ts"
 
 export type Text = Generator<string> | ReadonlyArray<string>
 
-/** The end of a step of a batch. A skipped step has none. */
+/** The result or the error of a step of a batch, or `undefined` if the step was skipped. */
 export type Ending = StatementResult | LibsqlError | undefined
 
 const valueText = (value: Value, isReal: boolean): string => {
@@ -21,7 +21,10 @@ const valueText = (value: Value, isReal: boolean): string => {
   return `{"type":"float","value":${String(value).replace("Infinity", "1e999")}}`
 }
 
-/** The function must get the rows in their order. */
+/**
+ * Returns a function that formats a row. Call it with the rows in order, because `wholeReals`
+ * counts positions across all rows.
+ */
 const rowText = ({ wholeReals = [] }: StatementResult): (row: ReadonlyArray<Value>) => Text => {
   let position = 0
   let reals = 0

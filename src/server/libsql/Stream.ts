@@ -1,4 +1,4 @@
-/** Answers the requests of one stream, which is a connection with stored texts. */
+/** Answers the requests of one libSQL stream: a connection, and the SQL texts stored on it. */
 import * as Effect from "effect/Effect"
 import { noResult } from "../../features/sql/model/Messages.ts"
 import { keywordOf } from "../../features/sql/model/SqlText.ts"
@@ -62,7 +62,10 @@ export class Stream {
     return typeof sql === "string" && toControl(sql)?.kind === "rollback"
   }
 
-  /** Steps that each need only the success of the one before go to the connection together. */
+  /**
+   * Runs the steps of a batch. Consecutive steps whose only condition is the success of the step
+   * before go to the connection together.
+   */
   readonly batch = Effect.fnUntraced(function*(this: Stream, steps: ReadonlyArray<Step>) {
     const endings: Array<Ending> = steps.map(() => undefined)
     for (let from = 0, to = 1; from < steps.length; from = to++) {

@@ -17,7 +17,9 @@ type Checked = Effect.Effect<void, SqlFailure | LibsqlError>
 const foreignKeys =
   `select name, "from", "table" from sqlite_schema, pragma_foreign_key_list(name) where type = 'table'`
 
-/** drizzle-kit begins a rebuild with a copy of this name. */
+/**
+ * Matches the first statement of a rebuild by drizzle-kit, which creates the table `__new_NAME`.
+ */
 const copy = /^create table __new_(.+) \($/
 
 const rowsOf = (access: Access, sql: string, values: ReadonlyArray<Value> = []) =>

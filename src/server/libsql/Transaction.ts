@@ -41,7 +41,10 @@ const mayCascade = ({ sql }: Statement): boolean =>
 
 const readOnly = (): LibsqlError => problem("SQLITE_READONLY", "attempt to write a readonly database")
 
-/** Programs retry by the primary code, so only the message has the extended one. */
+/**
+ * The error for an outdated snapshot. Clients retry on the primary code `SQLITE_BUSY`, so the
+ * extended code appears only in the message.
+ */
 const outdated = (): LibsqlError =>
   problem(
     "SQLITE_BUSY",
@@ -49,10 +52,16 @@ const outdated = (): LibsqlError =>
       "roll back and run it again, or use begin immediate"
   )
 
-/** Stands for reads that can't be compared, so that no later leader repeats the transaction. */
+/**
+ * A statement whose result differs in every run. It takes the place of reads that can't be
+ * compared, so that a later leader can't repeat the transaction.
+ */
 const unrepeatable: Statement = { sql: "select randomblob(16)", values: [] }
 
-/** Stands for a statement that runs again alone, because results may be too large only together. */
+/**
+ * Takes the place of a statement in the transcript if its result was too large together with
+ * others. The statement itself is then sent again without them.
+ */
 const placeholder: Statement = { sql: "select 1", values: [] }
 
 const send = (steps: OpenTransaction, [first, ...others]: Statements): Effect.Effect<Outcome, SqlFailure> =>
@@ -63,14 +72,20 @@ export class Transaction {
   readonly #reading: ReadPhase
   readonly #isReadOnly: boolean
   #circumstances: Omit<Work, "statements">
-  /** Present from the moment at which it has the lock. */
+  /** The open transaction at the leader. It exists only while this one has the write lock. */
   #steps: OpenTransaction | undefined
-  /** An action of a foreign key may have run, so the steps can't run again without them. */
+  /**
+   * True if a foreign key's action, such as a cascade, may have run. The statements then can't be
+   * repeated with foreign keys off.
+   */
   #mayCascade = false
   readonly savepoints = new Savepoints<Savepoint>()
-  /** True if the first savepoint has begun it. */
+  /** True if a `savepoint` statement has begun the transaction, instead of `begin`. */
   isOfSavepoint = false
-  /** The reason why it was taken back. Its further statements must not commit one by one. */
+  /**
+   * The reason why the transaction was rolled back. Its later statements are then refused, because
+   * they must not commit one by one.
+   */
   failure: string | undefined
 
   constructor(access: Access, circumstances: Omit<Work, "statements">, reading: ReadPhase, isReadOnly: boolean) {
@@ -96,7 +111,7 @@ export class Transaction {
 
   readonly close: Effect.Effect<void> = Effect.suspend(() => Effect.andThen(this.#unlock, this.#reading.close))
 
-  /** Takes the whole transaction back. */
+  /** Rolls back the whole transaction. */
   abort(error: SqlFailure | LibsqlError, results: Ran["results"] = []): Effect.Effect<Ran> {
     this.failure = error.message
     return Effect.as(this.close, { results, error })
@@ -120,7 +135,8 @@ export class Transaction {
       // The leader gives up after an ordinary error only if SQLite has rolled back.
       if (outcome.reason === "TimeLimit" || isCatchable(outcome)) return this.abort(error, results)
       this.#addResults(steps, given, results)
-      // The results may be too large only together.
+      // If earlier statements had results, the limit may apply only to their sum. Report no error,
+      // so that the caller sends the failed statement again.
       return Effect.succeed(outcome.reason === "Limit" && results.length > 0 ? { results } : { results, error })
     }
     if (outcome._tag !== "Open") return this.abort(lostLock())
@@ -174,7 +190,8 @@ export class Transaction {
       if (outcome._tag !== "Conflict") return yield* this.#note(steps, given, outcome)
       yield* this.#unlock
     }
-    // Reads of the clock differ in each run, but are valid if nobody has written since.
+    // The reads can't be repeated, or gave other results, as reads of the clock always do. They are
+    // still valid if nobody has written since the snapshot.
     if (!(yield* isCurrent)) return yield* this.#refuseOutdated(given)
     const steps = this.#newSteps()
     const { error } = yield* this.#underLock(steps, [unrepeatable])
@@ -182,17 +199,23 @@ export class Transaction {
     return (yield* isCurrent) ? yield* this.#underLock(steps, given) : yield* this.#refuseOutdated(given)
   })
 
-  /** Takes the lock, and runs statements. If the effect fails, it keeps its snapshot instead. */
+  /**
+   * Takes the write lock, and runs statements. If that fails, the transaction releases the lock and
+   * keeps reading from its snapshot.
+   */
   lock(given: Statements): Running {
     return Effect.onError(this.#lock(this.#together(given)), () => this.#unlock)
   }
 
-  /** A leader of level 4 doesn't always tell which of several statements has failed. */
+  /**
+   * Returns the statements that can go in one request. At feature level 4 that is only the first,
+   * because such a leader doesn't always tell which of several statements has failed.
+   */
   #together(given: Statements): Statements {
     return this.#circumstances.keepsResults === true ? given : given.slice(0, 1)
   }
 
-  /** Runs the first statements at the leader. */
+  /** Runs one or more statements from the start of `given` at the leader. */
   write(given: Statements): Running {
     if (this.#steps !== undefined) return this.#underLock(this.#steps, this.#together(given))
     const locked = Effect.catchIf(
@@ -207,7 +230,7 @@ export class Transaction {
     })
   }
 
-  /** Runs the first statements. */
+  /** Runs one or more statements from the start of `given`. The results show how many. */
   run(given: Statements): Running {
     const first = given[0] as Statement
     const isWrite = first.isDescribed !== true && writes(first.sql)
@@ -219,7 +242,10 @@ export class Transaction {
     })
   }
 
-  /** Goes on without foreign keys, unless one may have acted, or the steps can't run again. */
+  /**
+   * Turns foreign keys off for this transaction, which repeats its earlier statements. Does nothing
+   * if a foreign key's action may have run, or if the statements can't be repeated.
+   */
   migrate(): Running {
     const steps = this.#steps
     if (this.#isReadOnly || this.#mayCascade || this.#circumstances.isMigration === true) return done
@@ -230,7 +256,10 @@ export class Transaction {
     return Effect.flatMap(relocked, ({ error }) => error === undefined ? done : Effect.fail(error))
   }
 
-  /** An error in the result leaves the transaction open, as SQLite does for a deferred key. */
+  /**
+   * Commits. If the result has an `error`, the transaction stays open, as in SQLite after a
+   * violation of a deferred foreign key.
+   */
   commit(): Running {
     if (this.#steps?.needsCommit !== true) return done
     return Effect.flatMap(this.#steps.commit(undefined), (outcome): Running => {

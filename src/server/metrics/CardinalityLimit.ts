@@ -1,7 +1,7 @@
 /**
- * Bounds the number of series, also over time: programs may take a lock with a new name for each
- * order. The first names that appear get their own series. Further ones get them only while they
- * need attention, and all others are added up under the name "".
+ * Limits the number of metric series, also over time. A program may use a new lock name for each
+ * order, for example. The first names that appear get their own series. Later names get one only
+ * while they need attention, and all others are added up under the name "".
  */
 import { createHash } from "node:crypto"
 import type { Row } from "./Workload.ts"

@@ -12,9 +12,9 @@ import { untilNextMs } from "../../services/time/Housekeeping.ts"
 import { monotonicMs } from "../../services/time/MonotonicClock.ts"
 
 /**
- * The interval of Node's measurements, in milliseconds. Each one wakes the process. A delay is
- * measured up to this much too short. So the interval is a third of the shortest election timeout
- * by default.
+ * The interval of Node's measurements, in milliseconds. A shorter one wakes the process more often,
+ * and a longer one understates delays by up to its length. This is a third of the default shortest
+ * election timeout.
  */
 const resolutionMs = 50
 const lookMs = 1000
@@ -24,7 +24,10 @@ const lookMs = 1000
  */
 const windowMs = 30_000
 const lineMs = 5000
-/** A merely busy machine causes shorter pauses, and the grace of the timeouts bridges them. */
+/**
+ * Pauses above this count as long. A machine that is merely busy causes shorter ones, which the
+ * grace added to the election timeout covers.
+ */
 const longPauseSeconds = 1
 
 /** In seconds. */

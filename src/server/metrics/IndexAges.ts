@@ -10,7 +10,7 @@ interface Mark {
   readonly atMs: number
 }
 
-/** Old marks are thinned out until their distance is this share of their age. */
+/** Old marks are thinned out until the time between them is about this share of their age. */
 const precision = 1 / 50
 
 /** The number of new marks after which old ones are thinned out. */
@@ -28,7 +28,7 @@ export class IndexAges {
     if (++this.#added % thinEvery !== 0) return
     let keptMs = -Infinity
     this.#marks = this.#marks.filter((mark, i, all) => {
-      // The next mark would take over the indices of this one.
+      // Drop a mark if the next one is close enough in time to stand in for it.
       const nextMs = all[i + 1]?.atMs ?? Infinity
       if (nextMs - keptMs <= (atMs - nextMs) * precision) return false
       keptMs = mark.atMs

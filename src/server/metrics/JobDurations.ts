@@ -13,14 +13,20 @@ import type { Durations } from "./Workload.ts"
 
 const allQueues = prefixOf("queues")
 
-/** A larger command is the deletion of a range, which would take too long to look at. */
+/**
+ * The most changes of one revision that are examined. More come from the deletion of a range, which
+ * would take too long to go through.
+ */
 const changesMax = 10_000
 
 export class JobDurations {
   readonly #ages: IndexAges
   /** By the prefix of the queue's keys. "" stands for all queues that are not listed. */
   readonly #queues = new Map<string, Durations & { usedMs: number }>()
-  /** The latest job that has left the waiting ones. Its next change tells if it has begun. */
+  /**
+   * The latest deletion of a waiting job's key. If the same revision creates a running key, that
+   * job has begun.
+   */
   #left: KeyChange | undefined
 
   constructor(ages: IndexAges) {

@@ -24,11 +24,17 @@ type Series = Metric.Metadata<unknown, unknown>
 const ofProgram = (registry: ReadonlyMap<string, Series>): ReadonlyArray<readonly [string, Series]> =>
   [...registry].filter(([key]) => !key.startsWith(keyPrefix))
 
-/** Effect's formatter throws at other attributes, which would hide Titan's metrics too. */
+/**
+ * Effect's formatter throws if an attribute is not a string, and Titan's metrics would then be lost
+ * too.
+ */
 const isPrintable = ([, { attributes = {} }]: readonly [string, Series]): boolean =>
   Object.values(attributes).every((value) => typeof value === "string")
 
-/** Formats the program's metrics, except those with a name in `taken`: a name may occur once. */
+/**
+ * Formats the program's metrics. It skips names that are in `taken`, because the format allows each
+ * name only once.
+ */
 export const format = (registry: ReadonlyMap<string, Series>, taken: ReadonlyArray<Family>): string => {
   const names = new Set(taken.map(({ name }) => name))
   const others = ofProgram(registry).filter(([, { id }]) => !names.has(id.replaceAll(/[^\w:]+/g, "_")))
@@ -68,7 +74,7 @@ export const register = Effect.fnUntraced(function*(
   let isExported = false
   const onRead = (): void => void (isExported = true)
   const refresh = Effect.gen(function*() {
-    // Reading queues and locks takes time, which a program without an exporter must not pay.
+    // Reading queues and locks takes time, so skip them until an exporter has read the registry.
     const families = yield* Reading.take(isExported ? sources : { ...sources, workload: Effect.undefined })
     // An exporter fails if one name has two types.
     const taken = new Set(ofProgram(registry).map(([, { id }]) => id))

@@ -21,18 +21,22 @@ import type { CronField, LockField, QueueField, Row, Workload } from "./Workload
 /** Returns how long ago a revision was written, in milliseconds. */
 export type AgeOf = (revision: number) => number
 
-/** The most priorities, and the most groups, whose first job is looked at. */
+/**
+ * A line is the waiting jobs of one priority or one group. This is the most lines whose first job
+ * is read.
+ */
 const linesMax = 16
 
 /**
- * Returns the lowest revision among the first jobs of several lines below `prefix`. `endOf` returns
- * the key behind the line of a job.
+ * Returns the lowest revision among the first jobs of the lines below `prefix`. `endOf` takes a
+ * job's key without the prefix, and returns a key that sorts after all jobs of its line.
  */
 const oldestFirst = Effect.fnUntraced(function*(store: Service, prefix: string, endOf: (rest: string) => string) {
   let oldest = Infinity
   let after = prefix
   for (let line = 0; line <= linesMax; line++) {
-    // The last line has the lowest priority, whose jobs wait longest.
+    // At the limit, read from the end instead. The lowest priority is there, whose jobs wait
+    // longest.
     const selection = line < linesMax ? { after } : { descending: true }
     const { items: [first] } = yield* store.range({ prefix }, { ...selection, limit: 1, keysOnly: true })
     if (first === undefined) break
@@ -42,7 +46,10 @@ const oldestFirst = Effect.fnUntraced(function*(store: Service, prefix: string, 
   return oldest
 })
 
-/** Below feature level 3, only workers move delayed jobs. Without one, due jobs stay there. */
+/**
+ * Returns how long the earliest delayed job has been due. Below feature level 3, only workers move
+ * due jobs to the waiting ones, so without a worker they stay delayed.
+ */
 const overdueMs = Effect.fnUntraced(function*(store: Service, { delayed }: QueueKeys) {
   const { items: [first] } = yield* store.range({ prefix: delayed }, { limit: 1, keysOnly: true })
   return first === undefined ? 0 : (yield* Clock.currentTimeMillis) - Number(splitKey(delayed, first.key).part) || 0
@@ -169,7 +176,10 @@ const makeLockReader = (store: Service, ageOf: AgeOf) => {
   })
 }
 
-/** A wait from this length on gives a name its own series. */
+/**
+ * A queue, scheduled job or lock that has waited this long counts as urgent, and gets its own
+ * series (see `CardinalityLimit.ts`).
+ */
 const longMs = 60_000
 
 /** Returns an effect that reads the workload. It must not run twice at the same time. */

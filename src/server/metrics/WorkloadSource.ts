@@ -1,6 +1,6 @@
 /**
- * Gives scrapes the workload of the store, on the leader. All scrapes share one reading at a time,
- * and a large store is read less often.
+ * Reads the state of queues, scheduled jobs and locks for scrapes of `/metrics`, on the leader
+ * only. Concurrent scrapes share one reading, and a large store is read less often.
  */
 import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
@@ -28,7 +28,10 @@ const waitMs = 1000
 /** The pause after a long reading, as a multiple of its duration. */
 const pauseFactor = 20
 
-/** A busy machine or a pause of the process lengthens a reading, and must not freeze the values. */
+/**
+ * The longest pause. A busy machine or a paused process can make one reading very slow, and that
+ * must not freeze the values for long.
+ */
 const pauseMsMax = 120_000
 
 /** A reading up to this duration needs no pause. */
@@ -54,7 +57,9 @@ const load = Effect.fnUntraced(function*(node: RaftNode["Service"], ageOf: AgeOf
   return { read: make(localStore(Context.get(client, RaftClient.RaftClient)), ageOf) }
 })
 
-/** Measures jobs whenever this server leads, so that the sum of all servers counts each once. */
+/**
+ * Measures jobs only while this server leads, so that a sum over all servers counts each job once.
+ */
 const measureJobs = (node: RaftNode["Service"], durations: JobDurations, now: () => number) =>
   node.changes === undefined ?
     Effect.void :
@@ -71,11 +76,14 @@ export const make = Effect.fnUntraced(function*(
   yield* Effect.forkScoped(Effect.andThen(mark, Housekeeping.every(markEveryMs, mark)))
   const loaded = yield* Effect.cached(Scope.provide(load(node, (at) => ages.ageMs(at, monotonicMs(clock))), scope))
   const durations = new JobDurations(ages)
-  // Without scrapes, nobody pays for this.
+  // Start measuring jobs at the first scrape, so that a server without scrapes pays nothing.
   const measure = yield* Effect.cached(Effect.forkIn(measureJobs(node, durations, () => monotonicMs(clock)), scope))
   let latest: { readonly workload: Workload; readonly term: number } | undefined
   let reading: Fiber.Fiber<void> | undefined
-  /** The end of the pause. It does not apply to a later term, which has no values yet. */
+  /**
+   * The earliest time of the next reading. In a later term it doesn't apply, because that term has
+   * no values yet.
+   */
   let next = { term: 0, atMs: -Infinity }
   const readIn = Effect.fnUntraced(function*(term: number) {
     const { read } = yield* loaded

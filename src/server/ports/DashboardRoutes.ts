@@ -49,7 +49,8 @@ export const layer = (options: Options, urlOf: UrlOf): Layer.Layer<never, never,
     const scope = yield* Effect.scope
     const own = { node: yield* RaftNode, recentEvents: yield* RecentEvents, urlOf }
     const loaded = Scope.provide(load(options, own), scope)
-    // Several requests may wait for the code, and the first may be interrupted.
+    // Load in a fiber of its own. Several requests may wait for it, and an interruption of the
+    // first must not fail the others.
     const loading = yield* Effect.cached(Effect.forkIn(loaded, scope))
     yield* router.addGlobalMiddleware((titan) =>
       Effect.flatMap(HttpServerRequest.HttpServerRequest, ({ url }) =>

@@ -45,7 +45,8 @@ export const ofCaller = (
     Layer.succeed(OwnGuard, (node) => {
       if (tokens === undefined) return node
       let grant: Grant | undefined
-      // The client outlives a change of its token's rights.
+      // Look the token up again once its grant is revoked, because this client stays in use after
+      // the token's rights change.
       return GuardedNode.make(
         node,
         () => grant?.isRevoked() === false ? grant : grant = tokens.grantOf(`Bearer ${token ?? ""}`)

@@ -29,7 +29,8 @@ export const layer = ({ cluster, security, valueBytesMax }: Options, urlOf: UrlO
       }))
     const loading = yield* Effect.cached(Effect.forkIn(Scope.provide(load, scope), scope))
     for (const version of ["v2", "v3"]) yield* router.add("GET", `/v1/sql/:name/${version}`, HttpServerResponse.empty())
-    // A client whose URL lacks the last slash leaves out the name.
+    // The paths without `:name` get a helpful error. A client sends them if its URL lacks the last
+    // slash.
     for (const path of [":name/v2/pipeline", ":name/v3/pipeline", ":name/v3/cursor", "v2/pipeline", "v3/pipeline"]) {
       yield* router.add(
         "POST",

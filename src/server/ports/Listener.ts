@@ -14,7 +14,7 @@ import { type Place, placeText } from "../settings/ClusterSettings.ts"
 import type * as SettingNames from "../settings/SettingNames.ts"
 import * as LocalhostListener from "./LocalhostListener.ts"
 
-/** Answers a request while there are no routes. */
+/** Answers a request that arrives before the routes are attached, so that its client retries. */
 export const answerEarly = ({ headers }: IncomingMessage, response: ServerResponse): void => {
   response.writeHead(ErrorTable.rows.NoLeader.status, {
     "content-type": "application/json",
@@ -89,8 +89,7 @@ const withoutPort = (server: Server): Server =>
   })
 
 /**
- * Handles the requests that a server emits, without a port of its own. They come from servers of
- * the program.
+ * An HTTP server without a port of its own. The program's HTTP servers pass requests on to it.
  */
 export const withoutListening = (make: () => Server) =>
   NodeHttpServer.layer(() => withoutPort(make()), { websocket: RaftHttp.websocket })

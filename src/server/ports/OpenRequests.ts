@@ -26,7 +26,9 @@ export class OpenRequests {
   readonly #idle = Latch.makeUnsafe(true)
   #isStopping = false
 
-  /** Tells load balancers about the stop, because the routes refuse requests from then on. */
+  /**
+   * Answers `/readyz` with 503 once the stop has begun, so that load balancers avoid this server.
+   */
   readiness(path: string): Effect.Effect<Response> | undefined {
     return this.#isStopping && path === "/readyz" ? Effect.succeed(notReady) : undefined
   }
@@ -42,7 +44,8 @@ export class OpenRequests {
       if (request.headers.upgrade?.toLowerCase() === "websocket") return yield* answer
       const remove = (): Effect.Effect<void> => Effect.sync(() => this.#remove(request))
       yield* Effect.acquireRelease(Effect.sync(() => this.#add(request)), remove)
-      // A request without a route may go on to the dashboard, whose streams have no end either.
+      // Stop counting a request that has no route here. It may go on to the dashboard, whose
+      // streams never end.
       const response = yield* Effect.tapError(answer, remove)
       if (response.headers["content-type"]?.startsWith("text/event-stream")) this.#remove(request)
       return response

@@ -24,7 +24,7 @@ import { isOwnPath } from "./UserRoutes.ts"
 export type Handler = (request: IncomingMessage, response: ServerResponse, next?: (error?: unknown) => void) => void
 
 export interface Options {
-  /** Titan has no port of its own. */
+  /** True if Titan has no port of its own, so that only the program's servers reach it. */
   readonly isOnly: boolean
   readonly hasTls: boolean
   /** Accepts connections of other machines even without TLS. */
@@ -37,7 +37,7 @@ const forbidden = "without TLS, only programs on this machine may connect; " +
 /** The arguments of an event: a request, and where its answer goes. */
 type Request = readonly [IncomingMessage, ServerResponse | Socket, rest?: Buffer]
 
-/** Returns true for a request that must open a connection of servers or clients. */
+/** Returns true for an upgrade request that opens a connection from another server or a client. */
 const opensConnection = (request: IncomingMessage): boolean =>
   request.headers.upgrade !== undefined && ConnectionLimits.serverOptions.shouldUpgradeCallback(request)
 
@@ -64,7 +64,10 @@ interface Titan {
 export class ProgramServers {
   readonly options: Options
   #titan: Titan | undefined
-  /** The events that are taken from each server, and the function that gives them back. */
+  /**
+   * For each server of the program: the events that Titan intercepts, and a function that undoes
+   * that.
+   */
   readonly #taken = new Map<Server, { readonly events: Set<string>; readonly release: () => void }>()
 
   constructor(options: Options) {
@@ -81,7 +84,8 @@ export class ProgramServers {
     const isOpen = this.#titan !== undefined && request.httpVersionMajor === 1
     if (server !== undefined && isOpen) this.#take(server, ["upgrade"])
     if (next !== undefined && !isOwnPath(request.url ?? "")) next()
-    // Node had no listener for upgrades when this request arrived. The next one is taken.
+    // Node had no listener for upgrades when this request arrived, so it can't be upgraded. The
+    // client retries, and `#take` above catches that attempt.
     else if (opensConnection(request)) answerEarly(request, response)
     else this.#answer("request", [request, response])
   }
@@ -94,7 +98,7 @@ export class ProgramServers {
     this.#take(server, ["request", "checkContinue", "upgrade"])
   }
 
-  /** Leaves the program's servers as they were. */
+  /** Stops intercepting requests, and restores the program's servers. */
   release(): void {
     this.#titan = undefined
     for (const { release } of this.#taken.values()) release()
@@ -136,7 +140,10 @@ export class ProgramServers {
     if (!isAnswered && to instanceof ServerResponse) answerEarly(message, to)
   }
 
-  /** The address of the program's server is not known, so each connection is checked. */
+  /**
+   * Returns true if a connection has TLS, is local, or plaintext is allowed. Titan doesn't know on
+   * which address the program's server listens, so it checks each connection.
+   */
   #admits(socket: Socket): boolean {
     const { allowPlaintext, hasTls } = this.options
     const { remoteAddress } = socket

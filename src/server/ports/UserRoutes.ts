@@ -41,7 +41,10 @@ export const upgrades = (request: IncomingMessage): boolean =>
   (request.method === "GET" && !isOwnPath(request.url ?? "") &&
     request.headers.upgrade?.toLowerCase() === "websocket")
 
-/** Adds paths that belong to Titan to `clashes`, because routes there would never be called. */
+/**
+ * Wraps a router, and collects in `clashes` the added paths that belong to Titan. Routes at those
+ * paths would never be called.
+ */
 const noting = (router: HttpRouter.HttpRouter, prefix: string, clashes: Array<string>): HttpRouter.HttpRouter => {
   const note = (path: string): void => {
     const whole = prefix === "" ? path : HttpRouter.prefixPath(path, prefix)

@@ -23,7 +23,7 @@ export interface Loaded {
   readonly options: SecureContextOptions
   readonly context: SecureContext
   readonly validUntil: Date
-  /** When the first certificate expires on the way to the CA. */
+  /** The earliest expiry among the issuers, from the server's own up to the root CA. */
   readonly caValidUntil: Date
 }
 
@@ -51,7 +51,8 @@ const trustedUntil = (
   chain: ReadonlyArray<X509Certificate>,
   given: ReadonlyArray<X509Certificate>
 ): Date | undefined => {
-  // A renewed CA has the same key, and both certificates may be in the file.
+  // Try the CA that expires last first. A renewed CA has the same key, and the file may have both
+  // certificates.
   const cas = given.toSorted((a, b) => b.validToDate.getTime() - a.validToDate.getTime())
   let one = chain[0]
   let until = Infinity

@@ -51,7 +51,8 @@ export const follow = <A>(
     for (;;) {
       const isAsked = Option.isSome(yield* Effect.timeoutOption(hangUp.await, lookEveryMs))
       hangUp.closeUnsafe()
-      // Taken before the load, so that the next check finds a change during it.
+      // Take the fingerprint before the load, so that the next check notices a change during the
+      // load.
       const found = yield* SecretFile.fingerprint(paths)
       if (isAsked || found !== known) {
         const loaded = yield* Effect.result(load)

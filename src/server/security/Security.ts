@@ -121,7 +121,10 @@ interface Handshake {
 
 const failedMax = 64
 
-/** Clients of HTTP/1.1 and of gRPC without TLS lead to different codes. */
+/**
+ * Explains the error code of a failed handshake. A client without TLS causes one of two codes,
+ * depending on whether it speaks HTTP/1.1 or gRPC.
+ */
 const callerProblem = (code: string, name: Name): string =>
   /HTTP_REQUEST|WRONG_VERSION_NUMBER/.test(code)
     ? "it did not use TLS: change its URL to https://"
@@ -202,7 +205,10 @@ const loadTokens = Effect.fnUntraced(function*(
   return "problem" in parsed ? yield* invalid(`${tokens} ${path}: ${parsed.problem}`) : parsed
 })
 
-/** Warns if an edit has deleted the last right of a token, which gives it all data. */
+/**
+ * Replaces the tokens. Warns if an edit has deleted the last right of a limited token, because a
+ * token without listed rights has its role for all data.
+ */
 const replaceTokens = (tokens: Tokens.Tokens, entries: ReadonlyArray<Tokens.Entry>): Effect.Effect<void> =>
   Effect.suspend(() => {
     const limited = new Set(tokens.grants().flatMap(({ name, rights }) => rights === undefined ? [] : [name]))

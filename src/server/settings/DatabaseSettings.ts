@@ -101,7 +101,7 @@ export const isList = (databases: unknown): boolean => [databases].flat().every(
 /** Returns the reason why the option `databases` of a program is invalid, if there is one. */
 export const problem = (options: { readonly databases?: unknown; readonly database?: unknown }): string | undefined => {
   const { database, databases } = options
-  // The name of the flag is an option too, but takes only what the flag takes.
+  // `database`, the flag's name, is an option too, but it takes only text, as the flag does.
   if (isPlainObject(database)) return "database: the option is called databases, as in databases: { shop: {} }"
   if (databases === undefined || isList(databases)) return undefined
   if (!isPlainObject(databases)) {

@@ -1,6 +1,6 @@
 /**
- * Warns of `peers` and `join` that a server with data ignores, because operators expect them to
- * change the members.
+ * Warns if a server that has data ignores its `peers` or `join`. Operators may expect these
+ * settings to change the members.
  */
 import * as Effect from "effect/Effect"
 import * as Configuration from "../../domain/Configuration.ts"
@@ -40,8 +40,9 @@ const peersText = (
 }
 
 /**
- * A server that has joined is restarted with the same `join`, which may name a load balancer or
- * servers that have left. So only a server that is alone, or has begun its cluster, is warned.
+ * Returns the warning for an ignored `join`. A server that has joined is normally restarted with
+ * the same `join`, which may name a load balancer or servers that have left. So only a server that
+ * is alone, or that has created its cluster, is warned.
  */
 const joinText = (
   { servers }: Joining,

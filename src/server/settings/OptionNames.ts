@@ -27,7 +27,7 @@ export type FlagOptions = Durations.WithUnits<
   }
 >
 
-/** The settings of addresses, files and credentials. */
+/** The settings for addresses, files and credentials. */
 export const deploymentKeys = [
   "id",
   "listen",
@@ -51,7 +51,7 @@ export const deploymentKeys = [
   "allowPlaintext"
 ] as const satisfies ReadonlyArray<Key>
 
-/** Test clusters take all other settings. */
+/** The settings that only real servers have. Test clusters take all others. */
 const realKeys = [...deploymentKeys, "peerProtocol"] as const
 
 /** The options that test clusters take too. */
@@ -86,10 +86,13 @@ export const sharedNames = outerNames(keys.filter((key) => !realKeys.some((one) 
 const valueAt = (options: object, name: string): unknown =>
   name.split(".").reduce<unknown>((outer, part) => Reflect.get(Object(outer), part), options)
 
-/** Programs have always been able to give these with other types, such as 1 for true. */
+/**
+ * Options whose type is not checked, because existing programs may pass other types, such as 1 for
+ * true.
+ */
 const untyped: ReadonlySet<string> = new Set(["learner", "allowPlaintext", "cluster"])
 
-/** Settings that are text, although programs often try a number. */
+/** Examples for error messages about settings that are text, where programs often try a number. */
 const examples: { readonly [K in Key]?: string } = {
   id: "n1",
   listen: "127.0.0.1:7101",
@@ -113,7 +116,10 @@ const expected = (key: Key, value: unknown): string | undefined => {
   return Object.hasOwn(examples, key) ? `text, such as "${examples[key]}"` : "text"
 }
 
-/** Programs may give sizes with units, times in any form, and unset host names. */
+/**
+ * Converts sizes with units and durations to the form that flags have, and drops `undefined` host
+ * names.
+ */
 const normalized = (key: Key, value: unknown): unknown => {
   if (describe(key).type === "size") return ByteSize.normalized(value)
   if (describe(key).type === "number" && namesOf(key).some(Durations.isTimeName)) return Durations.normalized(value)
@@ -139,7 +145,7 @@ export const find = (options: object): Found | { readonly problem: string } => {
     if (name === undefined || name.startsWith("settings.")) continue
     if (other !== undefined) return { problem: `${name} and ${other} set the same thing; give only one of them` }
     const value = normalized(key, valueAt(options, name))
-    // `tls` may have the bytes of a key, which no message may show.
+    // Skip this check for `tls`, because the message shows the value, which may be a private key.
     const wanted = untyped.has(name) || name.startsWith("tls.") ? undefined : expected(key, value)
     if (wanted !== undefined) return { problem: `${name}: expected ${wanted}, but it is ${shown(value)}` }
     values.set(key, describe(key).type === "list" ? [value].flat() : value)

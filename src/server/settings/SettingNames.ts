@@ -28,13 +28,16 @@ export const variable: Name = named((key) => {
 
 export const option: Name = (setting) => isKey(setting) ? describe(setting).option ?? setting : setting
 
-/** Names a setting as the program has, if it has given it. `givenAs` has those names. */
+/**
+ * Returns the name under which the program has given a setting (`givenAs`), or else the name of its
+ * option.
+ */
 export const asGiven = (givenAs: ReadonlyMap<string, string>): Name => {
   const given = named((key) => givenAs.get(key) ?? option(key))
   return (setting) => isKey(setting) || givenAs.has("electionTimeoutMs") ? given(setting) : setting
 }
 
-/** The names that the reader of this server's messages knows. */
+/** Says how this server's messages name settings: as flags, variables or options. */
 export class SettingNames extends Context.Reference<Name>("titan/layers/server/SettingNames", {
   defaultValue: () => flag
 }) {}

@@ -76,7 +76,10 @@ const interruptedRecovery = (directory: string, found: string): ServerError =>
       `--yes again, or move ${found} away`
   })
 
-/** A directory that a start with a wrong id has left behind holds nothing that could be lost. */
+/**
+ * The error for an empty log that belongs to another server id. A start with a wrong id leaves such
+ * a directory behind, and emptying it loses nothing.
+ */
 const unusedOfOther = ({ message, path, reason }: StorageError, owner: NodeId): StorageError =>
   new StorageError({
     reason,
@@ -85,8 +88,9 @@ const unusedOfOther = ({ message, path, reason }: StorageError, owner: NodeId): 
   })
 
 /**
- * Reads the cluster id from the data directory. `isCorrectable`: the log has no vote and no entry,
- * and its cluster id comes from the server's own list, not from a cluster that is to add it.
+ * Reads the cluster id from the data directory. `isCorrectable` is true if the id may still be
+ * replaced. That requires a log without votes and entries, and an id that was derived from this
+ * server's own `peers` instead of received from a cluster that it was joining.
  */
 const identityIn = Effect.fnUntraced(function*(directory: string, nodeId: NodeId) {
   if (!existsSync(directory)) return undefined
@@ -152,7 +156,8 @@ export const findClusterId = Effect.fnUntraced(function*<E>(options: Options<E>)
   const { clusterId, members } = yield* Join.ask(yield* joinRequest(options, begins))
   if (identity?.clusterId === clusterId) return { clusterId, isNew: false }
   if (members.some((member) => member.id === id && member.role === "voter")) return yield* lostDisk(id, directory)
-  // The file has the name of the cluster that this server was about to create.
+  // Delete the stored name. It is that of the cluster that this server was about to create, and not
+  // of the one that it joins.
   if (identity !== undefined) yield* ClusterName.remove(directory)
   return yield* Effect.as(report, { clusterId, isNew: true })
 })
@@ -181,8 +186,9 @@ const rejoinTimeouts = 20
 
 /**
  * Asks to join again and again, until this server has data. A leader with `keepVoters` removes a
- * new server that it can't reach in time, and that server would then wait for ever. Without that
- * setting, this returns at once: only an operator removes a server, which must not undo that.
+ * new server that it can't reach in time, and that server would then wait for ever. Without
+ * `keepVoters`, this returns at once. Only an operator removes servers then, and joining again
+ * would undo that.
  */
 export const joinUntilKnown = Effect.fnUntraced(function*<E>(options: Options<E>) {
   const { status } = yield* RaftNode

@@ -1,7 +1,8 @@
 /**
- * Marks a data directory that was refused as a copy, with the file `refused`. The original has made
- * promises since the copy was taken. Without the mark, a supervisor would restart the copy until
- * the original is down for a moment, and the others would take it for a server that has moved.
+ * Writes the file `refused` into a data directory that the cluster has refused as a copy. The
+ * original server has voted and acknowledged entries since the copy was taken. Without the file, a
+ * supervisor would keep restarting the copy. Once the original was down for a moment, the others
+ * would accept the copy as a server that has moved.
  */
 import * as Effect from "effect/Effect"
 import { Buffer } from "node:buffer"

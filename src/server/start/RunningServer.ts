@@ -100,8 +100,8 @@ const transferBeforeStop = Effect.gen(function*() {
 })
 
 /**
- * Tells a successor that waits for the directory to keep waiting, transfers the leadership, and
- * lets the transactions of libSQL's streams finish.
+ * Prepares a planned stop. Tells a new process that waits for the directory to keep waiting,
+ * transfers the leadership, and lets the transactions of libSQL's streams finish.
  */
 export const beforeStop = Effect.fnUntraced(
   function*(directory: string): Effect.fn.Return<void, never, RaftNode | LocalSql> {
@@ -140,8 +140,8 @@ export const describeOtherCluster = (
 }
 
 /**
- * Runs until the server has to stop. The loops of the server are in its layers. `follow` reloads
- * its files.
+ * Runs until the server has to stop. The server's actual work runs in its layers. `follow` reloads
+ * its certificates and tokens.
  */
 export const runUntilStopped = Effect.fnUntraced(function*<E>(
   options: ClusterLookup.Options<E>,

@@ -64,7 +64,8 @@ export interface Prepared<E = never> {
 }
 
 /**
- * Loads the files. A server that joins a cluster asks it with the token, and waits for the answer.
+ * Loads the certificates and tokens, and finds the cluster id. A joining server asks the cluster
+ * for it, with `token`, and waits for the answer.
  */
 export const prepare = Effect.fnUntraced(function*<E = never>(
   { archive, backups, cluster, databases, givenName, raft, values }: Checked,

@@ -19,7 +19,10 @@ const probe = ({ host, port }: Place): Effect.Effect<void, "InUse"> =>
       server.close(() => resume(Effect.void)))
   })
 
-/** Waits for the previous process, if there is one. Listening reports a port that stays in use. */
+/**
+ * Waits until the previous process, if there is one, has freed the directory and the ports. A port
+ * that stays in use is no error here, because the later attempt to listen reports it.
+ */
 export const awaitPredecessor = Effect.fnUntraced(
   function*(
     directory: string,

@@ -110,7 +110,8 @@ export const layer = (
 ): Layer.Layer<never> => {
   const { env, problems } = TracingEnvironment.read(environment, Option.getOrUndefined(endpoint))
   if (!isOn(env)) return Layer.merge(off, warned(id, problems))
-  // Later versions of Effect read this variable too, and would choose among the chosen traces.
+  // Hide the sampler variable from Effect. Later versions read it too, and would sample a second
+  // time among the traces that `sampling` has chosen.
   const { OTEL_TRACES_SAMPLER: _, ...others } = env
   const exporter = OtlpTracer.layerFromConfig({
     resource: { serviceVersion: version, attributes: { "service.instance.id": id } }

@@ -32,7 +32,8 @@ export const layer = (
         idleTimeToLive,
         lookup: (token: string) => {
           const client = Layer.provide(KeyValueClient.layer, clientOf(token === "" ? undefined : token))
-          // The settings are those of this server, which has checked them.
+          // The client's settings are valid, because they are this server's own, which it has
+          // checked.
           return Effect.map(Effect.orDie(Layer.build(Layer.fresh(client))), Context.get(KeyValueClient))
         }
       })

@@ -79,7 +79,10 @@ const storeView = (description: Description | undefined, leader: ServerStatus | 
   return { revision, compactedRevision, keys, leases, bytes, historyBytes, bytesMax: max ?? null }
 }
 
-/** The last view and the last change of the timeline that a page has. */
+/**
+ * The version of the last view, and the sequence number of the last timeline change, that a page
+ * has received.
+ */
 interface Position {
   readonly version: number
   readonly sequence: number

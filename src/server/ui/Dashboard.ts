@@ -41,7 +41,7 @@ export interface Options {
   readonly clientOf: (token: string | undefined) => Layer.Layer<RaftClient, SettingsError>
 }
 
-/** Pages come back within this time when they are loaded again. */
+/** A collector stays this long after its last page has closed, so that a reloaded page finds it. */
 const collectorIdle = "5 seconds"
 
 /** The scripts and styles of a page come from this server only, and no other site can frame it. */
@@ -55,7 +55,10 @@ const headers = {
   "cross-origin-resource-policy": "same-origin"
 }
 
-/** Values of keys are data, even if they are documents with scripts. */
+/**
+ * The headers for responses of the API. They keep a browser from running a stored value that is an
+ * HTML document with scripts.
+ */
 const headersOfData = { ...headers, "content-security-policy": "default-src 'none'; frame-ancestors 'none'; sandbox" }
 
 const notFound = (request: Request): Answer =>
@@ -72,7 +75,10 @@ interface Viewer {
   readonly holder: GuardedNode.Holder | undefined
 }
 
-/** Returns a collector for each token. Changed rights get a new one, which has no earlier views. */
+/**
+ * Keeps one collector of cluster views for each token. If a token's rights change, it gets a new
+ * collector, which has none of the earlier views.
+ */
 const makeCollectors = (
   options: Options,
   members: MemberRequests.MemberRequests,
@@ -108,7 +114,10 @@ export type Dashboard = <E, R>(titan: Effect.Effect<Answer, E, R>) => Effect.Eff
   R | HttpServerRequest.HttpServerRequest | Scope.Scope
 >
 
-/** Returns a function that answers requests below `/ui`. It gets the other routes of the server. */
+/**
+ * Returns a function that answers requests below `/ui`. Its argument runs the server's other
+ * routes, to which it passes requests for `/ui/v1/…`.
+ */
 export const make = Effect.fnUntraced(function*(options: Options): Effect.fn.Return<Dashboard, never, Scope.Scope> {
   const { tokens, valueBytesMax = 0 } = options
   const members = yield* MemberRequests.make(options.tls)
@@ -147,7 +156,7 @@ export const make = Effect.fnUntraced(function*(options: Options): Effect.fn.Ret
       return Effect.map(Gateway.answerPage(gateway, request, titan), HttpServerResponse.setHeaders(headersOfData))
     }
     const job = options.valueBytesMax === undefined ? undefined : JobRoutes.find(request)
-    // The client of a limited token refuses the data for which it has no right.
+    // Admit a limited token here. The store refuses the data for which it has no right.
     const unauthorized = tokens && AccessControl.refuseRole(tokens, request, job?.role ?? "read", "part")
     if (unauthorized !== undefined) return unauthorized
     if (job !== undefined) return Effect.provideService(Clients.provideClient(job.handler), Clients.Clients, clients)

@@ -1,4 +1,4 @@
-/** Asks every other member for its status again and again, each on its own. */
+/** Polls the status of every other member. Each has its own loop, so a slow one delays no other. */
 import * as Effect from "effect/Effect"
 import * as FiberMap from "effect/FiberMap"
 import * as Result from "effect/Result"
@@ -23,7 +23,10 @@ export interface Polled {
 const everyMs = 500
 const timeoutMs = 900
 
-/** The limit without an open connection, which takes several round trips to open. */
+/**
+ * The time limit after a failed poll. It is longer, because opening a connection takes several
+ * round trips.
+ */
 const connectingMs = 3000
 
 const decode = Schema.decodeUnknownEffect(ServerStatus)
@@ -91,7 +94,7 @@ export class MemberPolls {
       }
     })
 
-  /** Servers of earlier versions record no events. */
+  /** Fetches a server's events. Failures are ignored, because earlier versions record no events. */
   readonly #askEvents = (id: string, url: string): Effect.Effect<void> =>
     this.#options.members.getJson({ id, url, path: "/v1/events", headers: this.#options.headers }).pipe(
       Effect.timeout(timeoutMs),

@@ -17,10 +17,15 @@ import * as AccessControl from "../api/AccessControl.ts"
 import { type Answer, isRead, type Request } from "../api/Responses.ts"
 import * as PageFiles from "./PageFiles.ts"
 
-/** Other sites can't send this header, because no response of this server allows them to. */
+/**
+ * Every change needs this header. Pages of other sites can't send it, because this server never
+ * allows it in a CORS response.
+ */
 const changesHeader = "titan-changes"
 
-/** Returns true if a browser shows the answer instead of passing it to a program. */
+/**
+ * Returns true if a browser will display the answer as a page, instead of passing it to a script.
+ */
 const isShown = ({ headers }: Request): boolean => headers["accept"]?.includes("text/html") === true
 
 /** `message` contains no text of the request, so it is safe in HTML. */
@@ -50,7 +55,7 @@ const isForeign = ({ headers }: Request): boolean => {
   if (site !== undefined) return site !== "same-origin" && site !== "none"
   if (origin === undefined) return false
   const url = URL.parse(origin)
-  // Both have the same default port, which browsers leave out.
+  // Parse `Host` with the scheme of `Origin`, so that a default port is left out of both.
   return url === null || url.host !== URL.parse(`${url.protocol}//${host}`)?.host
 }
 

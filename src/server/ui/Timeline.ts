@@ -1,6 +1,6 @@
 /**
- * Merges the events of all servers into one timeline for people. Several servers record the same
- * election or failure, and the timeline tells it once.
+ * Merges the events of all servers into one timeline for the dashboard. Several servers record the
+ * same election or failure, and the timeline shows it once.
  */
 import type { ClusterEvent } from "./Protocol.ts"
 
@@ -32,7 +32,7 @@ export class Timeline {
     return this.#sequence
   }
 
-  /** Takes events of any server, in any order. It may have got some of them before. */
+  /** Adds events of any server, in any order. Events that it has seen before are ignored. */
   add(events: ReadonlyArray<ClusterEvent>, nowMs: number): void {
     const fresh = events.filter(({ id, timeMs }) => !this.#seen.has(id) && nowMs - timeMs < keptMs)
     for (const event of fresh.toSorted((a, b) => a.timeMs - b.timeMs)) {

@@ -1,4 +1,4 @@
-/** Refuses payloads that a schema would take, but that would stall the server or be misread. */
+/** Refuses payloads that a schema would accept, but that would stall the server or be misread. */
 import * as HashSet from "effect/HashSet"
 import * as Option from "effect/Option"
 import * as Result from "effect/Result"
@@ -174,8 +174,8 @@ const recordChecks = (ast: SchemaAST.AST): object => {
 }
 
 /**
- * Returns the JSON codec of a schema, with a check wherever a conversion would change a value in
- * silence. The log never sees these checks.
+ * Returns the JSON codec of a schema, with a check wherever a conversion would silently change a
+ * value. The checks apply only to requests, never to commands that are read from the log.
  */
 export const strictCodec = (schema: AnySchema): AnySchema => {
   const known = new Map<SchemaAST.AST, SchemaAST.AST>()

@@ -84,7 +84,10 @@ const mayRead = ({ holder }: Caller, name: string): boolean =>
 export const list = (caller: Caller): ReadonlyArray<Running> =>
   caller.hosted.flatMap((one) => runningOf(one) ?? []).filter(({ name }) => mayRead(caller, name))
 
-/** Checks the right first, so that a limited token can't tell which other machines exist. */
+/**
+ * Returns the machine with this name. It checks the caller's rights before it looks, so that a
+ * limited token can't tell which other machines exist.
+ */
 export const find = (caller: Caller, name: string): Effect.Effect<Running, Errors.NotFound | Forbidden> => {
   if (!mayRead(caller, name)) {
     const part = Rights.formatPart({ kind: "machine", name: name.slice(0, Rights.nameBytesMax), isPrefix: false })

@@ -18,7 +18,8 @@ export const answer = Effect.fnUntraced(function*(node: Service, upload: Upload)
   if (upload === undefined) {
     return yield* new BadRequest({ message: "this server has no archive; ask one that runs with --archive" })
   }
-  // The snapshot of a server that is behind could be older than the damaged one.
+  // Catch up with the leader first. Otherwise the new snapshot could be older than the damaged one
+  // that it should replace.
   yield* Effect.mapError(node.read(noQuery, { consistency: "follower" }), atFollower)
   return yield* Effect.mapError(
     upload,

@@ -17,9 +17,10 @@ const manyInSession =
   "titan-session: a write in a session can test only one revision; give one entity tag in If-Match, If-None-Match: *, or if-revision"
 
 /**
- * Writes a key if its revision meets the conditions of the request. A command can test only one
- * revision. If several would do, the key is read first. If another write comes in between, this one
- * tries again with the new revision. So each attempt fails only because another write succeeded.
+ * Writes a key if its revision meets the conditions of the request. A command of the store can test
+ * only one revision. So if the conditions allow several, this reads the key and tests the revision
+ * that it finds. If another write comes in between, it retries with the new revision. An attempt
+ * thus fails only when another write has succeeded.
  */
 export const write = Effect.fnUntraced(
   function*(node: Node, { headers, query, request }: Asked, command: StoreAccess.KeyCommand) {

@@ -1,6 +1,6 @@
 /**
- * Lists, deletes and earlier revisions of keys. Lists without new parameters stay as they were in
- * Titan 0.1.0, whose servers may be part of the cluster.
+ * The routes that list and delete ranges, and read earlier revisions. A list with only
+ * `basicParameters` uses the query of Titan 0.1.0, because the cluster may still have such servers.
  */
 import * as Effect from "effect/Effect"
 import { toKeys } from "../../../layers/kv/client/KeyRange.ts"

@@ -78,10 +78,16 @@ const refusals = {
   header: `the header ${phrases.readOnly} allows one statement that only reads`
 }
 
-/** A node has other errors than a client. `Database` passes them on to the response. */
+/**
+ * Lets `Database` use the node as its client. The cast is needed because a node has other errors
+ * than a client. `Database` passes them on to the response.
+ */
 const asClient = (target: Target): SqlAccess.Client => ({ ...target, status: undefined }) as unknown as SqlAccess.Client
 
-/** The state machine tells which queries need more than the role `read`, as for other clients. */
+/**
+ * Returns a node that refuses commands, and queries that need more than the role `read`. The state
+ * machine decides which queries those are, as it does for other clients.
+ */
 const onlyReading = (node: Node, message: string): Target => {
   const needsWrite = Effect.fail(new Errors.Forbidden({ message, role: "write" })) as Effect.Effect<never>
   const isRead = (query: Uint8Array): boolean => node.roleFor?.("query", query) === "read"
@@ -93,7 +99,10 @@ const onlyReading = (node: Node, message: string): Target => {
   }
 }
 
-/** Runs statements with one number of a session, which can't serve a second attempt. */
+/**
+ * Lets the target send only one command. The request has a single sequence number, so a retry after
+ * a conflict would only get the first answer again.
+ */
 const once = (target: Target): Target & Pick<SqlAccess.Client, "hasOneCommand"> => {
   let isUsed = false
   const propose: Target["propose"] = (command) => {
@@ -114,7 +123,7 @@ const run = Effect.fnUntraced(function*(node: Node, options: Options, asked: Ask
   const problem = nameProblem(name)
   if (problem !== undefined) return yield* bad(`name: ${problem}`)
   const statements = yield* parseStatements(body)
-  // Heartbeats pass between decoding the values and encoding the command.
+  // Pause between decoding a large body and encoding its command, so that heartbeats can go out.
   if (body.isLarge) yield* Effect.sleep(1)
   const single = body.sql === undefined ? undefined : statements[0]
   if (single === undefined && (query.consistency ?? "linearizable") !== "linearizable") {
@@ -152,7 +161,10 @@ const run = Effect.fnUntraced(function*(node: Node, options: Options, asked: Ask
   return yield* SlicedJson.respond(text, staleness)
 }, Effect.scoped)
 
-/** These errors hide their messages from a program's clients, but this caller needs them. */
+/**
+ * Runs the request, and includes the messages of database errors in the response. The default
+ * response hides them from a program's clients, but this caller wrote the SQL and needs them.
+ */
 export const answer = (node: Node, options: Options, asked: Asked) =>
   Effect.catchTags(run(node, options, asked), {
     DatabaseError: ({ _tag, code, message, outcome, position, reason }) =>
@@ -161,6 +173,6 @@ export const answer = (node: Node, options: Options, asked: Asked) =>
       const { _tag, message, outcome, reason } = error
       return reason === "Failed" ? ErrorResponse.respond({ _tag, reason, message, outcome }) : Effect.fail(error)
     },
-    // Only clients over the network have this error.
+    // This can't happen with the local node: only a client over the network gets this error.
     Unauthorized: Effect.die
   })

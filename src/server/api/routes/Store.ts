@@ -117,7 +117,7 @@ const compact = Effect.fnUntraced(function*(node: Node, request: Request, header
   const sequenced = yield* parseSession(headers)
   const revision = given.revision ??
     (yield* StoreAccess.direct(node).read({ _tag: "Describe" }, ["Description"])).revision
-  // Repeating the request is harmless, so `Compacted` is an answer here.
+  // `Compacted` means that this history is already gone, so it counts as success.
   const done = yield* write(
     node,
     sequenced,

@@ -37,7 +37,7 @@ interface Query extends KeyRanges.Given {
   readonly only?: "put" | "delete"
 }
 
-/** Clients ignore it. */
+/** An empty comment line of server-sent events, which clients ignore. */
 const comment = ":\n\n"
 
 const heartbeats = Stream.forever(Stream.fromEffect(Effect.delay(Effect.succeed(comment), watchHeartbeat)))
@@ -70,8 +70,8 @@ const ending = ({ message }: SubscriptionFailed | Forbidden): string => `: ${mes
 const refuse = (request: Request, error: SubscriptionFailed): Effect.Effect<Answer, Errors.BadRequest | Malformed> => {
   const { message, reason } = error
   if (reason === "Refused") return bad(message)
-  // All other reasons pass. A server that has just started may not know yet that the cluster is
-  // upgraded.
+  // All other reasons are temporary, so let an `EventSource` reconnect. For example, a server that
+  // has just started may not know yet that the cluster is upgraded.
   if (isEventSource(request)) return Effect.succeed(eventStream(Stream.make(ending(error))))
   return reason === "Unsupported"
     ? Effect.fail(new Malformed({ message, reason: "TooNew" }))
@@ -95,7 +95,10 @@ const untilRevoked = (tokens: Tokens.Tokens | undefined, request: Request) => (e
   return grant === undefined ? events : Stream.interruptWhen(events, grant.revoked)
 }
 
-/** Serves one watch. Waits for the first message, because an error must have its own status. */
+/**
+ * Serves one watch. It waits for the first message before it responds, because the HTTP status
+ * can't report an error once the stream has begun.
+ */
 export const watch = Effect.fnUntraced(function*(
   node: Node,
   tokens: Tokens.Tokens | undefined,

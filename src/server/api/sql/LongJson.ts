@@ -1,6 +1,7 @@
 /**
- * Parses JSON in slices, because one call for many megabytes takes longer than an election timeout.
- * This module takes long lists, objects and strings apart, and `JSON.parse` gets the pieces.
+ * Parses a large JSON body in steps, and lets other work run between them. One `JSON.parse` of many
+ * megabytes would block for longer than an election timeout. This module splits long lists, objects
+ * and strings, and passes the pieces to `JSON.parse`.
  */
 import * as Effect from "effect/Effect"
 import { Buffer } from "node:buffer"
@@ -50,7 +51,10 @@ class Parser {
     return isThere
   }
 
-  /** Returns the position of the quote that ends a string, or one from `limit` on. */
+  /**
+   * Returns the position of the quote that ends a string. The result is at least `limit` if the
+   * string doesn't end before it.
+   */
   #endOfString(start: number, limit: number): number {
     const bytes = this.#bytes
     let at = start + 1

@@ -13,7 +13,10 @@ export const smallBytesMax = 2 << 20
 /** All servers of a process share the budget. */
 const budget = Semaphore.makeUnsafe(2 * sqlBodyBytesMax)
 
-/** The requests in the budget may be waiting for this one's transaction, so its wait must end. */
+/**
+ * The longest wait for room in the budget. The requests that use the budget may be waiting for this
+ * request's transaction, so an unlimited wait could deadlock.
+ */
 const waitMsMax = 10_000
 
 export type Body =
@@ -25,7 +28,7 @@ const tooLarge: Body = {
   problem: `a request has at most ${sqlBodyBytesMax} bytes and ${sqlValuesMax} JSON values; send several smaller ones`
 }
 
-/** The room stays taken until the scope closes. */
+/** Reads and parses a body. A large one keeps its share of the budget until the scope closes. */
 export const read = Effect.fnUntraced(function*(request: Request): Effect.fn.Return<Body, never, Scope.Scope> {
   const expected = Number(request.headers["content-length"] ?? sqlBodyBytesMax)
   const room = { arrived: 0, taken: 0, isRefused: false }

@@ -31,7 +31,7 @@ export const parameters = <T extends TableOf<typeof inQuery>>(table: T) =>
 
 const { after: _, descending: __, ...others } = Options.range
 
-/** The options of a range, but for two that HTTP spells differently: see `paging`. */
+/** The options of a range, except `after` and `descending`, which HTTP takes as in `paging`. */
 export const range = others
 
 export const paging = {

@@ -43,7 +43,7 @@ export const rangeFields = {
   endBase64: base64("end")
 }
 
-/** The parameter with which clients name the timeline that a number comes from. */
+/** The parameter in which a client names the timeline that its revision comes from. */
 export const timeline = text(
   "The id of the timeline that the request belongs to, from GET /v1/store. Refused in another one."
 )

@@ -1,7 +1,7 @@
 /**
- * Responses with keys and values as JSON, which are written in slices. One request can return
- * 160,000 keys or 10 MiB. Turning them into JSON at once takes longer than an election timeout, in
- * which a leader must send heartbeats.
+ * Builds JSON responses with keys and values in slices of 64 KiB, and lets other work run between
+ * them. One request can return 160,000 keys or 10 MiB. Encoding that at once would block for longer
+ * than an election timeout, during which a leader could send no heartbeats.
  */
 import * as Effect from "effect/Effect"
 import * as HttpServerResponse from "effect/http/HttpServerResponse"
@@ -12,7 +12,7 @@ import { run, type Steps } from "../../../services/scheduling/SlicedWork.ts"
 import type { Answer } from "../Responses.ts"
 import { encodeBase64, keyJson } from "./KeyRanges.ts"
 
-/** JSON in pieces. */
+/** JSON text as a sequence of strings, which are joined in order. */
 type Text = Iterable<string>
 
 /** The length of text after which a slice ends. Writing it takes one or two milliseconds. */
@@ -46,10 +46,13 @@ export function* list<T>(items: ReadonlyArray<T>, textOf: (item: T, i: number) =
 /** Returns the fields of a key without their braces. */
 export const keyText = (key: Uint8Array): string => JSON.stringify(keyJson(key)).slice(1, -1)
 
-/** Base64 needs no escapes, and `JSON.stringify` would take 100 ms to find none in 10 MiB. */
+/**
+ * Writes the field by hand. Base64 needs no escapes, but `JSON.stringify` would spend 100 ms
+ * looking for them in 10 MiB.
+ */
 export const valueText = (value: Uint8Array): string => `"value":"${encodeBase64(value)}"`
 
-/** Returns the fields of an `Item` without their braces, and without one of them. */
+/** Returns the JSON fields of an `Item`, without braces. `without` names a field to leave out. */
 export const itemText = (
   { createRevision, key, lease, revision, value, version }: KeyValue,
   without?: "value" | "revision"
@@ -108,7 +111,8 @@ export const respond = (text: Text, headers: Readonly<Record<string, string>> = 
     const options = { contentType: "application/json", headers }
     const [first, ...others] = slices
     if (first !== undefined && others.length === 0) return HttpServerResponse.uint8Array(first, options)
-    // One array of 13 MB would take 40 ms, because the system provides new memory page by page.
+    // Stream the slices instead of joining them. Joining 13 MB would take 40 ms, because the system
+    // provides new memory page by page.
     const contentLength = slices.reduce((sum, { length }) => sum + length, 0)
     return HttpServerResponse.stream(Stream.fromIterable(slices, { chunkSize: 1 }), { ...options, contentLength })
   })

@@ -59,7 +59,7 @@ const changeText = (change: Change): string => {
   return `{${changed}${change.previous === undefined ? "" : `,"previous":{${itemText(change.previous)}}`}}`
 }
 
-/** `data` is JSON. */
+/** Formats one server-sent event. `data` is JSON text. */
 const frame = (data: string, id: string | undefined, event: string | undefined): string =>
   (event === undefined ? "" : `event: ${event}\n`)
   + (id === undefined ? "" : `id: ${id}\n`)

@@ -42,7 +42,7 @@ const permissionsOf = ({ node, tokens }: Here, grant: Tokens.Grant | undefined):
     tokens === undefined ? Effect.void : check(grant, needed)
   const rights = grant === undefined ? [] : grant.rights
   const unguarded = (needed: Role): Effect.Effect<Here["node"], EtcdError> => Effect.as(require(needed), node)
-  // The role that a method needs decides about tokens without limits.
+  // A token without limits needs no guard, because `require` checks the role for each method.
   if (tokens === undefined || rights === undefined) return { grant, node, unguarded, require, mayRead: () => true }
   return {
     grant,
@@ -54,8 +54,9 @@ const permissionsOf = ({ node, tokens }: Here, grant: Tokens.Grant | undefined):
 }
 
 /**
- * Returns the error that ends a call when the line of its token changes. After `unavailable`,
- * clients open their watches and renewals again, and the new rights decide about them.
+ * Returns the error that ends a call when its token's line in the tokens file changes. If the
+ * rights have changed, the code is `unavailable`. Clients then open their watches and renewals
+ * again, and these are checked against the new rights.
  */
 const revocation = (before: Tokens.Grant, now: Tokens.Grant | undefined): EtcdError =>
   now !== undefined && (before.rights ?? now.rights) !== undefined ? Errors.rightsChanged() : Errors.invalidToken()
@@ -77,7 +78,8 @@ export const make = Effect.fnUntraced(function*(
       })
   })
   const { tokens } = here
-  // A watch or a lock can last for any time. Its client stays open, unless the token is revoked.
+  // Runs a call. A watch or a lock can last for any time, and keeps its client open. Revoking the
+  // token ends the call.
   const admitted = <A>(
     token: string,
     permissions: Permissions,

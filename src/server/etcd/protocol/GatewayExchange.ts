@@ -101,8 +101,8 @@ export const overHttp1 = (serve: Serve) => (request: IncomingMessage, response: 
 const quietMs = 1000
 
 /**
- * Ends a response after its request. An earlier end resets the stream, and curl then drops the
- * response.
+ * Discards the rest of a request that is already answered, and only then ends the response. Ending
+ * it earlier would reset the stream, and curl would drop the response.
  */
 const drain = (stream: Http2Stream): Receiver => {
   const end = (): void => {

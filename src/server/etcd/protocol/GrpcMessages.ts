@@ -103,8 +103,9 @@ export class Reader {
   }
 
   /**
-   * Returns the beginning of the message with `part`. The room doubles, because a client may send a
-   * long message in millions of parts, or not at all.
+   * Appends `part` to the incomplete message, and returns the bytes so far. The buffer grows by
+   * doubling, because a client may send a long message in millions of parts. It is not allocated
+   * whole, because a client may also announce a long message and never send it.
    */
   #append(part: Buffer): Buffer {
     const length = this.#length + part.length

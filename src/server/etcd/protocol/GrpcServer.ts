@@ -22,7 +22,10 @@ import { binary, type Method, type Streaming, type Unary } from "../Method.ts"
 import * as Messages from "./GrpcMessages.ts"
 import * as GrpcTimeout from "./GrpcTimeout.ts"
 
-/** Runs `use` with what a call may do, from its headers. The call is valid until `use` ends. */
+/**
+ * Checks the token in a call's headers against `needs`, and runs `use` with the caller's
+ * permissions. The `Call` is valid until `use` ends.
+ */
 export type Admit = <A>(
   needs: Method["needs"],
   header: (name: string) => string | undefined,
@@ -106,7 +109,8 @@ const start = <A>(
 const notOne = (given: string): Status => ({ code: codes.internal, details: `expected one message, but got ${given}` })
 
 /**
- * Calls `onRequest` with the only message of a call. It returns a function that cancels the call.
+ * Calls `onRequest` with the only message of a call. `onRequest` returns a function that cancels
+ * the call.
  */
 const takeOne = (request: Hpack.Headers, stream: Http2Stream, onRequest: (message: Buffer) => () => void): Receiver => {
   const reader = new Messages.Reader(request.get("grpc-encoding"))
@@ -230,7 +234,10 @@ export interface GrpcServer {
 
 /** Tells which team a connection belongs to. */
 export interface Teams {
-  /** Gets the headers of each call. Closes a connection beyond the share, and returns false. */
+  /**
+   * Counts a connection for the team whose token is in a call's headers. If the team already has
+   * its share of connections, it closes this one and returns false.
+   */
   readonly claim: (socket: Socket, header: (name: string) => string | undefined) => boolean
   readonly teamOf: (socket: Socket) => Team
 }

@@ -183,7 +183,7 @@ export const make = (options: Options, context: Context.Context<never>): Gateway
   }
   const { connectionsCheckingInterval, headersTimeout, keepAliveTimeout } = ConnectionLimits.serverOptions
   const http1 = createServer(
-    // A watch may go on sending requests for any time.
+    // No request timeout, because the request body of a watch can stay open for any time.
     { connectionsCheckingInterval, headersTimeout, keepAliveTimeout, requestTimeout: 0 },
     overHttp1(serve)
   )
@@ -193,7 +193,8 @@ export const make = (options: Options, context: Context.Context<never>): Gateway
     (head) => methodAt(head.path) !== undefined && refuseWebPage(head, options) === undefined
   )
   OtherProtocols.observe(http1, options.onOtherProtocol)
-  // From this event on, Node enforces its time limits and knows the connections to close.
+  // This server has no port, so emit the event by hand. Only after it does Node enforce its time
+  // limits and track the connections to close.
   http1.emit("listening")
   return { http1, http2: overHttp2(serve) }
 }

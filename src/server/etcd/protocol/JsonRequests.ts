@@ -42,7 +42,8 @@ export const parse = (bytes: Uint8Array): JsonValue => {
   if (text.startsWith("\uFEFF")) throw invalid("the request must not begin with a byte order mark")
   if (text.trim() === "") return {}
   try {
-    // The check is much faster than an unnecessary `exactNumber` for each value.
+    // Use `exactNumber` only if the text has a long number, because calling it for each value is
+    // slow.
     const value = JSON.parse(text, /\d{16}/.test(text) ? exactNumber : undefined) as JsonValue
     return value ?? {}
   } catch (cause) {

@@ -14,15 +14,15 @@ import * as Errors from "../Errors.ts"
 import { leaderlessElectionsMax } from "../Limits.ts"
 import type { Admit } from "./GrpcServer.ts"
 
-/** The interval at which waiting callers look for a leader, in milliseconds. */
+/** The interval at which waiting callers check for a leader, in milliseconds. */
 const lookMs = 50
 
 const isOutage = ({ electionTimeoutMsMax, leaderless }: Status): boolean =>
   hasLasted(leaderless, leaderlessElectionsMax, electionTimeoutMsMax)
 
 /**
- * Lets hundreds of waiting callers share their looks. `Effect.cachedWithTTL` would keep an old
- * status after the wall clock has jumped back.
+ * Caches the status briefly, so that hundreds of waiting callers share one read of it.
+ * `Effect.cachedWithTTL` would keep an old status after the wall clock has jumped back.
  */
 const shared = (status: Effect.Effect<Status>, clock: Clock.Clock): Effect.Effect<Status> => {
   let last: { readonly status: Status; readonly untilMs: number } | undefined
@@ -57,7 +57,7 @@ export const make = Effect.fnUntraced(function*(
     if (now.leaderId === undefined) {
       return isOutage(now) ? Effect.fail(Errors.noLeader()) : Effect.flatMap(later, untilLed)
     }
-    // The leader may have returned since the last look.
+    // The leader may have returned since `observed` last ran.
     isLost.closeUnsafe()
     return Effect.void
   }

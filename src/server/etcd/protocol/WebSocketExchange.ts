@@ -41,7 +41,7 @@ const serveSocket = (socket: NodeWS.WebSocket, request: IncomingMessage, serve: 
     Queue.offerUnsafe(messages, message)
   })
   const body = Stream.tap(Stream.fromQueue(messages), () => Effect.sync(() => --queued === 0 && socket.resume()))
-  // The end of the connection must still be noticed.
+  // Keep reading and drop further messages, because a paused socket would not notice its close.
   const discardRest = (): void => {
     isReading = false
     socket.resume()

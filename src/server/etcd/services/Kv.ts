@@ -66,8 +66,9 @@ const runAsEtcd = ({ client, store }: Call, operation: Operation): Done => {
 }
 
 /**
- * Returns a header, unless the revision of an empty store is compacted. The store itself does not
- * have that revision. With `isOwn`, this server answers instead of the leader.
+ * Handles a request at `emptyRevision`, which the store itself doesn't have. Fails if any history
+ * is compacted, and otherwise returns a header. With `isOwn`, this server answers instead of the
+ * leader.
  */
 const atEmpty = (call: Call, isOwn = false): Effect.Effect<{ readonly header: Header }, EtcdError> =>
   Effect.flatMap(
@@ -152,7 +153,7 @@ const txn = unary({
   Effect.gen(function*() {
     const operation = yield* checked(() => {
       const txn = Operations.toTxn(request)
-      // Limits the work of the next check.
+      // Check the size first, because it limits the work of the search for duplicate keys.
       const problem = etcdProblem(txn)
       if (problem !== undefined) throw Errors.from(StoreAccess.malformed(problem))
       DuplicateKeys.check(txn.then)

@@ -85,7 +85,8 @@ const renew = ({ store }: Call, leases: ReadonlyArray<number>) =>
 type KeepAlive = { readonly ID: bigint }
 
 const renewAll = Effect.fnUntraced(function*(call: Call, requests: Arr.NonEmptyReadonlyArray<KeepAlive>) {
-  // Read before the renewal, because the lease can end at a later revision than the header has.
+  // Read the revision before the renewal, so that the lease can only end after the revision in the
+  // header.
   const { revision } = yield* call.described
   const leases = requests.flatMap(({ ID }) => isId(ID) ? [Number(ID)] : [])
   const renewed = yield* renew(call, leases)
@@ -127,7 +128,8 @@ const timeToLive = unary(
       Effect.map(({ leases: [found], revision }) => ({
         header: call.header(revision),
         ID,
-        // Without `remainingMs`, the leader has just begun, and starts the time again.
+        // A new leader has no `remainingMs` yet. It restarts every lease, so the whole time
+        // remains.
         TTL: BigInt(Math.floor((found?.remainingMs ?? found?.ttlMs ?? 0) / 1000)),
         grantedTTL: toSeconds(found?.ttlMs ?? 0),
         keys: withKeys ? found?.keys ?? [] : []

@@ -83,9 +83,9 @@ interface Entered {
 }
 
 /**
- * Takes a place in the queue. A call with the same lease shares the place of the earlier one, and
- * writes the key again. The earlier call may belong to a client that has given it up, and must then
- * leave the place to this one. Without a value, the key keeps its own.
+ * Takes a place in the queue. If an earlier call with the same lease has a place, this call shares
+ * it and writes the key again. That write keeps the earlier call from deleting the key if its
+ * client has given up (see `leave`). If the request has no value, the key keeps its value.
  */
 const enter = (call: Call, { lease, name, value }: Request): Effect.Effect<Entered, EtcdError> => {
   const key = withSuffix(name, `/${lease.toString(16)}`)
@@ -124,7 +124,10 @@ export const leave = (call: Call, place: Owned, touched?: number): Effect.Effect
   )
 }
 
-/** Waits for the next change of `keys` after `revision`. The history may be too short to tell. */
+/**
+ * Waits for the next change of `keys` after `revision`. Also returns if that part of the history is
+ * compacted, so the caller must read the keys again.
+ */
 export const changed = (
   call: Call,
   keys: KeyRange,
@@ -171,7 +174,8 @@ const becomeOwner = Effect.fnUntraced(function*(call: Call, { name }: Request, {
       continue
     }
     if (own?.revision === touched) return revision
-    // A later call shares the place. It must not leave now, even if its client gives it up.
+    // A later call with the same lease shares the place. Write the key again, so that the later
+    // call can't delete it if its client gives up.
     const touch: Operation = { _tag: "Txn", compare: [isStill(place)], then: [{ _tag: "Put", key, lease }], else: [] }
     const kept = yield* run(call, touch, "Ran")
     return kept.result.succeeded ? kept.revision : yield* sessionExpired()

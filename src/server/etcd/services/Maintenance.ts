@@ -87,7 +87,9 @@ const findFull = (call: Call): Effect.Effect<ReadonlyArray<bigint>> =>
 const isGet = 0
 const isDeactivate = 2
 
-/** Titan's alarms are measurements. They end as soon as there is room. */
+/**
+ * Titan stores no alarms. It reports one while a member is full, and it ends when there is room.
+ */
 const alarm = unary({
   path: "/etcdserverpb.Maintenance/Alarm",
   routes: ["/v3/maintenance/alarm"],

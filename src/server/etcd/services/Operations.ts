@@ -60,9 +60,9 @@ const positive = <Name extends string>(name: Name, value: bigint): { readonly [K
   value > 0n ? { [name]: toNumber(value) } as { readonly [K in Name]?: number } : {}
 
 /**
- * The header of an empty store has this revision, so clients read at it and watch from the next
- * one. The store would take both for revisions that were lost. But the first entry of a log is
- * never a change, so every store was empty then.
+ * Responses of an empty store report this revision, so clients read at it and watch from the next
+ * one. The store would treat both as compacted revisions, so they are special cases. This is safe
+ * because the first entry of a log never changes a key: every store was empty at revision 1.
  */
 export const emptyRevision = 1n
 
@@ -72,7 +72,7 @@ const descending = 2
 
 const keysAt = (request: RangeRequest): { readonly keys: Keys; readonly revision?: number } => {
   const keys = keysOf(request)
-  // The empty range is at the key of the request, because the caller may have no right to others.
+  // Read an empty range. It is at the requested key, because the caller may not read other keys.
   return request.revision === emptyRevision
     ? { keys: { from: keys.from, to: keys.from } }
     : { keys, ...positive("revision", request.revision) }
@@ -116,7 +116,10 @@ export const toDelete = (request: DeleteRangeRequest): Operation => ({
 /** In the order of `CompareResult`. */
 const relations: ReadonlyArray<StoreCompare["is"]> = ["=", ">", "<", "!="]
 
-/** Every number of a key is greater than a negative one, and less than the store's largest one. */
+/**
+ * The store has no negative numbers, so a comparison with one uses its largest number instead. `<`
+ * and `>` are swapped, because a key's numbers are above any negative one and below the largest.
+ */
 const relationsToNegative: ReadonlyArray<StoreCompare["is"]> = ["=", "<", ">", "!="]
 
 /** Returns the expected value. Without one, etcd compares with 0 or with an empty value. */
@@ -222,7 +225,7 @@ export const fromRan = ({ results, succeeded }: Ran, header: Header): Given<TxnR
   responses: results.map((result) => toResponse(result, { revision: header.revision }))
 })
 
-/** The keys from the first one after `key` on. */
+/** Returns the smallest key that is greater than `key`. */
 export const after = (key: Uint8Array): Uint8Array => {
   const next = new Uint8Array(key.length + 1)
   next.set(key)

@@ -70,7 +70,7 @@ export const get = Effect.fnUntraced(function*(
   let { more } = first.result
   if (!more || last === undefined || first.result.items.length >= limit) return first
   if (sortBy !== "key") {
-    // Values are needed for their order, but the response must not have them.
+    // Sorting by value needs the values, but the pages of a `keysOnly` request have none.
     if (sortBy === "value" && operation.keysOnly === true) return yield* Errors.requestTooLarge()
     const { descending, limit: _, sortBy: __, ...unsorted } = operation
     const all: Page = yield* get(call, unsorted, isOwn)
@@ -86,7 +86,7 @@ export const get = Effect.fnUntraced(function*(
       revision: operation.revision ?? first.revision,
       ...(limit === Infinity ? {} : { limit: limit - items.length })
     })
-    // A page can have more items than a call can have arguments.
+    // `push(...items)` could exceed the limit on the number of arguments.
     for (const item of page.result.items) items.push(item)
     last = page.result.items.at(-1)
     more = page.result.more

@@ -4,8 +4,8 @@
  * Each watch is a subscription of this server, which survives a change of the leader. If this
  * server hears no leader any more, the stream ends, and the client goes on at another server.
  *
- * A client that reads slowly holds up its own subscriptions only. Each of them has at most one
- * message in memory, and finally finds that its changes are compacted.
+ * A client that reads slowly delays only its own subscriptions. Each of them keeps at most one
+ * message in memory. If it falls too far behind, it ends because its changes are compacted.
  */
 import * as Effect from "effect/Effect"
 import * as Queue from "effect/Queue"

@@ -43,7 +43,7 @@ const watchedKeys = ({ key, rangeEnd }: Messages.WatchCreateRequest): Subscribed
 const isEmpty = ({ from, to }: Subscribed["keys"]): boolean =>
   to !== undefined && to.length > 0 && Buffer.compare(from, to) >= 0
 
-/** From the beginning, a watch delivers the same as from the revision after `emptyRevision`. */
+/** A watch from the revision after `emptyRevision` starts at 1, which delivers the same changes. */
 const toFirstRevision = (startRevision: bigint): number =>
   startRevision === emptyRevision + 1n ? 1 : toNumber(startRevision)
 
@@ -69,7 +69,7 @@ interface Watch extends Reached {
   /** Done when the client knows whether the watch has started. */
   readonly isAnswered: Deferred.Deferred<void>
   fiber: Fiber.Fiber<unknown> | undefined
-  /** See `WatchStart.ts`. */
+  /** The events of the compacted revision, if the watch begins there. See `WatchStart.ts`. */
   kept: ReadonlyArray<EtcdEvent>
 }
 
@@ -89,7 +89,10 @@ export const endOnFailure =
       Effect.catchDefect((defect) => Queue.failCause(responses, Cause.die(defect)))
     )
 
-/** After etcd's error "no leader", Go's client would end the watch instead of opening it again. */
+/**
+ * Replaces etcd's error "no leader", after which Go's client would end the watch instead of opening
+ * it again.
+ */
 const notCaughtUp = unavailable({ message: "this server has heard no leader since its start; ask another one" })
 
 /** Go's client compares the reason with this text. */
@@ -207,7 +210,11 @@ export class WatchSession {
     })
   }
 
-  /** A watch of new changes must not begin before a write that the client has made here. */
+  /**
+   * Waits until the store has reached every revision that this server has sent in a response. A
+   * watch of new changes must not begin before a write that the client has made through this
+   * server.
+   */
   #untilTold(): Effect.Effect<void, EtcdError> {
     if (this.#stored >= this.#call.told()) return Effect.void
     return Effect.map(this.#described, ({ revision }) => void (this.#stored = revision))
@@ -280,7 +287,7 @@ export class WatchSession {
         return this.#send(revision, { watchId: id, events, fragment: isFragment })
       }
       case "Progress":
-        // The client learns the revision of all watches in a moment.
+        // Skip this while a request for progress is pending, whose answer covers all watches.
         if (this.#progress.isAsked || !request.progressNotify) return Effect.void
         watch.isActive = true
         return this.#send(update.revision, { watchId: id })
@@ -290,7 +297,8 @@ export class WatchSession {
         const ended = Effect.flatMap(this.#described, ({ compactedRevision, revision }) => {
           const canBegin = update.revision === compactedRevision && request.startRevision !== BigInt(compactedRevision)
           const first = canBegin ? compactedRevision : update.revision + 1
-          // Until now the watch holds back progress, which would hide the changes that it has lost.
+          // Remove the watch only now. Until then it holds back progress responses, which would
+          // hide from the client that changes were lost.
           this.#watches.delete(id)
           return this.#send(revision, { watchId: id, canceled: true, compactRevision: BigInt(first) })
         })

@@ -31,7 +31,10 @@ const toJob = (
   programs: programs ?? null
 })
 
-/** Runs of a job that is paused, or has no program, become due without a change of the store. */
+/**
+ * The time after which a page reads a job without a next run again. If a job is paused or has no
+ * program, its runs become due without any change in the store.
+ */
 const dueWithinMs = 10_000
 
 const validUntil = (jobs: ReadonlyArray<ScheduledJobView>, nowMs: number): number =>

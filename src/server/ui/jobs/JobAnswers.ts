@@ -1,6 +1,6 @@
 /**
- * The parameters and answers of the routes for scheduled jobs and queues. Names are parameters and
- * no parts of a path, because browsers resolve a path such as `/ui/jobs/../run`.
+ * The parameters and answers of the routes for scheduled jobs and queues. Names go into parameters
+ * and not into the path, because a browser would resolve a name such as `..` in `/ui/jobs/../run`.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -67,8 +67,9 @@ export const answer = <E extends Error & { readonly _tag: string }, R>(
   })
 
 /**
- * Answers a page that asks again and again. As long as the store has not changed since `since`, the
- * answer says only that. `validUntil` returns the time at which the answer changes by itself.
+ * Answers a page that polls. `since` is the `tag` of its previous answer. If the store has not
+ * changed since then, the answer is just `isUnchanged`. `validUntil` returns the time at which the
+ * answer becomes outdated even without a change in the store.
  */
 export const live = <A extends object, E, R>(
   since: string | undefined,

@@ -38,7 +38,7 @@ export interface ScheduledJobView {
   readonly isPaused: boolean
   readonly last: RunView | null
   readonly nextMs: number | null
-  /** The latest time that has come without a run. */
+  /** The latest scheduled time that has passed without a run. */
   readonly dueMs: number | null
   /** The labels of the programs that have the job, or null if they are not known. */
   readonly programs: ReadonlyArray<string> | null
@@ -66,7 +66,7 @@ export interface Queues extends Live {
   readonly next: string | null
 }
 
-/** JSON has no `undefined`. */
+/** Replaces `undefined` with `null`, because JSON has no `undefined`. */
 export type WithNulls<A> = { readonly [K in keyof A]: undefined extends A[K] ? Exclude<A[K], undefined> | null : A[K] }
 
 /** A job of a queue. Long payloads and results are null in lists. */
@@ -118,7 +118,7 @@ export interface JobActivity extends Live {
   /** The position of the first of these steps, from 0. */
   readonly stepsFrom: number
   readonly stepCount: number
-  /** Names the open waits of all pages. */
+  /** Describes what the job waits for, from its whole history and not only this page. */
   readonly waitsFor: string | null
   readonly parent: NonNullable<Relatives["parent"]> | null
   /** Some of the children, those that have not completed first. */
@@ -126,7 +126,7 @@ export interface JobActivity extends Live {
   readonly childCount: number
   /** The number of children that have completed. */
   readonly completed: number
-  /** Names the failed job below this one that keeps it waiting. */
+  /** Names the failed descendant that keeps this job waiting. */
   readonly failure: string | null
   /** The errors of its attempts, the oldest first. */
   readonly errors: ReadonlyArray<JobError & { readonly attempt: number; readonly atMs: number }>

@@ -5,7 +5,7 @@ import * as Jobs from "../../../features/queue/client/QueueApi.ts"
 import { BadRequest } from "../../api/Errors.ts"
 import { answer, body } from "./JobAnswers.ts"
 
-/** The store refuses a payload above its own limit, which is lower by default. */
+/** The longest body. The store's own limit for a payload applies too, and is lower by default. */
 const bodyBytesMax = 16 << 20
 
 const NewJob = Schema.Struct({

@@ -139,7 +139,9 @@ export const removeJobs = (action: "drain" | "delete") =>
     return { count: yield* action === "drain" ? queue.drain : queue.delete({ force }) }
   }).pipe(answer)
 
-/** The number of jobs after which the answer reports the progress. */
+/**
+ * The most jobs that one request changes. The page shows the progress, and asks again for the rest.
+ */
 const changedMax = 1000
 
 const AllJobs = Schema.Struct({ queue: Schema.String, upTo: Schema.optionalKey(Schema.String) })
