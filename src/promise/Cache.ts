@@ -78,8 +78,8 @@ export interface Cache<out A> {
   /** Returns the value of a key, and looks it up if it is not in the cache. */
   readonly get: (key: string, options?: Abortable) => Promise<A>
   /**
-   * Removes a value, so that the next `get` looks it up again. A lookup that is under way, in any
-   * program, answers its earlier callers but stores nothing.
+   * Removes a value, so that the next `get` looks it up again. If a lookup of the key is under way
+   * in any program, its callers still get its result, but the result is not stored.
    */
   readonly invalidate: (key: string, options?: Abortable) => Promise<void>
 }

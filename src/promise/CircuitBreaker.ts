@@ -37,8 +37,9 @@ export interface CircuitBreakerOptions {
    */
   readonly failureRate?: { readonly threshold: number; readonly size: number; readonly minimumCalls?: number }
   /**
-   * The time for which an open circuit refuses calls, before one may try. If that call hangs for
-   * the same time, and at least for a second, another one may try. Default: 30 seconds.
+   * The time for which an open circuit refuses calls. After it, one trial call may run. If that
+   * call hangs for the same time, and at least for a second, another trial call may run. Default:
+   * 30 seconds.
    *
    * A shorter time also applies to a circuit that is already open.
    */
@@ -52,7 +53,8 @@ export interface CircuitBreakerOptions {
  *
  * **Details**
  *
- * `retryAfterMs` is the time after which a call may try again. It is 0 while another call tries.
+ * `retryAfterMs` is the time after which a call may try again. It is 0 while another call is
+ * testing whether the service has recovered.
  *
  * @category errors
  * @since 0.2.0
@@ -105,9 +107,9 @@ ErrorIdentity.share({ CircuitOpen })
 export interface CircuitBreaker {
   /**
    * Runs work unless the circuit is open. Rejects with the error of the work, or with
-   * `CircuitOpen`. The work gets a signal that aborts when the caller's signal does, for `fetch`.
-   * The end of an `AbortSignal.timeout` during the work counts as an error of the work. Other
-   * aborts don't count.
+   * `CircuitOpen`. The work gets a signal that aborts when the caller's signal does; pass it to
+   * `fetch`, for example. If the caller's signal is an `AbortSignal.timeout` that expires during
+   * the work, that counts as an error of the work. Other aborts don't count.
    */
   readonly execute: <A>(work: (signal: AbortSignal) => Promise<A> | A, options?: Abortable) => Promise<A>
   readonly state: (options?: Abortable) => Promise<"closed" | "open" | "half-open">
@@ -145,13 +147,14 @@ const toError = (circuit: string) => (failed: WorkFailed | Effects.CircuitBreake
   }
 }
 
-/** The time that a caller who has given up still waits for the record of its call. */
+/** After an abort, the caller waits at most this long for the breaker to record the outcome. */
 const recordMsMax = 250
 
 /**
- * Runs work under `guard`, in a fiber of its own. Effect's breaker ignores a call that is
- * interrupted, so a service that only hangs would never open it. It also can't be interrupted while
- * it records an outcome.
+ * Runs work under `guard`, which is Effect's breaker. The breaker ignores an interrupted call, so a
+ * service that only hangs would never open the circuit. A timeout therefore fails the work instead
+ * of interrupting it. The breaker runs in its own fiber, because it can't be interrupted while it
+ * records an outcome.
  */
 const guarded = <A, E>(
   work: (signal: AbortSignal) => Promise<A> | A,

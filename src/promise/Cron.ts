@@ -29,9 +29,9 @@ export interface ScheduledRun extends Locks.HeldLock {
 export interface CronPromises {
   /**
    * Runs a job at each time of a schedule, such as `"0 3 * * *"`. Call it in every copy of the
-   * program: one of them runs the job each time. Ends when the client is closed, and rejects when
-   * `signal` aborts it. That is no unhandled rejection in a program that doesn't await it. An error
-   * of the work is logged and recorded.
+   * program: one of them runs the job each time. The promise resolves when the client is closed,
+   * and rejects when `signal` aborts. You need not await it: an abort causes no unhandled
+   * rejection. An error of the work is logged and recorded.
    */
   readonly run: (
     name: string,

@@ -18,7 +18,8 @@ export const keyProblem = (key: unknown): string | undefined =>
 /** Returns a function that makes a service when it is first called, and then keeps it. */
 export const keep = <A>(make: Effect.Effect<A, never, KeyValueClient | Scope.Scope>) => {
   let made: A | undefined
-  // These services need no release, because what they write expires.
+  // This scope is never closed. The services need no cleanup, because the keys that they write
+  // expire.
   const scope = Scope.makeUnsafe()
   return (store: Service): Effect.Effect<A> =>
     Effect.suspend(() =>

@@ -45,7 +45,9 @@ export class Closed extends Data.TaggedError("Closed")<{ readonly outcome: "not-
     return ErrorResponse.statusOf(this)
   }
 
-  /** Error handlers such as `http-errors` assign the status, which a getter alone refuses. */
+  /**
+   * Error handlers such as `http-errors` assign `statusCode`, which would throw without a setter.
+   */
   set statusCode(value: number) {
     Object.defineProperty(this, "statusCode", { value, writable: true, configurable: true })
   }
@@ -58,7 +60,8 @@ const ofProgram = new WeakSet<object>()
 
 /** Marks an error of the program, so that it reaches the caller unchanged. Returns it. */
 export const passOn = <E>(error: E): E => {
-  // The copy of a step's error would take `instanceof` for a check by the program.
+  // Avoid `instanceof` here. A step's error may be a stored copy, which would mistake the test for
+  // one by the program.
   if (types.isNativeError(error)) ofProgram.add(error)
   return error
 }
@@ -80,7 +83,10 @@ export const fromProgram = <A>(call: () => Promise<A> | A): Effect.Effect<A, unk
     )
   })
 
-/** Every error class of Titan is also an effect. A defect is not, and needs its own stack. */
+/**
+ * Recognizes Titan's errors by the fact that their classes are also effects. A defect is not an
+ * effect, so it keeps its original stack, which shows where the bug is.
+ */
 const isOfTitan = (error: unknown): error is Error =>
   Effect.isEffect(error) && error instanceof Error && !ofProgram.has(error)
 
@@ -102,8 +108,8 @@ export interface CallSite {
 }
 
 /**
- * Returns the present stack. This takes microseconds, so only long calls, which programs often
- * don't await, do it in advance.
+ * Captures the current stack for a later error. This takes microseconds, so only long-running calls
+ * do it. Programs often don't await those, and V8's async stack would then lack the caller.
  */
 export const callSite = (): CallSite => {
   const site = {}
@@ -122,12 +128,12 @@ const copyOf = (error: Error): Error => {
 }
 
 /**
- * Returns the error for a caller. Throw it in an async function, because V8 then adds the functions
- * that await this one to the stack, at no cost for calls that succeed.
+ * Gives an error of Titan a `statusCode` and the caller's stack. Throw the result in an async
+ * function: V8 then adds the awaiting functions to the stack, at no cost for calls that succeed.
  */
 export const forCaller = (error: unknown, site?: CallSite): unknown => {
   if (!isOfTitan(error)) return error
-  // All requests of a batch fail with one error, but each has another caller.
+  // All requests of a batch fail with the same error object, but each caller needs its own stack.
   const own = delivered.has(error) ? copyOf(error) : error
   delivered.add(own)
   const now = {}

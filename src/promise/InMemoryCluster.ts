@@ -26,11 +26,11 @@ export interface InMemoryOptions
    * Moves the test's fake timers whenever the clock moves: `vi.advanceTimersByTime` in Vitest, or
    * `(ms) => t.mock.timers.tick(ms)` in `node:test`. If it throws, `advance` rejects.
    *
-   * It must be synchronous. Move time only with `clock.advance` then.
+   * The function must be synchronous. With `tick`, move time only with `clock.advance`.
    *
-   * Prefer `clock.sleep` to fake timers, which move in steps of up to a minute. A loop with a fake
-   * timer runs once in each step. A callback that waits for one after real input or output costs
-   * two real seconds.
+   * Prefer `clock.sleep` to fake timers, because they move in steps of up to a minute. A loop that
+   * waits for a fake timer runs only once in each step. If a callback does real input or output and
+   * then waits for a fake timer, the test loses two real seconds.
    */
   readonly tick?: ((ms: number) => unknown) | undefined
 }
@@ -75,7 +75,7 @@ export interface InMemoryServers {
   readonly heal: () => Promise<void>
 }
 
-/** The members of a cluster in memory that clients don't have. */
+/** The properties that `serveInMemory` returns in addition to those of a client. */
 export interface InMemoryCluster<C> {
   readonly clock: InMemoryClock
   readonly servers: InMemoryServers

@@ -23,7 +23,7 @@ class Iteration<A> implements AsyncIterableIterator<A>, AsyncDisposable {
   #source: Source<A> | undefined
   /** Resolves when the source has released everything. */
   #ended: Promise<unknown> | undefined
-  /** Returns the error for one call of `next`. All later calls are done. */
+  /** Returns the error that one call of `next` throws. All later calls return `done`. */
   #failure: (() => unknown) | undefined
   #pending = 0
 
@@ -83,7 +83,7 @@ class Iteration<A> implements AsyncIterableIterator<A>, AsyncDisposable {
 
   readonly #onAbort = (): void => this.#end(this.#source?.reason)
 
-  /** The first end counts. */
+  /** Ends the iteration. Only the first call has an effect. */
   #end(failure?: () => unknown): void {
     if (this.#ended !== undefined) return
     this.#failure = failure
@@ -93,8 +93,9 @@ class Iteration<A> implements AsyncIterableIterator<A>, AsyncDisposable {
 }
 
 /**
- * Returns an iterator. `prepare` runs now, and its result at the first `next`. The first loop over
- * the iterator continues it, and each further loop prepares an iteration of its own.
+ * Returns an iterator. `prepare` runs now, and the function that it returns runs at the first
+ * `next`. The first `for await` loop uses this iteration. Each further loop calls `prepare` again,
+ * and gets an iteration of its own.
  */
 export const make = <A>(prepare: () => () => Source<A>, site: CallSite): AsyncIterableIterator<A> & AsyncDisposable => {
   const first = new Iteration(prepare(), site)

@@ -1,8 +1,9 @@
 /**
- * Knows the locks and leases of a job's work. A step never returns once its job has left the
- * worker, so the work around it would keep them for ever. Steps refuse to begin under one. Work can
- * also await a step that has begun elsewhere, so a job stays in its worker while it holds one.
- * `StrandedLocks.ts` releases those that a run still leaves behind.
+ * Tracks the locks and leases that a job's handler holds. When a job leaves its worker to wait, its
+ * pending steps never return, so a lock around them would never be released. To prevent that, a
+ * step refuses to begin under a lock. Code under a lock can still await a step that began
+ * elsewhere, so a job also stays in its worker while it holds a lock. `StrandedLocks.ts` releases
+ * the locks that a run leaves behind despite these rules.
  */
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
@@ -13,18 +14,23 @@ import { type Activity, type Call, type Hold, Stranded, StrandedLocks } from "./
 /** Opens at the end of a lock or lease. */
 type Release = Latch.Latch
 
-/** The work of a job, of one of its steps, or of a lock. */
+/**
+ * The asynchronous context of a job's handler, of one of its steps, or of the work under a lock.
+ */
 export interface Part {
-  /** A library can call one job's code in the context of another job, or of none. */
+  /**
+   * The run of the job that this part belongs to. It can be wrong or missing, because a library can
+   * call one job's code in the context of another job, or of none.
+   */
   readonly run?: JobLocks
   /** The step or clean-up in which this part runs. */
   readonly within?: StepWork | undefined
   /** True in work that outlasts the job, such as an election. */
   readonly isLasting?: boolean
   readonly held: Set<Hold>
-  /** The locks from `acquire` among those. */
+  /** The locks in `held` that came from `acquire`. */
   readonly acquired?: Set<Hold>
-  /** The part that has requested the lock whose work this is. */
+  /** For the work under a lock: the part that has requested the lock. */
   readonly outer?: Part | undefined
   readonly step?: Activity
 }
@@ -33,17 +39,19 @@ const current = new AsyncLocalStorage<Part>()
 
 export const currentPart = (): Part | undefined => current.getStore()
 
-/** A lock beside a wait causes a warning after this time. */
+/** If a job waits while it holds a lock, Titan warns after this time. */
 const quietMs = 30_000
 
 /** The locks and leases that one run of a job holds. */
 export class JobLocks {
   readonly #fork: (effect: Effect.Effect<void>) => unknown
-  /** Maps a lock to true if it keeps the job in its worker, and to false if it only warns. */
+  /**
+   * Maps each lock to true if it keeps the job in its worker, or false if it only causes a warning.
+   */
   readonly #held = new Map<Release, boolean>()
   /**
-   * The locks that the job held when it began to wait. Later locks may belong to other jobs, which
-   * a shared limiter runs in this job's context.
+   * The locks that the job held when it began to wait. Locks that appear later may belong to other
+   * jobs, because a shared concurrency limiter can run their code in this job's context.
    */
   #keeping: ReadonlyArray<Release> | undefined
   #warning: Effect.Effect<void>
@@ -91,7 +99,8 @@ export class JobLocks {
     for (const hold of acquired ?? []) {
       hold.isKept = true
       this.#stranded.watch(hold)
-      // The next attempt skips the step, so it never gets this lock's `release`.
+      // If the handler fails, the lock is left behind: the next attempt skips the finished step, so
+      // it never gets this lock's `release` function.
       this.#work?.catch(() => this.#stranded.isLeft.openUnsafe())
     }
     this.#strandedLocks?.noteChange()
@@ -119,7 +128,10 @@ export class JobLocks {
     this.#held.delete(release)
   }
 
-  /** The lock of a step's caller may be this job's, but taken in the context of another one. */
+  /**
+   * Counts the locks of a step's caller for this job. This job may have taken them while its code
+   * ran in the asynchronous context of another job.
+   */
   beginStep(caller: Part | undefined): void {
     for (const { ended } of caller?.held ?? []) this.add(ended, true)
     this.#keeping = undefined
@@ -160,7 +172,10 @@ interface Counted {
   readonly end: () => void
 }
 
-/** Counts a lock or lease for a part's job. In a step, only one that `mayOutlastStep` counts. */
+/**
+ * Registers a lock or lease with the job that a part belongs to. Inside a step, it is registered
+ * only if `mayOutlastStep` is true.
+ */
 const count = ({ isLasting, run, within }: Part, mayOutlastStep: boolean): Counted => {
   const release = Latch.makeUnsafe()
   if (isLasting !== true && (within === undefined || mayOutlastStep)) run?.add(release, within === undefined)
@@ -171,7 +186,10 @@ const count = ({ isLasting, run, within }: Part, mayOutlastStep: boolean): Count
   return { end, release }
 }
 
-/** Counts a lock from its request on, because the job must not leave meanwhile. */
+/**
+ * Registers a lock as soon as it is requested, because the job must not leave its worker while it
+ * waits for the lock.
+ */
 export const requesting = <A>(begin: () => Promise<A>): Promise<A> => {
   const part = current.getStore()
   const ended = begin()
@@ -185,7 +203,10 @@ export const lasting = <A>(begin: () => A): A => {
   return current.run({ ...run && { run }, within, isLasting: true, held: new Set() }, begin)
 }
 
-/** Runs the work of a lock as a part of its own, because steps beside it are safe. */
+/**
+ * Runs the work under a lock as a separate part. Steps inside the work are then refused, while
+ * steps that run beside it are allowed.
+ */
 export const holding = async <A>(work: () => Promise<A> | A, controller: AbortController): Promise<A> => {
   const outer = current.getStore()
   const activity = { ended: Latch.makeUnsafe(), awaited: new Set<Call>() }
@@ -206,7 +227,10 @@ export const holding = async <A>(work: () => Promise<A> | A, controller: AbortCo
   }
 }
 
-/** Hides the end of a stranded lock from its caller, whose `catch` and `finally` must not run. */
+/**
+ * When Titan releases a stranded lock, this keeps the caller's promise pending until the work ends,
+ * because the caller's `catch` and `finally` must not run.
+ */
 export const unlessStranded = <A>(ended: Promise<A>): Promise<A> =>
   current.getStore()?.run === undefined
     ? ended

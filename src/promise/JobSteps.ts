@@ -27,26 +27,30 @@ type Json = any
  *
  * **Details**
  *
- * Only `sleep`, `waitFor` and a failed step can repeat a name. A job leaves its worker once all its
- * open calls wait. A negative or past time is due at once. The earlier event wins a race, even if
- * no worker runs at that time.
+ * Each call needs a name of its own, except that `sleep`, `waitFor` and a failed step can repeat a
+ * name. A job leaves its worker once all of its unfinished calls are waiting. A negative or past
+ * time is due at once. In a race between calls, the one whose event came first wins, even if no
+ * worker ran at that time.
  *
- * `job.log` drops the lines that earlier runs have written outside of steps, but a new attempt can
- * repeat some. A worker caches 32 MiB of step histories, and reads only their new records.
+ * When the handler runs again, `job.log` drops the lines that earlier runs have written outside of
+ * steps. A new attempt can still repeat some lines. A worker caches 32 MiB of step histories, and
+ * reads only their new records.
  *
- * Code outside of steps goes on after the job has left, and `job.signal` does not abort. If that
- * code returns or reaches a step, the program warns and wakes the job. Later runs then give such
- * code more time before they leave. If the program has stopped by then, the job stays delayed until
- * the wait ends or you `retry` it.
+ * Code outside of steps keeps running after the job has left its worker, and `job.signal` does not
+ * abort. If that code returns or reaches a step, the program warns and wakes the job. Later runs
+ * then give such code more time before they leave. If the program has stopped before that code gets
+ * so far, the job stays delayed until the wait ends or you `retry` it.
  *
  * A step that is never awaited causes a warning if it fails, and no unhandled rejection. A stuck
  * run aborts `job.signal` and rejects its steps, and no step in `catch` runs.
  *
  * **Pauses of steps**
  *
- * A wait, or a result that can't be stored, never frees the slot of a limiter around the step. So
- * the job stays `running` for a backoff or `RetryLater` of up to five minutes, within the first
- * half of `timeLimit`. It still counts for its group and for `totalConcurrency`.
+ * If a job left its worker in the middle of a step, your concurrency limiter around that step would
+ * never get its slot back. That happens with a wait, or with a result that can't be stored. So for
+ * a backoff or `RetryLater`, the job pauses in its worker and stays `running`. This applies to
+ * pauses of up to five minutes, within the first half of `timeLimit`. The job still counts for its
+ * group and for `totalConcurrency`.
  *
  * The worker takes other jobs meanwhile, and runs the steps of at most `concurrency` jobs at once.
  * Code outside of steps can overlap beyond that. A step that is due goes before new jobs. The
@@ -57,21 +61,21 @@ type Json = any
  *
  * - It pauses, and its worker stops or already has 256 pausing jobs.
  * - Its step has waited for the steps of other jobs for a minute, or until half of `timeLimit`.
- *   They may need something that it holds.
+ *   Those steps may need something that this job holds.
  *
  * Then `job.signal` aborts and its steps reject, which frees their limiters. No step in `catch` or
  * `finally` runs, and the next run goes on at the same point.
  *
  * **Locks**
  *
- * A call that begins under a lock or lease fails the job. A lock that the handler holds
- * keeps a waiting job in its worker.
+ * If a step or a wait begins under a lock or lease, the job fails. While the handler holds a lock,
+ * a waiting job stays in its worker.
  *
- * A wait can leave a lock without code to release it: a step has kept it from `acquire`, or its
- * holder awaits a step that never returns. The second case also applies to leaderships, permits and
- * leases. When the job ends, the holding program waits for the steps of that run, and aborts the
- * lock's `signal`. It releases the lock 5 seconds later. No `catch` or `finally` runs, so other
- * work under that lock must stop at the abort.
+ * After a wait, there may be no code left that releases a lock. This happens if a step has kept a
+ * lock from `acquire`, or if the lock's holder awaits a step that never returns. The second case
+ * also applies to leaderships, permits and leases. When the job ends, the holding program waits for
+ * the steps of that run, and aborts the lock's `signal`. It releases the lock 5 seconds later. No
+ * `catch` or `finally` runs, so other work under that lock must stop at the abort.
  *
  * Don't await an earlier step under a lock. If you do so through an `async` function or
  * `Promise.all` that began outside the lock, Titan can't tell that from slow work, and the lock
@@ -104,20 +108,22 @@ export interface Steps {
     options?: JobQueue.StepRetries
   ) => Promise<AsJson<A>>
   /**
-   * Lets the job leave its worker for a time, or until a date. This promise then never
-   * settles, and a later run of the work goes on behind it.
+   * Lets the job leave its worker for a time, or until a date. The promise then never settles in
+   * this run. The handler runs again later, and continues after this call.
    */
   sleep(name: string, until: Until): Promise<void>
   /**
-   * Waits in the same way for the next message with this name. `undefined` after `timeout`. A
-   * `Date` in it arrives as text, so write `waitFor<AsJson<Message>>(…)`.
+   * Waits for the next message with this name, and leaves the worker as `sleep` does. Returns
+   * `undefined` after `timeout`. A `Date` in the message arrives as text, so write
+   * `waitFor<AsJson<Message>>(…)`.
    *
    * The promise stays open when it loses a race. A later wait for the same name then fails the job,
    * unless both begin together. In a loop, use `timeout`, or keep one promise for all rounds.
    */
   waitFor<A = Json>(name: string, options?: { readonly timeout?: Until }): Promise<A | undefined>
   /**
-   * Adds jobs once, waits for them in the same way, and returns their results in their order.
+   * Adds child jobs once, and waits for them as `sleep` waits. Returns their results in the order
+   * of `children`.
    *
    * Children without `queue` run this handler. A failed child affects only this call, which fails
    * with `onChildFailure: "fail"`. By default, `run` and the job's `error` report the child once

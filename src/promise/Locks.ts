@@ -46,13 +46,17 @@ export interface HeldLock {
    * refuse earlier holders.
    */
   readonly token: number
-  /** The key in the store that belongs to this holder. Of several locks, the first one's. */
+  /**
+   * The key in the store that belongs to this holder. With several locks, it is the key of the
+   * first.
+   */
   readonly key: string
   /** A condition for transactions that is true while the lock is held. */
   readonly isHeld: Txn.Condition
   /**
-   * Aborts when the work must end, a grace period before others can hold the lock. The reason is a
-   * `LockLost`, a `Closed` if this client is closed, or the reason of the caller's own signal.
+   * Aborts when the work must end, which is one grace period before others can get the lock. The
+   * reason is a `LockLost`, a `Closed` if this client is closed, or the reason of the caller's own
+   * signal.
    */
   readonly signal: AbortSignal
   /** Returns the time in milliseconds until others may hold the lock, without another renewal. */
@@ -95,7 +99,8 @@ type Work<A> = (lock: HeldLock) => Promise<A> | A
 export interface PromiseLocks {
   /**
    * Waits for a lock, and runs work that no other program does at the same time. With several
-   * names, it holds all of these locks, and never blocks others that name them in another order.
+   * names, it holds all of these locks. Callers that list the same names in another order cause no
+   * deadlock.
    */
   readonly lock: <A>(name: string | ReadonlyArray<string>, work: Work<A>, options?: WorkOptions) => Promise<A>
   /**
@@ -105,7 +110,7 @@ export interface PromiseLocks {
    * lock at the end of the block.
    */
   readonly acquire: (name: string | ReadonlyArray<string>, options?: WorkOptions) => Promise<AcquiredLock>
-  /** Runs the work only if nobody else holds the lock. `hasRun` says so. */
+  /** Runs the work only if nobody else holds the lock. `hasRun` says whether it ran. */
   readonly tryLock: <A>(
     name: string | ReadonlyArray<string>,
     work: Work<A>,
@@ -136,7 +141,7 @@ export interface PromiseLocks {
   ) => Promise<A>
   /** Returns who has permits of a semaphore and who waits for them. */
   readonly semaphoreStatus: (name: string, options?: Abortable) => Promise<Standing>
-  /** Waits until so many programs have called this. */
+  /** Waits until `parties` programs have called this with the same name. */
   readonly barrier: (name: string, parties: number, options?: Omit<WorkOptions, "grace">) => Promise<void>
   /** Returns a number that is higher than all that were returned before. */
   readonly nextId: (name: string, options?: Abortable) => Promise<number>
@@ -154,7 +159,7 @@ const withWork = (store: Service, work: unknown) => <A, E>(effect: Effect.Effect
   return Effect.andThen(refuseIf(typeof work === "function" ? undefined : problem), on(store)(effect))
 }
 
-/** Returns the loss of a lock, if it is lost by now. */
+/** Returns the `LockLost` error if the lock is already lost, and otherwise nothing. */
 const awaitLoss = ({ lost }: Held) => Effect.raceFirst(Effect.flip(lost), Effect.void)
 
 /** Runs the work, aborts it when the effect is interrupted, and waits for its end. */

@@ -95,8 +95,9 @@ export interface JobWithSteps extends RunningJob, Steps {}
  */
 export interface DurableJob extends JobWithSteps {
   /**
-   * Calls `cleanUp` when this run ends for any reason, also for a wait: after its running steps,
-   * and the last one first. It can't begin steps, and its errors are logged.
+   * Calls `cleanUp` when this run ends for any reason, including a wait. Clean-ups run after the
+   * running steps have ended, in reverse order of their `defer` calls. A clean-up can't begin
+   * steps, and its errors are logged.
    *
    * Each clean-up has 30 seconds, or 5 while the worker stops.
    */
@@ -111,8 +112,9 @@ export interface DurableJob extends JobWithSteps {
  */
 export interface WorkflowJob extends DurableJob {
   /**
-   * Lets a deployment change the steps behind this point. Returns false for a job that had passed
-   * it before, and true for all others. A job keeps its answer for each name.
+   * Lets you change the steps after this call while older jobs are unfinished. Returns false for a
+   * job that had passed this point before you added the call, and true for all others. A job always
+   * gets the same answer for the same name.
    */
   readonly patched: (name: string) => Promise<boolean>
 }
@@ -132,9 +134,9 @@ export interface Queue<A = Json, B = Json> {
    * Checks all jobs, and then adds them in order, with few requests. After any error other than
    * `PartlyAdded` or an abort, no job was added.
    *
-   * Each request is atomic, and has up to 64 jobs or 256 KiB. The first jobs of a longer list can
-   * begin early. Towards the 64, a job counts once more for every 256 characters of its id and
-   * queue name.
+   * Each request is atomic, and has up to 64 jobs or 256 KiB. With a longer list, the first jobs
+   * can begin before the last are added. A job takes one more of the 64 places for every 256
+   * characters of its id and queue name.
    */
   readonly addMany: (
     jobs: ReadonlyArray<JobQueue.JobToAdd<A>>,
@@ -169,8 +171,8 @@ export interface Queue<A = Json, B = Json> {
   /** Waits for the result of a job that has the option `keep`. */
   readonly result: (id: string, options?: Abortable) => Promise<B>
   /**
-   * Runs jobs. Ends when the client is closed, and rejects when `signal` aborts it. That is no
-   * unhandled rejection in a program that doesn't await it.
+   * Runs jobs. The promise resolves when the client is closed, and rejects when `signal` aborts.
+   * You need not await it: an abort causes no unhandled rejection.
    */
   readonly work: (
     perform: (payload: A, job: WorkflowJob) => Promise<B> | B,
@@ -191,8 +193,9 @@ export interface Queue<A = Json, B = Json> {
     options?: Omit<JobQueue.WorkOptions, "finishWithin"> & Abortable
   ) => Promise<void>
   /**
-   * Gives a job a message for its `waitFor` with this name. Returns false if it is repeated
-   * or late, or if the job has completed. Without a `key`, only the first one can precede its wait.
+   * Sends a message to a job's `waitFor` with this name. Returns false if the message is a repeat
+   * or comes too late, or if the job has completed. Without a `key`, only the first message with a
+   * name can be sent before the job waits for it.
    */
   readonly send: (
     id: string,
@@ -201,7 +204,8 @@ export interface Queue<A = Json, B = Json> {
     options?: JobQueue.SendOptions & Abortable
   ) => Promise<boolean>
   /**
-   * Removes a job and its descendants, and aborts their `signal`. False if it has ended.
+   * Removes a job and its descendants, and aborts their `signal`. Returns false if the job has
+   * already ended.
    *
    * Waits up to 5 seconds for the removal of the descendants.
    */
@@ -233,7 +237,7 @@ export interface Queue<A = Json, B = Json> {
    */
   readonly remove: (id: string, options?: Abortable) => Promise<void>
   /**
-   * Lets a job run again that has ended, and a delayed one now. Refuses a completed workflow.
+   * Runs an ended job again, or runs a delayed job now. Refuses a completed workflow.
    *
    * An ended job gets all attempts anew, and a delayed one keeps its count. A wait in a step is not
    * shortened. A completed job loses its log and messages. It can add a child with an `id` again
@@ -272,7 +276,10 @@ export interface Queue<A = Json, B = Json> {
   readonly events: (options?: Abortable) => AsyncIterableIterator<JobQueue.JobEvent>
 }
 
-/** Other queues, such as BullMQ, take the name of a job before its data. */
+/**
+ * Refuses extra arguments. Users of other queues, such as BullMQ, may pass a job's name before its
+ * data.
+ */
 const nameProblem = (called: string, more: ReadonlyArray<unknown>): string | undefined =>
   more.every((one) => one === undefined)
     ? undefined
@@ -297,7 +304,10 @@ const sending =
     return Effect.flatMap(refuseIf(problem), () => queue.send(String(id), name, message, options))
   }
 
-/** Work often doesn't await its reports, and an unhandled rejection would end the process. */
+/**
+ * Runs `job.log` or `job.progress`. Handlers often don't await these calls, so the promise is
+ * marked as handled: an unhandled rejection would end the process.
+ */
 const report = (context: Context.Context<never>, effect: Effect.Effect<void, unknown>): Promise<void> => {
   const stored = withCaller(
     Effect.runPromiseWith(context)(Effect.provideService(effect, Within, currentPart()?.within))

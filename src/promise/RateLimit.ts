@@ -28,8 +28,8 @@ export interface RateLimitOptions {
   readonly window: Durations.Input
   /**
    * `fixed-window` begins a window with the first call, and allows `limit` calls until it ends.
-   * `token-bucket` allows `limit` calls at once, and then one after each `limit`th part of the
-   * window. Default: `fixed-window`.
+   * `token-bucket` allows `limit` calls at once, and then one more call every `window / limit`.
+   * Default: `fixed-window`.
    */
   readonly algorithm?: "fixed-window" | "token-bucket"
 }

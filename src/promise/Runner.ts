@@ -87,9 +87,9 @@ const isCloseOptions = (given: unknown): given is CloseOptions =>
   typeof given === "object" && given !== null && !Array.isArray(given) && isPlain(given)
 
 /**
- * Returns the time for running work. Earlier programs pass `close` itself as a callback, such as
- * `process.once("SIGTERM", titan.close)`, so it ignores all values but plain objects, and
- * text that is a duration.
+ * Reads `finishWithin` from the argument of `close`. Programs may pass `close` itself as a
+ * callback, as in `process.once("SIGTERM", titan.close)`. So only a plain object or text that is a
+ * duration counts, and any other argument is ignored.
  */
 const finishTime = (given: unknown): Durations.Input | undefined => {
   // `close("30s")` must not abort the work at once.
@@ -107,7 +107,10 @@ const checkSignal = ({ signal }: Abortable): void => {
   }
 }
 
-/** Provides the `StopRequest` of a client, whose work has no time of its own to finish. */
+/**
+ * Gives work the client's `StopRequest`. Refuses the option `finishWithin`, because `close` sets
+ * that time for all work of the client.
+ */
 const asWork = <A, E>(options: unknown, work: Effect.Effect<A, E>, stopRequest: Effect.Effect<void>) => {
   const hasTime = typeof options === "object" && options !== null && "finishWithin" in options
   const problem = "finishWithin is an option of close, for all work: titan.close({ finishWithin: \"30 seconds\" })"
@@ -115,9 +118,9 @@ const asWork = <A, E>(options: unknown, work: Effect.Effect<A, E>, stopRequest: 
 }
 
 /**
- * Programs often don't await work that lasts as long as they do, such as an election.
- * So its end by `close`, or by the caller's signal, is no unhandled rejection, which would end the
- * program.
+ * Marks the promise as handled if `close` or the caller's signal ends the work. Programs often
+ * don't await long-running work, such as an election, and an unhandled rejection would end the
+ * process.
  */
 const endingQuietly = <A>(options: Abortable | undefined, begun: Promise<A>): Promise<A> => {
   const result = begun.then((value) => value)
@@ -129,7 +132,7 @@ const endingQuietly = <A>(options: Abortable | undefined, begun: Promise<A>): Pr
   return result
 }
 
-/** Ends leases when the work has ended. Waits for each only so long. */
+/** Waits for the work to end, and then ends the leases. Each wait takes at most `releaseMsMax`. */
 const endLeases = Effect.fnUntraced(function*(workEnded: Effect.Effect<void>, leases: Scope.Closeable) {
   yield* Effect.timeoutOption(workEnded, releaseMsMax)
   const ending = yield* Effect.forkDetach(Scope.close(leases, Exit.void))
@@ -150,7 +153,7 @@ const closeWith = (
   const end = async (): Promise<void> => {
     closed.abort(new Closed({ outcome: "not-applied" }))
     workload.abort()
-    // Needs the connections, which end with the runtime.
+    // Ending the leases needs the connections, so it comes before the runtime is disposed.
     await runOutside(endLeases(workload.ended, leases))
     workload.abandon()
     return runtime.dispose()
@@ -223,7 +226,7 @@ const iterating = (runtime: Runtime, closed: AbortSignal) => {
         return () => open(asked, options, site)
       }, site)
     },
-    /** Does the same for a stream whose start `begin` fixes. */
+    /** Like `follow`, but `begin` determines where the stream starts. It runs at the call. */
     followStarted: <A, E, O extends Abortable>(
       begin: (others: Others<O>) => Effect.Effect<Stream.Stream<A, E>>,
       options: O | undefined
@@ -263,8 +266,8 @@ export const make = (runtime: Runtime, runOutside: RunOutside = Effect.runPromis
     })
   }
   /**
-   * Runs work that `close` ends. `ask` also gets the signal that does it. Before that, it gets the
-   * service `StopRequest`.
+   * Runs work that `close` can end. `close` first completes the work's `StopRequest`, and later
+   * aborts the signal that `ask` gets.
    */
   const work: typeof begin = (described, ask, options) => endingQuietly(options, begin(described, ask, options))
   /** Runs work that lasts until the client closes, so that this is its normal end. */
@@ -278,7 +281,7 @@ export const make = (runtime: Runtime, runOutside: RunOutside = Effect.runPromis
   }
   /** Keeps a lease until it is released, or until the client closes. */
   const hold = <E>(lease: Effect.Effect<Lease, E, Scope.Scope>) => held(lease, leases)
-  // Without their types, the compiler can't write the declaration of this function.
+  // Without these type annotations, the compiler can't emit the declaration of `make`.
   const closing: AbortSignal = workload.closing
   const stopping: AbortSignal = workload.stopping
   return {
@@ -344,9 +347,10 @@ export interface Ending {
 export const timeLimitReached = () => new DOMException("the work has reached its time limit", "TimeoutError")
 
 /**
- * Runs work that may return a promise. If it is interrupted, it aborts the controller, and waits
- * for the end of the work: for a short time, or until the client has closed. Without an `Ending`,
- * it leaves the work as it is, and runs `afterwards` if that ever ends.
+ * Runs work that may return a promise. If the effect is interrupted, `ending` decides what happens.
+ * With an `Ending`, it aborts the controller and waits for the work: briefly, or until the client
+ * has closed. With `afterwards`, it lets the work go on, and runs `afterwards` if the work ever
+ * ends.
  */
 const untilSettled = (abandoned: Effect.Effect<void>) =>
 <A>(

@@ -34,13 +34,19 @@ export class RunningWork {
   #endedBy: Closed | undefined
   readonly #stopRequest = new Trigger<void>()
   readonly #abandoned = Deferred.makeUnsafe<void>()
-  /** Knows the code that work runs. It may begin more work, which it needs to finish. */
+  /**
+   * Is set in code that running work has called. Such code may begin more work while the client
+   * closes, because the outer work needs it to finish.
+   */
   readonly #inside = new AsyncLocalStorage<true>()
   readonly #running = new Map<Promise<unknown>, Work>()
 
   /** Aborts when no new work may begin. */
   readonly closing: AbortSignal = this.#closing.signal
-  /** Aborts at the same time, for leaders. Its reason says that the work had begun. */
+  /**
+   * Aborts together with `closing`, and is for work under `elect`. Its reason has the outcome
+   * "unknown", because that work had begun.
+   */
   readonly stopping: AbortSignal = this.#stopping.signal
   /** Completes when the client no longer waits for work that has not ended. */
   readonly abandoned: Effect.Effect<void> = Deferred.await(this.#abandoned)
@@ -50,8 +56,8 @@ export class RunningWork {
   })
 
   /**
-   * Runs work with the signal that aborts it, and with its `StopRequest`. Lasting work gets the
-   * request even if other work has begun it.
+   * Runs work, and gives it an abort signal and a `StopRequest`. Work that other work has begun is
+   * not asked to stop, unless it has no end of its own (`isLasting`).
    */
   run<A>(
     work: Work,
@@ -63,7 +69,8 @@ export class RunningWork {
     const request = isInner && work.isLasting !== true ? Effect.never : this.#stopRequest.await
     const controller = new AbortController()
     const onAbort = () => {
-      // A worker that a leader has begun with its signal still lets its running jobs finish.
+      // An elected leader may pass its signal to a queue worker. That signal aborts as soon as
+      // `close` is called, but the worker must still let its running jobs finish.
       const isStopRequest = work.isLasting === true && given?.reason === this.stopping.reason
       if (!isStopRequest) controller.abort(given?.reason)
     }
@@ -121,8 +128,8 @@ export class RunningWork {
 }
 
 /**
- * Runs work, and calls `finish` if it has certainly finished. Work that has read its signal may
- * return early after an abort, and nothing tells that from a finish.
+ * Runs work, and calls `finish` if the work has certainly finished. If the work has read its signal
+ * and the signal has aborted, it may have returned early, so `finish` is not called.
  */
 export const noticingEnd = async <G extends { readonly signal: AbortSignal }, A>(
   given: G,

@@ -82,7 +82,7 @@ export interface WithDataDir extends Omit<ServeOptions, "directory"> {
 }
 
 /**
- * The members of a server in this program that clients don't have.
+ * The properties that `serve` returns in addition to those of a client.
  *
  * @category models
  * @since 0.2.0
@@ -163,7 +163,9 @@ export const logProblem = ({ log, logFormat, logLevel }: ProcessOptions): string
   return wordProblem("logLevel", logLevel, LogLevel.names) ?? wordProblem("logFormat", logFormat, Logging.formats)
 }
 
-/** Flags that say how the command `titan` reads its settings. */
+/**
+ * Refuses `config` and `printConfig`, which only say how the command `titan` reads its settings.
+ */
 const commandProblem = (options: object): string | undefined => {
   const name = ["config", "printConfig"].find((one) => Reflect.get(options, one) !== undefined)
   return name && `${name}: only the command titan serve has this; in a program, give the settings as options`

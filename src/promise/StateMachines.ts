@@ -24,17 +24,25 @@ import { type Abortable, onlySignal, type Promises, streamWithOnlySignal } from 
 export interface MachineClient<M extends PlainMachine.PlainMachine = PlainMachine.PlainMachine> {
   /** Resolves with the result of `apply` once a majority of the servers has the command. */
   readonly propose: (command: PlainMachine.Command<M>, options?: Abortable) => Promise<PlainMachine.Result<M>>
-  /** Resolves with the answer of `query`, which knows all commands that have resolved before. */
+  /**
+   * Resolves with the answer of `query`. The answer reflects every command that resolved before.
+   */
   readonly read: (
     question?: PlainMachine.Question<M>,
     options?: ReadOptions & Abortable
   ) => Promise<PlainMachine.Answer<M>>
-  /** Resolves with an answer and its position. As `after`, that gives the events that follow. */
+  /**
+   * Resolves with an answer and its position. Pass the position to `events` as `after` to get the
+   * events that come after this answer.
+   */
   readonly readWithPosition: (
     question?: PlainMachine.Question<M>,
     options?: Abortable
   ) => Promise<Positioned<PlainMachine.Answer<M>>>
-  /** Delivers the present answer of `query`, and then changed ones. It never goes back. */
+  /**
+   * Delivers the present answer of `query`, and then changed ones. It never delivers an older
+   * answer after a newer one.
+   */
   readonly watch: (
     question?: PlainMachine.Question<M>,
     options?: Abortable
@@ -68,7 +76,10 @@ const withStarts = <M extends PlainMachine.PlainMachine>(
 /** The machines that this program serves itself, if it has a server. */
 export type Served = Readonly<Record<string, PlainMachine.PlainMachine>> | undefined
 
-/** Returns the served definition from version 2 on. A client without one has version 1. */
+/**
+ * Returns this program's own definition of the machine if its version is 2 or higher. Version 1
+ * needs none, because a client without a definition uses version 1.
+ */
 const findUpgraded = (served: Served, name: string): PlainMachine.PlainMachine | undefined =>
   (served?.[name]?.version ?? 1) > 1 ? served?.[name] : undefined
 

@@ -1,4 +1,4 @@
-/** Turns the calls of one run into promises. */
+/** Turns the steps and waits of one run of a job into promises. */
 import * as Cause from "effect/Cause"
 import type * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -30,7 +30,10 @@ const lockAdvice = "holds a lock or lease; take and release it inside a step"
 export const lockWarning = (steps: () => JobSteps): Effect.Effect<void> =>
   Effect.suspend(() => Effect.logWarning(`${steps().title} has begun a wait, but its work still ${lockAdvice}`))
 
-/** Fake timers of a test must not stop steps. A fake has its clock as a field. */
+/**
+ * A test's fake timers must not stop steps, so a fake `nextTick` is not used. A fake is recognized
+ * by its field `clock`.
+ */
 const nextTick = "clock" in process.nextTick ? undefined : process.nextTick
 
 /** A tick that a microtask schedules runs after all microtasks, however long their chain is. */
@@ -63,9 +66,15 @@ const forWork = (error: unknown): unknown => isCopy(error) ? error : forCaller(e
 export class StepHost implements Host {
   readonly #attempt: Attempt
   readonly #ignored = new Map<object, unknown>()
-  /** Reject the calls without which the work has ended. A running step may await one. */
+  /**
+   * The `reject` functions of calls that the run has ended without settling. A step that still runs
+   * may be awaiting one of these calls.
+   */
   readonly #abandoned: Array<(error: unknown) => void> = []
-  /** Reject the steps whose refusal is due. They share one hook, as there can be thousands. */
+  /**
+   * The `reject` functions of steps that are about to be refused. They are rejected together under
+   * one promise hook, because there can be thousands.
+   */
   readonly #refused: Array<(error: unknown) => void> = []
   /** Bounds a loop that catches each refusal and calls its step again. */
   #refusalsLeft = stepsMax

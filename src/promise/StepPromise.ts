@@ -1,6 +1,6 @@
 /**
- * The promise of a step, or one that is derived from it. It tells when code awaits it. Its
- * rejection never ends the process, because the work may await it later.
+ * The promise of a step, or one that is derived from it. It reports to a `Watcher` when code awaits
+ * it. Its rejection never ends the process, because the handler may await it later.
  */
 
 export interface Watcher {

@@ -1,6 +1,6 @@
 /**
- * Releases the locks that a run of a job can't release any more, once the job has ended. An earlier
- * release would break the exclusion on which its later runs rely.
+ * Releases the locks that a run of a job has left behind. It waits until the job has ended, because
+ * later runs of the job still rely on holding these locks.
  *
  * A lock is stranded if its holder awaits a step that never returns, or if a step has kept it. The
  * asynchronous context alone proves nothing: the lock's work may just be slow, or belong to another
@@ -34,7 +34,10 @@ const isBlocked = ({ awaited }: Activity): boolean => [...awaited].some(({ isSet
 /** The time from the abort to the release, in which the steps of a cancelled job can stop. */
 const graceMs = 5000
 
-/** The call of a step settles only after its outcome is stored, and its caller then goes on. */
+/**
+ * The time for which a lock must stay stranded before its abort. A step's promise settles only
+ * after its outcome is stored, so a holder can look blocked just before it goes on.
+ */
 const settleMs = 1000
 
 export class StrandedLocks {

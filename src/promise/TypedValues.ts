@@ -113,7 +113,7 @@ export const formatOf = <In, Out>(given: Given<In, Out>): TypedValues.Format<In,
     decode,
     encode: (value) =>
       Effect.mapError(Effect.fromResult(Json.toText(value)), (message) => ({ message })).pipe(
-        // JSON has no dates, for example, so what is read may be another value.
+        // Check that the value can be read back, because JSON changes some values, such as dates.
         Effect.tap(decode)
       )
   }

@@ -156,7 +156,10 @@ class Call<A> extends Promise<A> {
   }
 }
 
-/** Follows the calls of a transaction, so that a missing `await` doesn't commit a part of it. */
+/**
+ * Tracks the calls of a transaction. `settled` waits for all of them and rejects if one has failed
+ * unnoticed, so that a missing `await` doesn't commit only a part of the transaction.
+ */
 const following = (given: Run): readonly [Run, settled: () => Promise<void>] => {
   const open = new Set<Promise<unknown>>()
   const failed: Array<Call<unknown>> = []
@@ -175,10 +178,11 @@ const following = (given: Run): readonly [Run, settled: () => Promise<void>] => 
       // The program may answer a result with another call, as in `forEach(async …)`.
       await RealTime.sleep(1)
     }
-    // The function has returned, so it can't handle the later errors.
+    // Throw an earlier error that nothing awaited, or else any error during this wait. The
+    // transaction's function has returned, so it can't handle the latter.
     await (earlier.find(({ isUsed }) => !isUsed) ?? failed[0])
   }
-  // A second commit must not pass over the error that has stopped the first.
+  // Keep the result, so that a second `commit` fails with the same error as the first.
   let ended: Promise<void> | undefined
   const settled = (): Promise<void> => ended ??= settle()
   return [run, settled]

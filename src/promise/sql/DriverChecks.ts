@@ -1,8 +1,8 @@
-/** Checks the arguments of the entries for libraries, which load no Effect. */
+/** Checks the arguments of Titan's drivers for SQL libraries, without loading Effect. */
 import type { Database } from "./Database.ts"
 
 /** Throws unless `given` is a database with promises. `example` shows a correct call. */
 export const checkDatabase = (given: Database | undefined, example: string): void => {
-  // The database for Effect has a `begin` that is no function.
+  // This also refuses the database of the Effect API, whose `begin` is an effect, not a function.
   if (typeof given?.begin !== "function") throw new TypeError(`the database is missing; write ${example}`)
 }

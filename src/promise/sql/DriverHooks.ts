@@ -1,6 +1,6 @@
 /**
- * The private parts of `Database.begin`, for drivers that load no Effect. The keys are registered,
- * because a program may load Titan twice.
+ * The private options of `Database.begin`, for drivers that load no Effect. The keys use
+ * `Symbol.for`, because a program may load two copies of Titan.
  */
 import type { Mode } from "../../features/sql/client/Transactions.ts"
 

@@ -93,7 +93,8 @@ const answerOf = (result: Result, method: string): Answer => {
       named: () => rows.map((row) => toRow(columns, row))
     }
   }
-  // The program gets this object. A transaction depends on the rowid only if the program reads it.
+  // The program gets this object. `lastInsertRowid` is a getter, so that a transaction depends on
+  // the rowid only if the program reads it.
   const changed: Changed = {
     changes,
     get lastInsertRowid() {
@@ -160,7 +161,8 @@ class Level extends SQLiteTransaction<"async", unknown, Schema, TablesRelational
   }
 
   override async transaction<A>(body: (tx: Level) => Promise<A>): Promise<A> {
-    // The rollback of one would take back the statements of the other.
+    // Two nested transactions must not overlap: a rollback of one would undo the other's
+    // statements.
     if (this.#hasNested) throw new Error(overlap)
     this.#hasNested = true
     try {
@@ -184,7 +186,10 @@ const beginOptionsOf = (config: Config): BeginOptions => {
   return config?.behavior === "deferred" ? { [modeKey]: "Reserved" } : {}
 }
 
-/** Programs for Drizzle expect one run of `body`, which may use up a stream or send an email. */
+/**
+ * Runs a transaction without retries. Drizzle's users expect `body` to run once, so it may consume
+ * a stream or send an email.
+ */
 const runOnce = async <A>(database: Database, config: Config, body: (tx: Transaction) => Promise<A>): Promise<A> => {
   const open: OpenTransaction & Encloser = await database.begin(beginOptionsOf(config))
   const { commit, [encloseKey]: enclose, rollback, [Symbol.asyncDispose]: _dispose, ...tx } = open
@@ -199,7 +204,9 @@ const runOnce = async <A>(database: Database, config: Config, body: (tx: Transac
   }
 }
 
-/** A step needs Titan's own error, to tell an outage from a failure. */
+/**
+ * Removes Drizzle's wrapper. A job's step needs Titan's own error to tell an outage from a failure.
+ */
 const throwUnwrapped = (error: unknown): never => {
   throw error instanceof DrizzleQueryError ? error.cause ?? error : error
 }

@@ -39,10 +39,13 @@ const withAdvice = (error: unknown): never => {
   throw error
 }
 
-/** Has no socket of its own, so every caller gets a new one. */
+/** A connection of Kysely. It has no socket and is cheap, so every caller gets a new one. */
 class Connection implements Kysely.DatabaseConnection {
   readonly config: TitanDialectConfig
-  /** The attempt that `transaction` has begun, and will commit. */
+  /**
+   * The transaction that the function `transaction` below has begun. That function commits it, so
+   * Kysely's own commit and rollback do nothing.
+   */
   lent: Transaction | undefined
   open: Omit<OpenTransaction, keyof AsyncDisposable> | undefined
   #savepoints = new Savepoints<Savepoint & { readonly name: string }>()

@@ -6,7 +6,10 @@ import type { OpenTransaction } from "../../features/sql/client/Service.ts"
 
 const enclosing = new AsyncLocalStorage<ReadonlyArray<Nesting.Outer>>()
 
-/** The number of callbacks that use `enclosing`, which slows all promises of Node 22 meanwhile. */
+/**
+ * The number of callbacks that use `enclosing`. It is disabled at 0, because an enabled
+ * `AsyncLocalStorage` slows all promises in Node 22.
+ */
 let running = 0
 
 /** Returns a function that runs the callback of `tx`. */

@@ -10,10 +10,16 @@ import { forCaller } from "../Errors.ts"
 /** The names of the databases to which the function has written in this attempt. */
 const written = new AsyncLocalStorage<Set<string>>()
 
-/** The number of attempts that use `written`, which slows all promises of Node 22 meanwhile. */
+/**
+ * The number of attempts that use `written`. It is disabled at 0, because an enabled
+ * `AsyncLocalStorage` slows all promises in Node 22.
+ */
 let observed = 0
 
-/** One is no proof, because shared timers can carry the context into other code of the program. */
+/**
+ * The number of attempts in a row with an outside write, after which the transaction is refused.
+ * One attempt is no proof, because shared timers can carry the context into unrelated code.
+ */
 const repeatsMax = 3
 
 /** Notes a call outside of `tx`. Without `sql`, it counts as a write. */

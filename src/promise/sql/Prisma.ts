@@ -5,7 +5,10 @@
  * @since 0.3.0
  */
 
-/** libSQL's client drops extended result codes over HTTP, so only SQLite's words tell them. */
+/**
+ * SQLite's extended result codes, by the words in its error message. libSQL's client drops these
+ * codes over HTTP, so they are restored from the message.
+ */
 const codes: Readonly<Record<string, number>> = { "UNIQUE": 2067, "FOREIGN KEY": 787, "NOT NULL": 1299, "CHECK": 275 }
 
 const throwWithCode = (error: unknown): never => {

@@ -46,16 +46,22 @@ export type Transact<D> = (
   body: (own: TransactionOf<D>, tx: Transaction) => Promise<void>
 ) => Promise<void>
 
-/** The key of a driver's `Transact`. It is registered, because a program may load Titan twice. */
+/**
+ * The key of a driver's `Transact`. It uses `Symbol.for`, because a program may load Titan twice.
+ */
 export const transactKey: unique symbol = Symbol.for("titan-raft/sql/transact")
 
 const ofTitan: Transact<Database> = (database, body) => database.transaction((tx) => body(tx, tx))
 
-/** Returns `undefined` for any other value, whose method `transaction` could mean anything. */
+/**
+ * Returns the function that runs a transaction on `database`. Returns `undefined` if it is no
+ * `StepDatabase`, because an unknown method `transaction` could mean anything.
+ */
 export const transactOf = <D extends StepDatabase>(database: D): Transact<D> | undefined => {
   const given = Object(database)
   const has = (method: string): boolean => typeof given[method] === "function"
-  // Kysely shows only the adapter of its dialect, and its transactions share that.
+  // A `Kysely` exposes only its dialect's adapter, so the function is stored there. Open
+  // transactions have the same adapter, and must be refused.
   if (has("getExecutor")) return given.isTransaction ? undefined : given.getExecutor()?.adapter?.[transactKey]
   return given[transactKey] ?? (["transaction", "begin", "migrate"].every(has) ? ofTitan as never : undefined)
 }
