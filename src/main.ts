@@ -13,7 +13,8 @@ import * as ShortCommands from "./cli/ShortCommands.ts"
  * process runs.
  */
 const cacheDirectory = (): string | undefined => {
-  // `import` would load more of these modules, and `getBuiltinModule` is missing in old versions.
+  // An `import` would load more than these functions need. The modules are fetched here, after the
+  // version check, because old versions of Node lack `getBuiltinModule`.
   const { existsSync, mkdirSync, statSync } = process.getBuiltinModule("node:fs")
   const { isAbsolute, join } = process.getBuiltinModule("node:path")
   const { HOME, XDG_CACHE_HOME } = process.env
@@ -23,7 +24,7 @@ const cacheDirectory = (): string | undefined => {
   const directory = join(parent, "titan")
   const isForeign = (path: string): boolean => process.getuid !== undefined && statSync(path).uid !== process.getuid()
   try {
-    // `sudo` may keep the home of a user, who must not decide what root runs.
+    // Under `sudo`, `HOME` may still be a user's home. That user must not decide what root runs.
     if (isForeign(base)) return undefined
     // Node creates missing directories itself, but loops forever where the file system refuses new
     // ones with ENOENT, as `/proc` and automounted homes do.
@@ -38,8 +39,8 @@ const cacheDirectory = (): string | undefined => {
 }
 
 /**
- * Runs a short command from its script. Returns false if the whole program must run it, also in a
- * build without the script.
+ * Runs the command from `short.cjs`, a small bundle with only the short commands. Returns false if
+ * the command needs the whole program, or if the build has no such bundle.
  */
 const runShort = (args: ReadonlyArray<string>, directory: string | undefined): boolean => {
   const path = `${import.meta.dirname}/cli/short.cjs`
@@ -52,10 +53,11 @@ const runShort = (args: ReadonlyArray<string>, directory: string | undefined): b
 }
 
 /**
- * Runs any command from the script of the whole program. Returns false in a build without it.
+ * Runs any command from `titan.cjs`, the bundle of the whole program. Returns false if the build
+ * has no such bundle.
  *
- * The script evaluates each module when it is first needed. So a server reads no more code from
- * the disk, where another version may have replaced it.
+ * The bundle is read once, and evaluates each module when it is first needed. So a running server
+ * reads no more code from the disk, where an upgrade may have replaced it.
  */
 const runWhole = (args: ReadonlyArray<string>, directory: string | undefined): boolean => {
   const path = `${import.meta.dirname}/cli/titan.cjs`
@@ -71,8 +73,9 @@ const runWhole = (args: ReadonlyArray<string>, directory: string | undefined): b
   if (!isServer) keepCode?.()
   main(args, () => {
     if (keepCode === undefined || v8 === undefined) return
-    // The code is kept at the end, because that blocks for longer than a leader may be silent. V8
-    // would have dropped the code of the start by then.
+    // `keepCode` writes a server's compiled code to the cache at exit, because writing blocks for
+    // longer than a leader may be silent. Without this flag, V8 would have dropped the startup code
+    // by then.
     v8.setFlagsFromString("--no-flush-bytecode")
     process.once("exit", () => v8.setFlagsFromString("--flush-bytecode"))
     keepCode()
@@ -96,7 +99,7 @@ if (major < 22 || (major === 22 && minor < 19)) {
   run()
 } else {
   // A server must survive SIGHUP, which `systemctl reload` may send before the modules below are
-  // loaded. It ends other commands.
+  // loaded. For all other commands, SIGHUP still ends the process.
   const [command = "serve"] = process.argv.slice(2)
   if (command === "serve" || command.startsWith("-")) process.on("SIGHUP", () => {})
   const directory = cacheDirectory()

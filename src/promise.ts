@@ -136,9 +136,10 @@ export interface TitanClient extends Store.PromiseStore, Locks.PromiseLocks, Asy
     options?: CircuitBreakerPromises.CircuitBreakerOptions
   ) => CircuitBreakerPromises.CircuitBreaker
   /**
-   * Returns access to a state machine that the servers have beside the store, such as
-   * `titan.machine("orders").propose({ item: "tea" })`. With `connect`, pass its definition too.
-   * Without it, the servers take the requests for those of their oldest version.
+   * Returns a client of a state machine that the servers run beside the store, such as
+   * `titan.machine("orders").propose({ item: "tea" })`. On a client from `connect`, pass the
+   * machine's definition as the second argument. Without a definition, the servers read each
+   * request as one of the machine's oldest version.
    */
   readonly machine: <M extends PlainMachine = PlainMachine>(name: string, machine?: M) => StateMachines.MachineClient<M>
   /** Returns a SQL database that the servers have in their option `databases`. */
@@ -147,15 +148,17 @@ export interface TitanClient extends Store.PromiseStore, Locks.PromiseLocks, Asy
    * Ends waiting requests, watches and leases, and closes the connections. Aborts the signals of
    * work that holds locks, and gives it a second to end.
    *
-   * With `finishWithin`, it first lets jobs and work under locks finish. Until then, no new work
-   * begins, and requests still get answers. The signal of a leader aborts at once, and its work has
-   * this time to end. Another call without it ends all work at once.
+   * With `finishWithin`, it first gives jobs and work under locks that much time to finish. During
+   * that time, no new work begins, and requests still get answers. The signal of work under `elect`
+   * aborts at once, and that work has the same time to end. A second call of `close` without
+   * `finishWithin` ends all work at once.
    *
    * Waits for locks, elections, permits and barriers reject with `Closed` at once. If a leader's
    * work throws after the abort, `elect` rejects with `Closed` and that `cause`.
    *
-   * A job or scheduled run that returns within a second of its abort counts as finished, unless it
-   * has read its `signal`. Work that ignores its `signal` keeps the process alive.
+   * A job or scheduled run that returns within a second of its abort counts as finished. If it has
+   * read its `signal`, it doesn't count, because it may have returned early. Work that ignores its
+   * `signal` keeps the process alive.
    *
    * If the cluster doesn't answer, `close` ends about three seconds after the abort, or five if it
    * has a completed job to store. Unreleased locks, leases and jobs end after their `ttl`.
@@ -235,13 +238,15 @@ export interface TitanServer extends TitanClient, Serve.EmbeddedServer {}
  * **Details**
  *
  * Resolves when the server listens. A new cluster has a leader a moment after all of its servers
- * have started, or after 15 seconds if only most of them have. Requests wait 5 seconds for it.
- * `close` first hands over the leadership. The options are those of `Server.layer`.
+ * have started, or after 15 seconds if only most of them have. Requests wait 5 seconds for a
+ * leader. If this server leads, `close` first hands over the leadership. The options are those of
+ * `Server.layer`.
  *
  * If another process has the directory, `serve` waits 10 seconds for it to stop, and longer once
  * that process has called `close`.
  *
- * A `heartbeatMs` above 75 makes the default election timeout three to six heartbeats.
+ * If `heartbeatMs` is above 75 and you set no election timeout, the timeout becomes three to six
+ * times `heartbeatMs`.
  *
  * For a test on the real clock, pass a temporary `directory` and `listen: false`. The server then
  * uses no port, so test files can run at the same time.
@@ -300,7 +305,7 @@ export const serve = async (
   options: Serve.ServeOptions | Serve.WithDataDir
 ): Promise<TitanServer> => {
   const site = callSite()
-  // Clients load faster without the server.
+  // The server's code is loaded only now, so that programs with only a client start faster.
   const { start } = await import("./promiseServers.ts")
   const fail = (error: unknown): never => {
     throw options?.signal?.aborted === true && error === options.signal.reason ? error : forCaller(error, site)

@@ -1,8 +1,8 @@
 /**
  * The servers of `titan-raft/promise`, which loads this file when a program starts one.
  *
- * The test kit is imported here, where every server reaches it. Rolldown can't make a single file
- * of a program that leaves a dynamic import unused.
+ * The test kit's dynamic import is in this file, which every program with a server uses. If a
+ * program leaves a dynamic import unused, Rolldown can't bundle it into a single file.
  */
 export { start } from "./promise/Serve.ts"
 
