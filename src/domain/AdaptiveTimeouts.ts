@@ -4,8 +4,8 @@
  * (`services/node/stalls/DelayMonitor.ts`).
  *
  * Grace only postpones timeouts and denies pre-votes, which a slow clock and a lossy network may
- * also do. So safety does not depend on it, and the servers need not agree on it. Leases, and the
- * loyalty that they rely on, use the configured minimum alone.
+ * also do. So safety does not depend on it, and the servers need not agree on it. Read leases, and
+ * the leader stickiness that they rely on, use only the configured minimum timeout.
  */
 import type { NodeId } from "./NodeId.ts"
 import type { NodeState } from "./NodeState.ts"
@@ -19,7 +19,8 @@ const shareOf = ({ graceMs, settings }: NodeState, timeoutMs: number): number =>
 
 /**
  * Returns when a server that does not lead starts an election. It gets grace only while it waits
- * for a certain server. Otherwise there is nobody whom an election could disturb.
+ * for its leader, or for the candidate that has its vote. Otherwise there is no server that an
+ * election could disturb.
  */
 export const electionDeadlineMs = (state: NodeState): number => {
   const { awaited, deadlineMs, graceMs } = state

@@ -1,4 +1,4 @@
-/** Changes of address by members that remain the same servers. */
+/** Handles members that move to another address, but remain the same servers. */
 import { type Configuration, type InForce, isMember, isSame, members } from "./Configuration.ts"
 import type { NodeId } from "./NodeId.ts"
 

@@ -87,18 +87,19 @@ import type { Snapshot } from "./Snapshot.ts"
 import type * as Turn from "./Turn.ts"
 
 /**
- * Returns true if this leader should begin the log: it has committed an entry of its own, and does
- * not hand over. A successor stands with the log as it is, so the log must not move meanwhile (rule
- * M7). The leader of a recovered cluster has also applied its whole log.
+ * Returns true if this leader should begin the log: it has committed an entry of its own, and is
+ * not transferring the leadership. A successor stands for election with the log as it is, so the
+ * log must not move during a transfer (rule M7). The leader of a recovered cluster must also have
+ * applied its whole log.
  */
 const isReady = (state: NodeState): state is LeaderState =>
   isLeader(state) && state.role.transfer === undefined && state.commitIndex >= state.role.termStartIndex
   && mustMove(state) && (!isRecovering(state) || state.lastApplied === state.log.lastIndex)
 
 /**
- * Returns the entry after which the log begins. In a new cluster, it follows from the first no-op
- * with a term of the clock, so that it is the same for all leaders that begin the log. A recovered
- * cluster has only one member.
+ * Returns the entry after which the log begins. In a new cluster, it is computed from the first
+ * no-op whose term came from the clock (`Numbering.ts`), so that all leaders that begin the log get
+ * the same result. A recovered cluster has only one member, so no two leaders can disagree.
  */
 const findStart = (state: NodeState): EntryId => {
   const { log, movesTo, numbering: { clockTermMin, indicesPerTerm }, term } = state
@@ -108,8 +109,8 @@ const findStart = (state: NodeState): EntryId => {
 }
 
 /**
- * Returns the new numbers of the entries that the lost servers may have replaced by others;
- * `undefined` if the cluster was not recovered.
+ * Returns new indices for the entries after the last snapshot, because the lost servers may have
+ * had other entries at the old indices. Returns `undefined` unless the cluster is being recovered.
  */
 export const findRenumbering = (state: NodeState): Renumbering | undefined => {
   const after = state.snapshot.last.index

@@ -334,8 +334,8 @@ export const changesMax = 64
  * **Gotchas**
  *
  * An id is free again once its removal is committed and its server has stopped. Start the new
- * server with `Configuration.unknown`, because a list with its id says that it is one of the first
- * members.
+ * server with `Configuration.unknown`. If its configuration lists its own id, it takes itself for
+ * one of the cluster's first members.
  *
  * @category models
  * @since 0.1.0

@@ -16,16 +16,22 @@ import { diskStallMs } from "./Settings.ts"
 /** A write to the log is slow if it takes longer. */
 export const slowWriteMs = 100
 
-/** A delay that ends sooner is a hiccup. */
+/** A leader counts as slow only after its writes have been slow for this long. */
 const patienceMs = 2000
 
-/** A snapshot competes with the log for the disk, and the next leader would take one too. */
+/**
+ * Replaces `patienceMs` if the leader has worked on a snapshot. A snapshot competes with the log
+ * for the disk, and another leader would have to take one too.
+ */
 const snapshotPatienceMs = 20_000
 
 /** Smaller differences between servers are noise. */
 const noiseMs = 10
 
-/** A slow spell counts from this many slow writes on, and ends when their share gets smaller. */
+/**
+ * A slow spell (`SlowSpell`) counts only once it has `slowWritesMin` slow writes. It ends when the
+ * share of slow writes falls below `slowShareMin`.
+ */
 const slowWritesMin = 5
 const slowShareMin = 2 / 3
 
@@ -42,7 +48,7 @@ export const waitedMs = ({ role }: LeaderState, id: NodeId, nowMs: number): numb
   return Math.max(nowMs - wait.sinceMs, wait.hasBacklog ? wait.tookMs : 0)
 }
 
-/** Returns true if nothing may count on this server, because entries wait too long for it. */
+/** Returns true if entries wait so long for this server that it counts as storing none. */
 export const isStalled = (state: LeaderState, id: NodeId, nowMs: number): boolean =>
   waitedMs(state, id, nowMs) >= stalledAfterMs(state)
 
@@ -93,7 +99,7 @@ const advance = (wait: DiskWait, matchIndex: LogIndex, lastIndex: LogIndex, nowM
   return { index: lastIndex, sinceMs: isBehind ? nowMs : undefined, tookMs: nowMs - sinceMs, hasBacklog: isBehind }
 }
 
-/** Brings the measure up to date after a step. */
+/** Updates the measured waits after a step. */
 export const follow = (before: NodeState, state: NodeState, nowMs: number): NodeState => {
   if (!isLeader(state) || state.role === before.role) return state
   const { diskWaits: known, progress } = state.role

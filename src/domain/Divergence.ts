@@ -18,17 +18,18 @@ export const refuse = (state: NodeState, requestIds: ReadonlyArray<RequestId>, t
 }
 
 /**
- * Returns true while a diverged server leaves an election to the others. It stands in the end,
- * because it may be the only running server with all committed entries. It then passes them on, and
- * hands over.
+ * Returns true while a diverged server waits for another server to win the election. After a while
+ * it stands itself, because it may be the only running server with all committed entries. It then
+ * replicates those entries, and transfers the leadership.
  */
 export const leavesElection = (state: NodeState, nowMs: number): boolean =>
   hasDiverged(state)
   && nowMs - (state.leaderContactMs ?? -Infinity) < 2 * state.settings.electionTimeoutMsMax + state.graceMs
 
 /**
- * Returns true while a follower waits for its leader's snapshot. It commits nothing meanwhile, so
- * that the snapshot is ahead of its state, and is installed like any other.
+ * Returns true while a follower waits to replace its state by its leader's snapshot. The follower
+ * commits nothing meanwhile, so that the snapshot is ahead of its state and is installed like any
+ * other.
  */
 export const isReplacing = ({ commitIndex, replacing, term }: NodeState, nowMs: number): boolean =>
   replacing !== undefined && replacing.term === term && replacing.commitIndex === commitIndex

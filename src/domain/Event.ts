@@ -22,7 +22,10 @@ export interface Proposal {
   readonly bytes: Uint8Array
   /** `undefined` means that there is no session, so a retry may be applied a second time. */
   readonly sequenced: Sequenced | undefined
-  /** Marks a small entry of the leader. An idle log still admits any command after it. */
+  /**
+   * Marks a small entry that the leader puts before the clients' commands. A leader with no
+   * uncommitted entries accepts one command of any size, and this entry doesn't use that up.
+   */
   readonly isPrefix?: true
 }
 
@@ -89,7 +92,10 @@ export type Event =
     readonly machines: ReadonlyArray<string>
     /** The servers that differ from a majority. */
     readonly diverged: ReadonlyArray<NodeId>
-    /** The followers that differ from the leader only in order, and take its snapshot. */
+    /**
+     * The followers whose state differs from the leader's only in the order of its items. They
+     * replace it by the leader's snapshot.
+     */
     readonly reordered: ReadonlyArray<NodeId>
     /** The longest time for which this server waits for that snapshot. */
     readonly patienceMs: number

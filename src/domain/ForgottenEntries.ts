@@ -23,7 +23,10 @@ const denies = ({ result }: AppendEntriesResponse, index: LogIndex): boolean => 
   return lacked <= index
 }
 
-/** Returns the follower's progress, with the doubt that `answer` raises, ends or proves. */
+/**
+ * Returns the follower's progress with an updated `doubt`, which is the suspicion that it has
+ * forgotten entries. `answer` may raise that suspicion, clear it or prove it.
+ */
 export const judge = (
   state: LeaderState,
   from: NodeId,
@@ -47,6 +50,6 @@ export const judge = (
   return { ...Progress.initial(state.log.lastIndex, silentSinceMs), hasAnswered: true, doubt: { _tag: "Proved" } }
 }
 
-/** Returns true if a doubt waits for a round that has not begun. */
+/** Returns true if the leader must begin a new round of heartbeats to check a suspect follower. */
 export const needsRound = ({ role }: LeaderState): boolean =>
   [...role.progress.values()].some(({ doubt }) => doubt?._tag === "Open" && doubt.round > role.round)

@@ -20,8 +20,9 @@ export interface Raised {
 export type Levels = ReadonlyArray<Raised>
 
 /**
- * A user's machine that runs alone counts its own levels. The log then has Titan's level in the
- * same number, as a multiple of this one. So every earlier version of Titan refuses such a log.
+ * A user's machine that runs without the store has feature levels of its own. The log then stores
+ * both levels in one number: the machine's level, plus Titan's level times this unit. The number is
+ * so high that every earlier version of Titan refuses such a log.
  */
 const titanUnit = 2 ** 40
 

@@ -78,7 +78,7 @@ const judgeContact = (state: LeaderState, id: NodeId, nowMs: number): "heard" | 
 
 /**
  * Refuses a change after which a majority would need a voter that answers, but stores no entries
- * (rule L12). `notCaughtUp` judges new voters.
+ * (rule L12). Only existing voters are checked here, and `notCaughtUp` checks the new ones.
  */
 const tooFewStore = (state: LeaderState, next: Configuration.Configuration, nowMs: number): Refusal | undefined => {
   const { voters } = state.configuration.latest
@@ -273,8 +273,8 @@ const nextToAppend = (
   Configuration.votersMoved(latest, next) <= 1 ? next : Configuration.joint(latest, next)
 
 /**
- * Appends a configuration, which is in force from then on. It is appended whatever the limits (rule
- * L10).
+ * Appends a configuration, which is in force from then on. The limit for uncommitted bytes does not
+ * apply to it (rule L10).
  */
 const append = (
   state: LeaderState,
@@ -301,8 +301,9 @@ export const onProgress = (state: LeaderState, from: NodeId, turn: Turn.Turn): N
   // term is (rules L1, M4).
   if (commitIndex < latestIndex || commitIndex < role.termStartIndex) return current
   if (Configuration.isJoint(latest)) {
-    // Stay in the joint configuration during a transfer, because the successor stands with the log
-    // that it had when it was told to (rule M7). The next leader leaves it.
+    // Stay in the joint configuration during a leadership transfer, because the successor stands
+    // for election with the log that it had when it got `TimeoutNow` (rule M7). The next leader
+    // leaves the joint configuration.
     return role.transfer === undefined ? append(current, Configuration.left(latest), turn) : current
   }
   for (const requestId of role.reconfiguring) turn.commands.push({ _tag: "Complete", requestId })
@@ -396,8 +397,8 @@ export const replaceSilent = (before: LeaderState, turn: Turn.Turn): LeaderState
 }
 
 /**
- * Updates the rounds after a configuration change, because only learners have any. A voter that
- * becomes a learner has kept up so far, if it answers.
+ * Updates the catch-up rounds after a configuration change, because only learners have them. A
+ * voter that becomes a learner counts as having kept up so far, if it answers.
  */
 const withLearners = (before: LeaderState, after: LeaderState, nowMs: number): LeaderState => {
   const { learners } = after.configuration.latest

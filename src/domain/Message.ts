@@ -10,8 +10,8 @@ export interface RequestVote {
   /** The candidate's last entry (paper: lastLogIndex, lastLogTerm). */
   readonly last: EntryId
   /**
-   * True if the leader itself has asked the candidate to stand. Voters then ignore their loyalty to
-   * that leader (thesis §3.10, §4.2.3; rule M7).
+   * True if the leader itself has asked the candidate to stand. Voters then ignore leader
+   * stickiness, and may vote although they still hear that leader (thesis §3.10, §4.2.3; rule M7).
    */
   readonly isTransfer: boolean
 }

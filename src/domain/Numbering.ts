@@ -78,7 +78,8 @@ export const countingFromOne: Numbering = { firstTerm: 0, clockTermMin: Infinity
 export const lostIndicesMax = 1_000_000_000
 
 /**
- * Gives the last entries of a recovered log other numbers wherever the state names them.
+ * Assigns new indices to the last entries of a recovered log. It applies wherever the state has
+ * stored one of their old indices.
  *
  * @category models
  * @since 0.2.0

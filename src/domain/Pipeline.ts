@@ -188,9 +188,9 @@ export const sendHeartbeat = (state: LeaderState, peer: NodeId, turn: Turn.Turn)
 }
 
 /**
- * A leader that has nothing else to send tells its followers of a commit after this part of a
- * heartbeat interval. Until then, a follower's clients don't see the change. Busy clients send the
- * next command earlier, whose entry tells the followers without a further message.
+ * A leader with nothing else to send tells its followers of a commit after the heartbeat interval
+ * divided by this number. Until then, a follower's clients don't see the change. Under load, the
+ * next entry leaves sooner and carries the commit index, which saves the extra message.
  */
 const announcementsPerHeartbeat = 25
 

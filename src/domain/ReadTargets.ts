@@ -1,7 +1,8 @@
 /**
- * Chooses the followers that a round of reads asks. After a majority has confirmed a round
- * quickly, the next round asks only that majority, and the others if it is late. Each heartbeat
- * ends the choice, so that the fastest followers are found again.
+ * Chooses the followers to which the leader sends a round of heartbeats that confirms reads. After
+ * a majority has confirmed a round quickly, the next round goes only to that majority. The others
+ * get it only if the answers are late. Each regular heartbeat resets the choice, so that the
+ * fastest followers are found again.
  *
  * Safety does not depend on the choice, because a message that is not sent is like a lost one.
  */

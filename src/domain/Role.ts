@@ -55,7 +55,7 @@ export interface Transfer {
   readonly isSent: boolean
 }
 
-/** The wait of entries for one server's disk (`DiskWaits.ts`). */
+/** Measures how long entries wait for one server's disk (`DiskWaits.ts`). */
 export interface DiskWait {
   /** The entry that is being timed. */
   readonly index: LogIndex
@@ -67,14 +67,17 @@ export interface DiskWait {
   readonly hasBacklog: boolean
 }
 
-/** A time in which a majority has stored most entries much sooner than the leader. */
+/**
+ * A period in which a majority of the other servers has stored most entries much sooner than the
+ * leader.
+ */
 export interface SlowSpell {
   readonly beganMs: number
   readonly writes: number
   readonly slowWrites: number
   /** True if the leader has worked on a snapshot in this time. */
   readonly hasSnapshot: boolean
-  /** True if the spell is too long for a hiccup, and the latest write was slow. */
+  /** True if the period is too long to be a brief delay, and the latest write was slow. */
   readonly hasLasted: boolean
 }
 
@@ -139,8 +142,8 @@ export interface Leader {
    */
   readonly uncommittedBytes: number
   /**
-   * When to tell the followers of the latest commits. `Infinity` if a message to all of them has
-   * left since then, because each one tells them.
+   * When to send the followers the latest commit index. `Infinity` if they have all been sent a
+   * message since the latest commit, because every AppendEntries carries that index.
    */
   readonly announceMs: number
   /** Local requests that wait for the configuration change in progress. */

@@ -35,8 +35,9 @@ import { NumberedMap } from "../support/NumberedMap.ts"
 import type { LogIndex, Payload, Sequenced, SessionId } from "./Entry.ts"
 
 /**
- * The result of a command. Until the state machine has executed the command's batch, the position
- * of its entry in that batch stands for the result. So a command needs no record of its own.
+ * The result of a command. Until the state machine has executed the command's batch, the answer is
+ * a placeholder: the position of the command's entry in that batch. This saves an object for each
+ * command.
  */
 export type Answer = Uint8Array | number
 
@@ -50,7 +51,10 @@ interface Session {
   readonly answers: NumberedMap<Answer>
   /** Size of the answers. */
   bytes: number
-  /** Number of captures when this object was created. None of them holds it. */
+  /**
+   * The table's count of captures when this object was created. While that count is unchanged, no
+   * capture refers to this object, so it may be changed in place.
+   */
   readonly captures: number
 }
 
@@ -180,7 +184,10 @@ export class Sessions {
     return this.#sessions.size
   }
 
-  /** The number of sessions that were active at the log time. Others make room for new ones. */
+  /**
+   * The number of sessions that were active at the log time. Only inactive sessions are evicted to
+   * make room for new ones.
+   */
   get active(): number {
     const activeMs = Math.min(activeMsMax, this.#timeoutMs / 4)
     return this.#sessions.countLast(({ lastUsedMs }) => this.#timeMs - lastUsedMs < activeMs)
@@ -264,7 +271,7 @@ export class Sessions {
     this.#passTime(timeMs)
     const session = this.#use(id)
     if (session === undefined) return "Expired"
-    // A command cannot claim that it was answered itself.
+    // Limit `firstUnanswered` to `sequence`, so that a command can't mark itself as answered.
     this.#forget(session, Math.max(Math.min(firstUnanswered, sequence), sequence - answersMax + 1))
     if (sequence < session.firstKept) return "Expired"
     const known = session.answers.get(sequence)

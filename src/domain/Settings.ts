@@ -60,13 +60,13 @@ export interface Settings {
   readonly uncommittedBytesMax: number
   /**
    * A snapshot is due once this many entries, or entries with this many bytes of memory, were
-   * applied since the last one (paper §7)…
+   * applied since the last one (paper §7). `snapshotGrowthPercent` may postpone it.
    */
   readonly snapshotEntries: number
   readonly snapshotBytes: number
   /**
-   * …and once those bytes have reached this percentage of the last snapshot's size, so that a large
-   * state is written less often.
+   * Postpones a snapshot until the entries since the last one take this percentage of that
+   * snapshot's size, so that a large state is written less often.
    */
   readonly snapshotGrowthPercent: number
   /**

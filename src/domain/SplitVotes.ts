@@ -1,6 +1,6 @@
 /**
- * Rivals: servers that want to lead the same term. This module makes split votes rare, and the
- * election after one prompt.
+ * Makes split votes rare, and starts the next election promptly after one. A *rival* is another
+ * server that wants to lead the same term.
  *
  * Two servers whose timeouts end within one message delay grant each other's pre-votes, and would
  * both stand. So one of them yields: it ignores the grants for its own pre-vote. A lossy network
@@ -30,7 +30,10 @@ export const onPreCandidate = (state: NodeState, id: NodeId, last: EntryId, nowM
 export const isYielding = ({ graceMs, rival, settings }: NodeState, nowMs: number): boolean =>
   rival !== undefined && nowMs < rival.sinceMs + settings.electionTimeoutMsMax + graceMs
 
-/** Stops yielding to a rival whose connection has broken, because it is dead or lacks the grant. */
+/**
+ * Stops yielding to a rival whose connection has broken. The rival is dead, or has not received
+ * this server's pre-vote.
+ */
 export const onPeerLost = (state: NodeState, peer: NodeId): NodeState =>
   state.rival?.id === peer ? { ...state, rival: { id: peer, sinceMs: -Infinity } } : state
 
@@ -52,7 +55,8 @@ export const noticeSplit = (state: NodeState): NodeState => {
 }
 
 /**
- * Stops waiting for this server's own election. Without pre-vote no server yields, and only the
- * wide range of timeouts with grace separates the candidates.
+ * Ends the grace of this candidate, so that its next election starts sooner. Without pre-vote it
+ * keeps the grace: no server yields then, so only the wider range of timeouts keeps the candidates
+ * apart.
  */
 export const giveUp = (state: NodeState): NodeState => state.settings.preVote ? { ...state, awaited: undefined } : state

@@ -12,7 +12,10 @@ export interface Options {
   /** The members with which the server first started. Its log has all later changes. */
   readonly configuration: Configuration.Configuration
   readonly settings?: Partial<Settings.Settings> | undefined
-  /** Decides timeouts and numbers reads. Give each start of each server its own integer. */
+  /**
+   * Seeds the random election timeouts and the numbers of read requests. Give each start of each
+   * server its own integer.
+   */
   readonly seed: number
   /** The current monotonic time. Default: 0. */
   readonly nowMs?: number | undefined

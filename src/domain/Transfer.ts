@@ -1,8 +1,8 @@
 /**
  * Leadership transfer (thesis §3.10; rule M7). The leader accepts no more proposals, waits until
  * its successor has the complete log, and tells it to stand for election at once. The successor
- * needs no pre-vote, and voters ignore their loyalty to the old leader. After an election timeout
- * the leader gives up and continues.
+ * needs no pre-vote, and voters grant their votes although they still hear the old leader. After an
+ * election timeout the leader gives up the transfer, and goes on leading.
  */
 import type { Refusal } from "./Command.ts"
 import * as DiskWaits from "./DiskWaits.ts"
@@ -94,8 +94,7 @@ export const onTransferLeadership = (
 
 /**
  * Tells the successor to stand for election. From then on no lease is valid in this leadership: the
- * successor may stand at any later time, and can win although voters are still loyal to this
- * leader.
+ * successor may stand at any later time, and can win even while the voters still hear this leader.
  */
 const tell = (state: LeaderState, to: NodeId, transfer: Transfer | undefined, turn: Turn.Turn): LeaderState => {
   Turn.send(turn, to, { _tag: "TimeoutNow", term: state.term })

@@ -13,8 +13,9 @@ import type { NodeState } from "./NodeState.ts"
 import * as Turn from "./Turn.ts"
 
 /**
- * A leader of Titan 0.5 goes on taking such commands. After so many snapshots the follower stores
- * the entry, and `CommandGuard.ts` stops it with an explanation.
+ * A leader of Titan 0.5 goes on accepting commands that the follower can't read. After this many
+ * snapshots the follower stores such an entry, and `CommandGuard.ts` stops the server with an
+ * explanation.
  */
 const snapshotsMax = 3
 

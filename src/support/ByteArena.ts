@@ -9,7 +9,10 @@ const slabBytes = 1 << 16
 /** Longer arrays are copied separately, so that little of a slab is wasted. */
 const sharedBytesMax = 4096
 
-/** Returns a function that copies bytes into slabs of its own, each time after `prefix`. */
+/**
+ * Returns a function that copies `prefix` and then the given bytes into a slab. Each such function
+ * has its own slabs.
+ */
 export const make = (prefix: Uint8Array = new Uint8Array(0)): (bytes: Uint8Array) => Uint8Array => {
   let slab = new ArrayBuffer(0)
   let used = 0

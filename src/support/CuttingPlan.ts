@@ -1,6 +1,12 @@
-/** Lets a format name its parts one by one, so that other code can cut it without knowing it. */
+/**
+ * Lets a binary format describe its parts one by one, as a generator. Other code can then split a
+ * stream of bytes into these parts without knowing the format.
+ */
 
-/** The next part. A whole one comes in one piece, which the plan can read until its next part. */
+/**
+ * The next part of the stream. With `isWhole`, the generator receives the part's bytes in one
+ * piece, and may read them until it yields the next part.
+ */
 export interface Part<Kind> {
   readonly kind: Kind
   readonly bytes: number

@@ -1,7 +1,7 @@
 /**
  * The feature level from which each of Titan's features applies. Servers replay old entries with
- * the rules of their level, so a released line never changes, and a released level gets no new one.
- * To add a level, give a new feature the next number.
+ * the rules of their level. So never change the level of a released feature, and never add a
+ * feature to a released level. To add a level, give a new feature the next number.
  */
 export const firstLevel = {
   // The node
@@ -92,7 +92,9 @@ export const firstLevel = {
   schedules: 4,
   /** A job gets several messages of one name, and late ones are refused (`MessageRules.ts`). */
   messageQueues: 5,
-  /** A woken job says so, and earlier workers get no job whose history they would misread. */
+  /**
+   * A woken job is marked as woken, and older workers get no job whose history they would misread.
+   */
   histories: 5,
   /** Servers mark and delay a job whose run has left its history (`StuckRules.ts`). */
   stuckJobs: 6,
@@ -113,7 +115,10 @@ export const firstLevel = {
   /** Unused rate limits hide none that is in force. */
   allRateLimits: 4,
 
-  /** The command that ends a child also updates its flow, so the child needs no longer record. */
+  /**
+   * The command that ends a child also updates its flow, so the child's record need not be kept
+   * longer for that.
+   */
   followAtOnce: 4,
   /** A parent can fail with a child, or continue without it. */
   failurePolicy: 4,
@@ -133,6 +138,9 @@ export type Feature = keyof typeof firstLevel
 /** The highest feature level that this version supports. */
 export const levelMax: number = Math.max(...Object.values(firstLevel))
 
-/** Returns true if a feature applies. The transactions of clients have no level, and no feature. */
+/**
+ * Returns true if a feature applies at the given level. A missing level counts as 0, at which no
+ * feature applies. That is the case for the transactions of clients.
+ */
 export const hasFeature = ({ level = 0 }: { readonly level?: number }, feature: Feature): boolean =>
   level >= firstLevel[feature]

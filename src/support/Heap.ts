@@ -1,6 +1,6 @@
 /** A binary heap in which each entry knows its place, so that it can be moved or deleted. */
 export class Heap<Entry extends { place: number }> {
-  /** The entry at place n is not after those at 2n + 1 and 2n + 2. */
+  /** The entry at index n never sorts after its children, which are at 2n + 1 and 2n + 2. */
   readonly #entries: Array<Entry> = []
   readonly #isBefore: (a: Entry, b: Entry) => boolean
 
@@ -21,7 +21,10 @@ export class Heap<Entry extends { place: number }> {
     return this.#entries
   }
 
-  /** Moves an entry that has changed to its place. A new entry has `size` as its place. */
+  /**
+   * Moves a changed entry to its correct place. To insert an entry, first set its `place` to
+   * `size`.
+   */
   settle(entry: Entry): void {
     let { place } = entry
     while (place > 0) {

@@ -36,8 +36,8 @@ const distance = (a: string, b: string): number => {
 }
 
 /**
- * Like `distance`, but a name without its end, such as its unit, counts as close. So does a long
- * name whose last word is written out, such as `backupDirectory`.
+ * Like `distance`, but counts a name as close if `given` only lacks its end, such as its unit. A
+ * long name is also close if `given` only extends it, as `backupDirectory` extends `backupDir`.
  */
 const apart = (given: string, name: string): number =>
   (given.length > 2 && name.startsWith(given)) || (name.length > 6 && given.startsWith(name))
@@ -53,7 +53,10 @@ export const nearest = (given: string, names: ReadonlyArray<string>): string | u
   return first !== undefined && first.apart <= plain(given).length * 0.4 ? first.name : undefined
 }
 
-/** A longer list of all names would hide the one that the caller wants. */
+/**
+ * An error message lists at most this many options if it can suggest a similar name instead. A
+ * longer list would hide the one that the caller wants.
+ */
 const listedMax = 20
 
 /**

@@ -12,8 +12,8 @@ import { LinkedMap } from "./LinkedMap.ts"
 const slotsMin = 16
 
 /**
- * A window that would need more than `slotsKept` slots, and use less than this share of them, is
- * replaced by a new one. Its few values move to `#early`.
+ * If the window of keys would need more than `slotsKept` slots, and would fill less than this share
+ * of them, a new window begins. The few values of the old one move to `#early`.
  */
 const sparse = 1 / 8
 const slotsKept = 4096

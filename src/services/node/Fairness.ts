@@ -1,6 +1,7 @@
 /**
- * The driver has only overall limits, and serves requests in their order. A request may bring rules
- * that divide the node between callers. So a port with limited tokens needs no node option.
+ * Interfaces for the rules that share a node fairly between callers. By itself, a node has only
+ * overall limits, and serves requests in the order of arrival. Each request may carry such rules
+ * with it, so a port that accepts limited tokens needs no option on the node.
  */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
@@ -10,7 +11,10 @@ import type { Event, Proposal, RequestId } from "../../domain/Event.ts"
 import type { NodeState } from "../../domain/NodeState.ts"
 import type { ReadContext } from "../machine/interface/Requests.ts"
 
-/** A node builds each part when a request first needs it, so all must bring the same rules. */
+/**
+ * Factories for the rules. A node calls each factory once, when a request first needs it, so all
+ * requests must carry the same rules.
+ */
 export interface Fairness {
   readonly shares: () => Shares
   readonly writes: (parts: PacingParts) => Pacing
@@ -22,7 +26,7 @@ export type Origin = { readonly name: string; readonly fairness: Fairness } | un
 
 export const CurrentOrigin = Context.Reference<Origin>("titan/CurrentOrigin", { defaultValue: () => undefined })
 
-/** Call it from the code of an effect. */
+/** Returns the origin of the current fiber. Call it only from code that runs inside an Effect. */
 export const currentOrigin = (): Origin => Fiber.getCurrent()?.getRef(CurrentOrigin)
 
 interface Shares {
@@ -84,7 +88,10 @@ export class Holdings {
   }
 }
 
-/** Keeps the place of the pacing in the list of the node's parts. */
+/**
+ * Stands in for the pacing of writes in the node's list of parts, because the pacing itself is only
+ * created when a request first needs it.
+ */
 export class PacedWrites {
   pacing: Pacing | undefined
 

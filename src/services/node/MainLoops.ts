@@ -34,7 +34,10 @@ export interface MainLoops extends NodeBase {
   readonly persister: Persister.Persister
 }
 
-/** A node that is alone sends no messages, so it works with any transport until another joins. */
+/**
+ * Reports that the storage and the transport have different ids. For the only member of a cluster
+ * this is just a warning, because it sends no messages until another server joins.
+ */
 const differentIds = (
   id: NodeId,
   sendsAs: NodeId,

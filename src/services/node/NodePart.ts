@@ -18,7 +18,9 @@ import type { PendingRequests } from "./waiting/PendingRequests.ts"
 
 /** The node calls each hook on all parts, in the order of their list. */
 export interface NodePart extends Applier.Listener {
-  /** Called after each turn that is not routine. */
+  /**
+   * Called after each turn of the node's main loop (`loops/TurnLoop.ts`), except for routine turns.
+   */
   readonly observe?: (state: NodeState, nowMs: number) => void
   readonly topics?: Topics
   /** The node stops if one of these fails. */
@@ -51,6 +53,6 @@ export interface NodeBase {
   /** `undefined` if tracing is off. */
   readonly traces: CommandTraces.CommandTraces | undefined
   readonly applier: Applier.Applier
-  /** Gets the parts of `NodeParts.list` before any loop runs. */
+  /** Empty at first. It is filled with the parts of `NodeParts.list` before any loop runs. */
   readonly partList: Array<NodePart>
 }

@@ -214,7 +214,10 @@ export const make = Effect.fnUntraced(function*(
   }
 })
 
-/** Seeded runs depend on this order. */
+/**
+ * Lists the parts in the order in which the node calls their hooks. Changing the order changes the
+ * outcome of runs with a fixed seed.
+ */
 export const list = (parts: NodeParts, { propose }: NodeRequests): ReadonlyArray<NodePart> => {
   const { clusterId, now, options: { settings: { clockDriftPercentMax } } } = parts
   return [

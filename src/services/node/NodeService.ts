@@ -1,5 +1,6 @@
 /**
- * The service that a node provides. It is apart from `RaftNode.ts`, so that clients load no server.
+ * The service that a node provides. It is separate from `RaftNode.ts`, so that a client can import
+ * it without loading the server's code.
  */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"

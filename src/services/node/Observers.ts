@@ -13,11 +13,17 @@ export interface Watching {
   /** Returns the feature level of Titan in the cluster. */
   readonly level: () => number
   readonly hasTimelines: boolean
-  /** True if a restart may change the rules of a machine, unlike those of Titan's machines. */
+  /**
+   * True if the node runs a user's machine, whose rules may change when a new program starts. The
+   * rules of Titan's built-in machines never do.
+   */
   readonly hasOwnMachines: boolean
   /** Returns a number that rises whenever a machine switches to a later version. */
   readonly versionSum: () => number
-  /** Calls `watcher` after each turn until the scope closes. It must be quick, and never throw. */
+  /**
+   * Calls `watcher` after each turn of the node's main loop, until the scope closes. `watcher` must
+   * be quick, and never throw.
+   */
   readonly watch: (watcher: Watcher) => Effect.Effect<void, never, Scope.Scope>
 }
 

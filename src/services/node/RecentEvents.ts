@@ -26,7 +26,10 @@ const compareEveryMs = 500
  */
 const afterElectionMs = 50
 
-/** The events of each kind that are kept, so that snapshots never displace elections. */
+/**
+ * The number of events that are kept of each kind. Each kind has its own limit, so that frequent
+ * snapshots never displace elections.
+ */
 const keptOfKind = 64
 
 const findLeader = (before: Outline, now: Outline): ReadonlyArray<Found> => {
