@@ -1,5 +1,5 @@
 /**
- * The way of a request into a node. Commands pass these stages as a batch, and a single command is
+ * The path of a request into a node. Commands pass these stages as a batch, and a single command is
  * a batch of one:
  *
  * 1. **Hold** until the timeline has begun, and then until a switch of versions has ended.
@@ -8,7 +8,8 @@
  * 4. **Register** it as waiting, or give it to a machine that runs it before the log.
  * 5. **Propose** the admitted commands at their origin's pace. Callers in a row share an event.
  *
- * Reads are held alike. `ReadRequests.ts` admits them, and they are translated when they are due.
+ * Reads are held in the same way. `ReadRequests.ts` admits them, and they are translated only when
+ * the state machine is about to answer them.
  */
 import type { Proposal } from "../../domain/Event.ts"
 import * as ByteArena from "../../support/ByteArena.ts"
@@ -25,12 +26,16 @@ import * as ReadRequests from "./requests/ReadRequests.ts"
 import * as SessionOwners from "./requests/SessionOwners.ts"
 import * as TimelineRequests from "./requests/TimelineRequests.ts"
 
-/** Fewer bytes than this are cheaper to copy than to keep as memory of their own. */
+/**
+ * Commands that together have fewer bytes than this are always copied, because that is cheaper than
+ * keeping their buffer.
+ */
 const keptBytesMin = 4096
 
 /**
- * Returns whether the log may keep the memory of these commands. Anything else in the same memory,
- * such as a command that was refused, would stay as long as they do.
+ * Returns true if these commands fill at least half of their buffers, so that the log may keep them
+ * without a copy. Anything else in those buffers, such as a refused command, stays in memory as
+ * long as they do.
  */
 const fillTheirMemory = (proposals: ReadonlyArray<Proposal>): boolean => {
   let bytes = 0
@@ -64,7 +69,8 @@ const entering = (parts: NodeParts): CommandRequests.Enter => {
     }
     if (admitted < proposals.length) proposals.length = admitted
     if (admitted === 0) return proposals
-    // A window may drop some commands of a batch, and the others would keep their memory.
+    // The pacing of an origin's writes may drop some commands of a batch. The remaining ones would
+    // then keep the whole buffer alive.
     const staysWhole = origin === undefined || admitted === 1
     if (!sharesMemory || !staysWhole || !fillTheirMemory(proposals)) {
       // The log may send a command again long after the caller has reused its buffer.

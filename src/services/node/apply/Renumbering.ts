@@ -1,4 +1,7 @@
-/** Gives the last entries of a recovered log other numbers in the state (`domain/Bootstrap.ts`). */
+/**
+ * Replaces the indices of a recovered log's last entries wherever the state has stored them
+ * (`domain/Bootstrap.ts`).
+ */
 import * as Effect from "effect/Effect"
 import type { LogIndex } from "../../../domain/Entry.ts"
 import type { Renumbering } from "../../../domain/Numbering.ts"

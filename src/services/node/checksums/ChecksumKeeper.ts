@@ -1,4 +1,8 @@
-/** Notes checksums in the background, for `CheckedReplay.ts`. No request waits for a note. */
+/**
+ * Stores checksums of the machines' results and states on disk, as a *note*. At the next start,
+ * `CheckedReplay.ts` compares its replay of the log with them. This runs in the background, and no
+ * request waits for it.
+ */
 import * as Effect from "effect/Effect"
 import * as Equal from "effect/Equal"
 import * as Latch from "effect/Latch"
@@ -19,10 +23,13 @@ const pauseMs = 1000
 /** The pause after hashing the states is this many times as long as the work. */
 const pausePerHashing = 200
 
-/** The most snapshots that may be on the disk before the core knows of them. */
+/**
+ * Besides the snapshot that the core knows, checksums are kept for this many newer ones. These may
+ * be on the disk already, so the next start may begin with any of them.
+ */
 const newSnapshotsMax = 3
 
-/** The place of a snapshot. */
+/** The index of a snapshot, and the running checksums of the results at that index. */
 interface Base {
   readonly index: LogIndex
   readonly reading: Checksums.Reading
@@ -77,7 +84,10 @@ export class ChecksumKeeper implements NodePart {
     if (isRestored) this.#states = Checksums.noStates
   }
 
-  /** Notes the results so far. A failure only leaves more entries unchecked. */
+  /**
+   * Writes the checksums of the results so far to disk. If that fails, the next start only checks
+   * fewer entries.
+   */
   readonly note: Effect.Effect<void> = this.#writing.withPermit(Effect.suspend(() => {
     const prepared = this.#parts.applier.between((last) => Effect.sync(() => this.#prepareWrite(last)))
     return Effect.flatten(prepared)
@@ -92,7 +102,7 @@ export class ChecksumKeeper implements NodePart {
     }))
     const content = { format: 1, engine: Checksums.engine(), results, states: this.#states } as const
     const runtime = Runtime.current()
-    // Commands of the store alone cause no writes.
+    // Skip the write if no checksum has changed, as after commands that went only to the store.
     if (Equal.equals(content, this.#written)) return Effect.void
     return Effect.matchEffect(
       Effect.suspend(() => notes.write(Checksums.notes.encode({ ...content, last, runtime }))),

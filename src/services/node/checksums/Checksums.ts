@@ -20,7 +20,10 @@ const Note = Schema.Struct({
   runtime: Schema.optionalKey(Schema.String),
   /** An entry that this server has applied, and so a committed one. */
   last: Schema.Struct({ index: Schema.Int, term: Schema.Int }),
-  /** The results up to `last`, after each snapshot with which the next start may begin. */
+  /**
+   * For each snapshot with which the next start may begin, the checksums of the results from that
+   * snapshot up to `last`.
+   */
   results: Schema.Array(Schema.Struct({ after: Schema.Int, checksums: Checksums })),
   /** The states at `last` or before. */
   states: Schema.Struct({ index: Schema.Int, checksums: Checksums })
@@ -40,7 +43,10 @@ const machinesOf = (hashing: StateHashing | undefined): ReadonlyArray<readonly [
     return replay === undefined ? [] : [[name, replay] as const]
   })
 
-/** The sums at one index. A machine or version that begins later has its own, which starts at 0. */
+/**
+ * The running checksums of the results at one index. Each machine and each version has its own,
+ * which starts at 0 when that machine or version begins.
+ */
 export type Reading = ReadonlyMap<ReplayHashing["results"], number>
 
 export const read = (hashing: StateHashing | undefined): Reading =>
@@ -53,7 +59,7 @@ export const resultsSince = (hashing: StateHashing | undefined, reading: Reading
     value: String((results.value - (reading.get(results) ?? 0)) >>> 0)
   }))
 
-/** Must run between two commands. */
+/** Copies the machines' states for hashing. It must run in the apply loop, between two commands. */
 export const copyStates = (hashing: StateHashing | undefined): Effect.Effect<ReadonlyArray<Copy>> =>
   Effect.forEach(
     machinesOf(hashing),

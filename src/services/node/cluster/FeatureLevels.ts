@@ -27,12 +27,16 @@ type Machine = StateMachine["Service"]
 
 const supportedBy = ({ levels }: Machine): number => levels?.supported ?? 0
 
-/** Servers announce Titan's level among their machines, under a name that no machine can have. */
+/**
+ * A server announces a feature level for each of its machines, by name. It adds Titan's own level
+ * to that list under this name, which no machine can have.
+ */
 const titanName = "titan/level"
 
 /** Tells the machine the level that is in force. */
 export const tell = (machine: Machine, { index, level }: Levels.Raised): void => {
-  // The published declarations would show this pattern, but have no internal members.
+  // Destructure here instead of in the parameter. The published type declarations would show that
+  // pattern, although they omit the internal members that it names.
   const { levels, nodeHooks } = machine
   if (Levels.ofMachine(level) > 0) levels?.onLevel?.(Levels.ofMachine(level), index)
   if (Levels.ofTitan(level) > 0) nodeHooks?.onTitanLevel?.(Levels.ofTitan(level), index)
@@ -106,7 +110,10 @@ export class FeatureLevels {
   readonly hold: UpgradeHold
   #known: Levels.Levels | undefined
   #layouts: AnnouncedLayouts.Announcement | undefined
-  /** The highest level that a command has needed while nothing kept it from rising. */
+  /**
+   * The highest level that a command has asked for while all members supported it. A machine with
+   * `risesOnDemand` is raised only this far.
+   */
   #demanded = 0
 
   constructor(id: NodeId, machine: Machine, transport: Announcing, hold: UpgradeHold, offer: (event: Event) => void) {
@@ -134,7 +141,7 @@ export class FeatureLevels {
     const isOnDemand = this.#machine.levels?.risesOnDemand === true && !this.hold.isFounder
     const wanted = isOnDemand ? this.#demanded : supportedBy(this.#machine)
     const titanInForce = Levels.ofTitan(Levels.logged(levels))
-    // This costs nothing unless the program is newer than what the cluster uses.
+    // Return early in the usual case, in which the cluster already uses the wanted levels.
     if (wanted <= Levels.latest(levels) && this.#titanSupported <= titanInForce) return
     if (this.hold.holders(state).length > 0) return
     const ofTitan = this.#announcedOfTitan
@@ -142,7 +149,8 @@ export class FeatureLevels {
       titanInForce,
       Math.min(...Array.from(state.role.progress.keys(), (id) => ofTitan.get(id) ?? 0))
     )
-    // A rise of one level must not lower the other.
+    // The log stores the machine's level and Titan's in one number. Raising one must not lower the
+    // other.
     const both = (level: number): number => Levels.combined(Math.max(level, Levels.latest(levels)), titan)
     const announced = new Map(Array.from(this.announced, ([id, level]) => [id, both(Math.min(level, wanted))]))
     if (LevelChange.next(state, announced) === undefined) return
@@ -168,7 +176,10 @@ export class FeatureLevels {
     return this.obstacleTo(state, needed, this.#titanSupported === 0 ? this.announced : this.#announcedOfTitan)
   }
 
-  /** Is 0 unless a user's machine runs alone and needs Titan's level. */
+  /**
+   * The highest level of Titan that this server supports, if the log counts it separately. That is
+   * the case only for a user's machine that runs alone. Otherwise it is 0.
+   */
   get #titanSupported(): number {
     return this.#machine.nodeHooks?.onTitanLevel === undefined ? 0 : levelMax
   }
@@ -225,7 +236,7 @@ export class FeatureLevels {
     return early?.tooNew?.(command, refusal) ?? refusal
   }
 
-  /** Does the same for anything that needs this level. */
+  /** Like `refusalOf`, but takes the needed level instead of a command. */
   refusalOfLevel(state: NodeState, needed: number): Uint8Array | "Soon" | undefined {
     const refusal = this.#refusal(state, needed, Levels.latest(state.levels), () => this.announced)
     if (refusal === "Soon") this.#demanded = Math.max(this.#demanded, needed)

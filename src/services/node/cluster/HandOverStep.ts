@@ -22,14 +22,23 @@ interface Attempt {
   readonly count: number
   /** The time until the next attempt for the same reason. */
   readonly pauseMs: number
-  /** True if the trouble has ended since, so that the next pause is the shortest. */
+  /**
+   * True if the reason for this attempt has gone away since. The pause after the next attempt is
+   * then the shortest one.
+   */
   readonly hasEnded?: boolean
 }
 
-/** This server's latest attempt for each reason. No reason delays one that concerns health. */
+/**
+ * This server's latest attempt to hand over, for each reason. Each reason has its own pause, so an
+ * attempt for one reason never delays an attempt for another.
+ */
 export type History = { readonly [Tag in Reason["_tag"]]?: Attempt }
 
-/** A healthy follower with a priority. It is steady once it has been healthy for a while. */
+/**
+ * A healthy follower with a `leaderPriority`. It is *steady* once it has been healthy for a while
+ * (`steadyTimeouts` in `Priorities.ts`).
+ */
 export interface Applicant {
   readonly id: NodeId
   readonly priority: number
@@ -55,9 +64,10 @@ export interface Decision extends Choice {
 const none: Attempt = { atMs: -Infinity, term: 0, count: 0, pauseMs: 0 }
 
 /**
- * A pause doubles from `min` to `max` milliseconds, because servers with the same trouble would
- * otherwise pass leadership around for ever. It begins anew after four pauses without an attempt,
- * but no sooner than after `calm`. For a priority, `calm` after the end of the pause is enough.
+ * The pauses between two handovers for the same reason, in milliseconds. A pause doubles from `min`
+ * to `max`, because servers with the same trouble would otherwise pass the leadership around
+ * forever. It returns to `min` once there was no attempt for four times the last pause, and for at
+ * least `calm`. For `Priority`, it does so `calm` after the end of the last pause.
  */
 const pauses = {
   SlowDisk: { min: 10_000, max: 3_600_000, calm: 0 },
@@ -68,7 +78,7 @@ const pauses = {
 } as const
 
 const nextPauseMs = ({ _tag }: Reason, last: Attempt, { nowMs, state }: Facts): number => {
-  // A comparison must be able to end within the pause.
+  // The pause grows with each attempt, so that a comparison of states can finish within it.
   if (_tag === "Diverged") return (last.count + 1) * state.settings.electionTimeoutMsMax
   const { calm, max, min } = pauses[_tag]
   const anewMs = _tag === "Priority" ? last.pauseMs + calm : Math.max(calm, 4 * last.pauseMs)
@@ -78,16 +88,20 @@ const nextPauseMs = ({ _tag }: Reason, last: Attempt, { nowMs, state }: Facts): 
 const isDue = (reason: Reason, last: Attempt, { nowMs, state }: Facts): boolean => {
   const elapsedMs = nowMs - last.atMs
   if (reason._tag === "Diverged" && reason.isCompared) return true
-  // Leadership has not come back, so this is no circle.
+  // This server has led without a break since its last attempt, so the leadership is not going in
+  // circles, and no pause is needed.
   if (reason._tag === "Machine" && last.term === state.term) return true
-  // Equal disks reach their reserves together, so leadership then goes round only once.
+  // Disks of equal size reach their reserves at about the same time. Wait for the longest pause, so
+  // that the leadership passes through the servers only once.
   if (reason._tag === "FullDisk" && reason.hasReserve) return elapsedMs >= pauses.FullDisk.max
   return elapsedMs >= last.pauseMs
 }
 
 export const ownPriority = ({ settings }: NodeState): number => settings.leaderPriority ?? 0
 
-/** Returns true if a voter has memory, and receives entries fast enough to take over at once. */
+/**
+ * Returns true if a voter has free memory, and receives entries fast enough to take over at once.
+ */
 const isReady = ({ hasMemory, nowMs, state }: Facts, id: NodeId): boolean =>
   Transfer.isPossible(state, id, nowMs) && hasMemory(id) && state.role.progress.get(id)?._tag === "Replicate"
   && DiskWaits.waitedMs(state, id, nowMs) < state.settings.electionTimeoutMsMax
@@ -95,7 +109,10 @@ const isReady = ({ hasMemory, nowMs, state }: Facts, id: NodeId): boolean =>
 const ranked = (facts: Facts): ReadonlyArray<Applicant> =>
   facts.applicants.filter(({ id }) => isReady(facts, id)).toSorted((a, b) => b.priority - a.priority)
 
-/** Returns the successor of a leader that goes in any case, if priorities name one. */
+/**
+ * Returns the ready follower with the highest priority, if there is one. It becomes the successor
+ * when the leader hands over for some other reason.
+ */
 export const preferred = (facts: Facts): NodeId | undefined => ranked(facts)[0]?.id
 
 const inTurn = (ids: ReadonlyArray<NodeId>, count: number): Choice | undefined =>
@@ -109,7 +126,7 @@ const choose = (reason: Reason, { count }: Attempt, facts: Facts): Choice | unde
     case "Machine":
       return { to: preferred(facts) }
     case "SlowDisk":
-      // The core knows the fastest server.
+      // Name no successor, because the core chooses by the speed of the disks.
       return Transfer.isPossible(state, undefined, nowMs) ? { to: undefined } : undefined
     case "Diverged": {
       const fit = voters.filter((id) => Transfer.isPossible(state, id, nowMs))
@@ -117,8 +134,8 @@ const choose = (reason: Reason, { count }: Attempt, facts: Facts): Choice | unde
       return reason.isCompared && fit.length > 0 ? { to: preferred(facts) } : inTurn(fit, count)
     }
     case "FullDisk": {
-      // Uncommitted entries suggest that the others have no room either. If nobody has, an election
-      // could not be stored, and reads would end.
+      // Uncommitted entries suggest that the other disks are full too, so keep leading. With all
+      // disks full, no server could store a vote, and without a leader reads would fail as well.
       if (state.commitIndex < state.log.lastIndex) return undefined
       const place = voters.indexOf(state.id)
       return inTurn([...voters.slice(place + 1), ...voters.slice(0, Math.max(place, 0))], count)
@@ -130,7 +147,8 @@ const choose = (reason: Reason, { count }: Attempt, facts: Facts): Choice | unde
       return { to: preferred(facts) ?? ready[count % ready.length] }
     }
     case "Priority": {
-      // A repair copies the leader's state, so the operator's choice must stay.
+      // While the servers' states differ, keep the leader that the operator has chosen, because a
+      // repair copies the leader's state.
       if (state.statesDiffer) return undefined
       const best = ranked(facts).find(({ isSteady }) => isSteady)
       return best !== undefined && best.priority > ownPriority(state) ? { to: best.id } : undefined
@@ -155,8 +173,8 @@ export const withRoom = (history: History): History => {
 }
 
 /**
- * Returns true during the pause after a handover for health. The server must not apply for
- * leadership then, because it could not hand over again.
+ * Returns true during the pause after a handover for any reason but a priority. The server must not
+ * ask for the leadership then, because it could not hand over again before the pause ends.
  */
 export const isResting = (history: History, nowMs: number): boolean =>
   Object.entries(history).some(([tag, { atMs, pauseMs }]) => tag !== "Priority" && nowMs < atMs + pauseMs)

@@ -13,7 +13,10 @@ import * as HandOverStep from "./HandOverStep.ts"
 import type { Topics } from "./PeerNotes.ts"
 import { type Parts as PriorityParts, Priorities, topic } from "./Priorities.ts"
 
-/** Equal heaps fill up together, so a leader first waits for the news of its followers. */
+/**
+ * A leader whose memory is full waits this long before it hands over. Heaps of equal size fill up
+ * together, so its followers may be about to report that they are full too.
+ */
 const memoryPatienceMs = 2000
 
 const logLines = {
@@ -53,7 +56,7 @@ export class HandOvers {
     this.priorities = new Priorities(parts, () => this.#isHealthy())
   }
 
-  /** Call it after each turn. */
+  /** Begins a handover if the leader has a reason for one. Call it after each turn of the node. */
   observe(state: NodeState, nowMs: number): void {
     const { diskMonitor, hasMemory, isDiskFull, offer, verdict } = this.#parts
     this.priorities.observe(state, nowMs, diskMonitor.writingMs(nowMs))

@@ -25,13 +25,13 @@ export class Leadership {
 
   /** Called after each turn. */
   observe(state: NodeState): void {
-    // The turn in which the server stopped ends here, too, and nothing would interrupt work that
+    // The node still calls this for the turn in which it stopped. Nothing would interrupt work that
     // began now.
     if (this.#isClosed) return
     this.#become(isSettled(state) ? state.term : undefined)
   }
 
-  /** Called when the server stops. It leads nobody any more. */
+  /** Interrupts the work for good. Called when the server stops. */
   close(): void {
     this.#isClosed = true
     this.#become(undefined)

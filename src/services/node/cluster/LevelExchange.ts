@@ -1,5 +1,6 @@
 /**
- * Exchanges feature levels and machine names by notes, for a transport that doesn't announce them.
+ * Lets servers tell each other which feature levels and machines they support, if the transport
+ * doesn't do that itself. They use notes, which are small messages outside of the log.
  *
  * A node adds a question to its messages to a peer until the peer answers. So the exchange has no
  * timer, and sends nothing once all peers have answered.
@@ -27,7 +28,10 @@ const answers = PeerNotes.topic("levels", Schema.Struct({ ...header, support: Su
 
 const nothing: Support = { level: 0, machines: {} }
 
-/** A question goes with every heartbeat this many times, and then once in as many heartbeats. */
+/**
+ * An unanswered question is repeated with each heartbeat for this many attempts. After that, it is
+ * repeated only once in this many heartbeats.
+ */
 const quickAttempts = 20
 
 interface Peer {
@@ -35,7 +39,7 @@ interface Peer {
   support?: Support
   /** The unanswered question. */
   question: { readonly token: string; attempts: number; dueMs: number } | undefined
-  /** The time of its last message while it had announced nothing. */
+  /** When the peer last sent a message without having announced its levels. */
   heardMs: number
 }
 
@@ -133,7 +137,10 @@ class LevelExchange {
   }
 }
 
-/** A node's transport. It has `exchange` if the node exchanges the levels itself. */
+/**
+ * A node's transport, which knows what the peers support. It has `exchange` if the node gets that
+ * knowledge by notes, because the given transport lacks it.
+ */
 export interface Announcing extends NodeTransport {
   readonly supportedLevels: NonNullable<NodeTransport["supportedLevels"]>
   readonly supportedMachines: NonNullable<NodeTransport["supportedMachines"]>

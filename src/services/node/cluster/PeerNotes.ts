@@ -1,4 +1,7 @@
-/** Encodes the bodies of notes as JSON. */
+/**
+ * Encodes the bodies of notes as JSON. A note is a small message between servers, outside of the
+ * log.
+ */
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import type { NodeId } from "../../../domain/NodeId.ts"

@@ -1,6 +1,8 @@
 /**
- * Exchanges `leaderPriority` by notes. A follower with a priority keeps telling its leader for how
- * long it has been healthy. Other servers send notes only to hold a requested transfer in place.
+ * Tells the leader each follower's `leaderPriority`, by notes (`PeerNotes.ts`). A follower with a
+ * priority keeps reporting for how long it has been healthy. After an operator's transfer, the
+ * former leader also sends notes. They ask its successor to ignore priorities for a while, so that
+ * the transfer is not undone. That is called a *hold*.
  */
 import type * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
@@ -16,20 +18,29 @@ const Told = Schema.Struct({
   priority: Schema.Int,
   healthyMs: Schema.Finite,
   isHolding: Schema.Boolean,
-  /** The longest write since the last note. The leader's measure would include the round trip. */
+  /**
+   * The duration of the follower's longest disk write since its last note. The follower measures
+   * it, because the leader's measurement would include the round trip.
+   */
   writeMs: Schema.Finite
 })
 type Told = typeof Told.Type
 
 export const topic: PeerNotes.Topic<Told> = PeerNotes.topic("priority", Told)
 
-/** A server is steady after this many of the longest election timeouts. */
+/**
+ * A follower counts as steady, and can get the leadership by its priority, once it has been healthy
+ * for this many of the longest election timeouts.
+ */
 export const steadyTimeouts = 30
 
-/** A note counts for this many of them, so that the next one may be lost. */
+/**
+ * A note stays valid for this many of the longest election timeouts, so that one lost note does no
+ * harm.
+ */
 const freshTimeouts = 3
 
-/** An operator's transfer outweighs priorities for so long. */
+/** Priorities are ignored for this long after an operator's transfer. */
 const holdMs = 600_000
 
 /** The stages of a requested transfer, on the server that gives up leadership. */
@@ -110,13 +121,17 @@ export class Priorities {
     if (told === undefined || !listPeers(this.#parts.state()).includes(from)) return
     const atMs = this.#parts.now()
     const last = this.#heard.get(from)
-    // A follower doesn't notice that its messages are lost, so only the time in contact counts.
+    // A follower doesn't notice when its messages are lost. So count it as healthy only for as long
+    // as its notes have been arriving.
     const contactMs = last === undefined ? 0 : last.healthyMs + atMs - last.atMs
     const healthyMs = isSlow(this.#parts.state(), told) ? 0 : Math.min(told.healthyMs, contactMs)
     this.#heard.set(from, { ...told, atMs, healthyMs })
   }
 
-  /** Keeps the successor from undoing the transfer that begins next, while this server runs. */
+  /**
+   * Call it before an operator's transfer. For `holdMs`, and as long as this server runs, its
+   * successor then ignores priorities, which could otherwise undo the transfer.
+   */
   hold(): void {
     // A cluster without priorities sends no notes.
     if (ownPriority(this.#parts.state()) > 0 || this.#heard.size > 0) this.#hold = { _tag: "Requested" }
@@ -131,7 +146,10 @@ export class Priorities {
     this.#stay = { term: this.#parts.state().term, untilMs: this.#parts.now() + holdMs }
   }
 
-  /** Forgets a request that has begun no transfer, so that an automatic handover holds nothing. */
+  /**
+   * Forgets a `hold` that no transfer has followed. Otherwise the next automatic handover would
+   * count as the operator's, and would suspend priorities.
+   */
   dropRequest(): void {
     if (this.#hold?._tag === "Requested") this.#hold = undefined
   }

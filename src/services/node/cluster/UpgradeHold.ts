@@ -8,7 +8,10 @@ import type { NodeState } from "../../../domain/NodeState.ts"
 import type { Status } from "../../status/NodeStatus.ts"
 import type { Announcing } from "./LevelExchange.ts"
 
-/** Servers announce the setting among their machines, under a name that no machine can have. */
+/**
+ * A server announces the setting as an item in its list of supported machines, under this name,
+ * which no machine can have.
+ */
 const holdName = "titan/hold"
 
 /** The announced value says how the server has started. */
@@ -30,7 +33,11 @@ export class UpgradeHold {
     this.announcement = isSet ? { [holdName]: this.#wasEmpty ? Start.Empty : Start.WithData } : {}
   }
 
-  /** Called after each turn. A server that joins later gets its first entries as committed ones. */
+  /**
+   * Notices if the cluster begins with this process. Only then does an empty server have entries
+   * before any is committed, because a server that joins later gets committed ones first. Called
+   * after each turn.
+   */
   observe({ commitIndex, log }: NodeState): void {
     this.#isFounder ||= this.#wasEmpty && commitIndex === 0 && log.lastIndex > 0
   }
@@ -40,7 +47,10 @@ export class UpgradeHold {
     return this.#isFounder
   }
 
-  /** Returns the members that hold upgrades. The first program of a cluster is no upgrade. */
+  /**
+   * Returns the members that hold upgrades. A member that started empty doesn't count while the
+   * cluster runs its first program, because there is no earlier program to go back to.
+   */
   holders({ configuration, id, log }: NodeState): ReadonlyArray<NodeId> {
     const announced = new Map(this.#transport.supportedMachines()).set(id, this.announcement)
     return members(configuration.latest).filter((member) => {

@@ -77,7 +77,10 @@ export class ComparisonRounds {
     return !this.#hasEnded && this.#round?.term === this.#parts.state().term
   }
 
-  /** Names the end of the log, which no server can have passed yet. */
+  /**
+   * Begins a round, in which all servers hash their states at the leader's last index. No server
+   * can have applied a later entry yet.
+   */
   begin(): void {
     const { log, term } = this.#parts.state()
     const serial = (this.#round?.serial ?? 0) + 1
@@ -110,7 +113,10 @@ export class ComparisonRounds {
     this.timer.arm(this.#parts.now() + hurriedPatienceMs + 2 * (needed[0]?.costMs ?? 0))
   }
 
-  /** A late report ends the round again, so that a slow server is compared too. */
+  /**
+   * Records a server's hashes. A report that arrives after the end of the round ends it once more,
+   * so that a slow server is compared too.
+   */
   onReport(round: Round, report: Report): void {
     const { configuration, id, settings } = this.#parts.state()
     if (order(round, this.#round) !== 0 || this.#reports.has(report.id)) return

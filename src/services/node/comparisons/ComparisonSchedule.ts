@@ -13,10 +13,16 @@ const restPerMs = 200
  */
 const duringTrial = { restPerMs: 50, intervalMs: 250 } as const
 
-/** A follower asks so often for one state, because its leader may have comparisons turned off. */
+/**
+ * A follower asks for a comparison of the same state at most this many times, because its leader
+ * may have comparisons turned off and never answer.
+ */
 const asksMax = 5
 
-/** Only a follower's request starts a round for a state that is "Compared". */
+/**
+ * Says whether this server's state needs a comparison. If it is "Compared" already, a round begins
+ * only at a follower's request.
+ */
 export type Need = "NothingToCompare" | "Compared" | "Uncompared"
 
 interface Parts {
@@ -64,7 +70,10 @@ export class ComparisonSchedule {
     this.#restUntilMs = Math.max(this.#restUntilMs, this.#parts.now()) + this.#restPerMs * costMs
   }
 
-  /** The slowest server sets the pace. */
+  /**
+   * Schedules the pause after a round. Its length follows from the server that took longest to
+   * hash.
+   */
   onEnded(costsMs: ReadonlyArray<number>, hasTrial: boolean): void {
     const begins = hasTrial && !this.#hasTrial
     this.#hasTrial = hasTrial

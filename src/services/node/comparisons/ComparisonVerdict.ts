@@ -15,7 +15,10 @@ const MachineHash = Schema.Struct({
    */
   version: Schema.String,
   exact: Schema.String,
-  /** Ignores order in a thorough round, and equals `exact` in any other. */
+  /**
+   * In a thorough round (`ComparisonRounds.ts`), a hash that ignores the order of collections. In
+   * any other round, it equals `exact`.
+   */
   content: Schema.String,
   /**
    * A hash that can be compared although one server's schema has additions (`PresentValues`). It is
@@ -42,7 +45,10 @@ export const Report = Schema.Struct({
   id: Schema.String,
   hashes: Schema.Array(MachineHash),
   costMs: Schema.Finite,
-  /** The server's earlier findings. Each holds until the server agrees with a majority again. */
+  /**
+   * The differences that earlier rounds have found on this server. Each one stands until the server
+   * agrees with a majority again.
+   */
   diverged: Schema.Array(Difference),
   /** True if the server would take the leader's snapshot to get the same order. */
   mayReplace: Schema.Boolean,
@@ -118,7 +124,8 @@ export const judge = (
   const outvoted = (report: Report): ReadonlyArray<MachineHash> =>
     undecided(report).filter((hash) => opposing(reports, hash).some((other) => agreed.has(other)))
   const trusted = reports.filter((report) => earlier(report).length === 0)
-  // Each server may be outvoted in another machine, and a majority must go on serving.
+  // Different servers may be outvoted in different machines. Declare servers diverged only if a
+  // majority remains that can go on serving.
   const isDecisive = isMajority(trusted.filter((report) => outvoted(report).length === 0))
   return new Map(reports.map((report) => {
     const lost = isDecisive ? outvoted(report) : []

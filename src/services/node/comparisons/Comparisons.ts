@@ -5,7 +5,8 @@
  * exactly there or abstains, and reports its hashes. The leader sends all reports to all servers,
  * which judge them (`ComparisonVerdict.ts`) and tell their cores (`domain/Divergence.ts`).
  *
- * All of this travels in notes. Entries would shift revisions, and be hashed again at each restart.
+ * Servers exchange all of this as notes, outside of the log. Log entries would change the store's
+ * revisions, and every restart would hash the states again when it replays them.
  */
 import * as Effect from "effect/Effect"
 import * as Equal from "effect/Equal"
@@ -33,15 +34,22 @@ import * as Runtime from "./Runtime.ts"
 import { type Hashed, StateHashes, stopped } from "./StateHashes.ts"
 import { Trial } from "./Trial.ts"
 
-/** Another hash function, or another meaning of the notes, needs another name. */
+/**
+ * The topic of the notes. Rename it if you change the hash function or the meaning of a note, so
+ * that servers of other versions ignore the new notes.
+ */
 export const topic = PeerNotes.topic("hashes", Note)
 
-/** The most rounds whose copies are hashed at a time. A thorough round follows another at once. */
+/**
+ * The most rounds that this server hashes at the same time. It needs two, because a thorough round
+ * begins right after the round that found a mismatch.
+ */
 const hashingMax = 2
 
 /**
- * The time for which a follower waits for its leader's snapshot, by attempt. The attempts are few,
- * because a machine may bring about another order again and again.
+ * A follower whose state differs from the leader's only in order replaces it by the leader's
+ * snapshot. These are the times for which it waits for that snapshot, one per attempt. There are
+ * few attempts, because a machine may produce a different order again and again.
  */
 const replacementsMs = [30_000, 120_000, 600_000]
 
@@ -58,7 +66,7 @@ interface Reported {
 /** This server's part in the latest round. */
 type Phase =
   | { readonly _tag: "Idle"; readonly round?: undefined }
-  /** The end of the previous round may still arrive. */
+  /** `previous` is kept because the result of the previous round may still arrive. */
   | { readonly _tag: "Begun"; readonly round: Round; readonly previous: Reported | undefined }
   | Reported
 
@@ -85,7 +93,10 @@ export class Comparisons implements NodePart {
   readonly #suspects = new Set<NodeId>()
   #running: { readonly fork: (work: Effect.Effect<void>) => void; readonly visit: Applier["visit"] } | undefined
   #phase: Phase = { _tag: "Idle" }
-  /** True if the core has heard of a difference, and must hear of its end. */
+  /**
+   * True if the core was last told of a difference. It must then also be told when the difference
+   * is gone.
+   */
   #hadNews: boolean
   #hashing = 0
   #replacements = 0
@@ -196,7 +207,8 @@ export class Comparisons implements NodePart {
     this.#phase = { _tag: "Begun", round, previous: lastReported(this.#phase) }
     this.#running?.visit(round.index, (isExact) => {
       const state = this.#parts.state()
-      // The files of a machine may be ahead of the log, and a log that moves changes its indices.
+      // Abstain if the state is not that of the round's index. A machine's files may be ahead of
+      // the log, and the indices of a new or recovered log are still going to change.
       const isFit = isExact && round.index >= state.aheadIndex && !mustMove(state) && this.#hashing < hashingMax
       if (!isFit) return Effect.sync(() => this.#report(leaderId, round, abstention))
       this.#hashing++
@@ -227,7 +239,10 @@ export class Comparisons implements NodePart {
     this.#send(leaderId, { _tag: "Hashed", round, report: { ...report, ...about } })
   }
 
-  /** True if this server would take the leader's snapshot, but its last attempt has ended. */
+  /**
+   * Returns true if this server's state still differs from the leader's in order, and it has used
+   * up its attempts to take the leader's snapshot.
+   */
   #staysReordered(leaderId: NodeId, reports: ReadonlyArray<Report>): boolean {
     const state = this.#parts.state()
     if (this.#replacements < replacementsMs.length || isReplacing(state, this.#parts.now())) return false

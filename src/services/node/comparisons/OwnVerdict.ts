@@ -87,8 +87,8 @@ export class OwnVerdict {
   }
 
   /**
-   * Returns the first state of a server with its stored verdict. Drops the verdict if the wrong
-   * state is gone, or if no comparison could lift it.
+   * Adds the stored verdict to the state of a starting server. Drops the verdict if the server has
+   * lost the wrong state anyway, or if it can't take part in a comparison that would clear it.
    */
   recall(state: NodeState, hashing: StateHashing | undefined): Effect.Effect<NodeState> {
     return Effect.flatMap(this.#read(), (stored) => {

@@ -1,4 +1,7 @@
-/** Hashes copies of the machines' states in slices, and accounts for the time that this takes. */
+/**
+ * Hashes copies of the machines' states, and measures the time that this takes. It yields
+ * regularly, so that the server keeps working meanwhile.
+ */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { comparable, type PresentValues, type StateHashing } from "../../machine/interface/StateHashing.ts"
@@ -7,7 +10,9 @@ import type { MachineHash } from "./ComparisonVerdict.ts"
 
 export interface Hashed {
   readonly hashes: ReadonlyArray<MachineHash>
-  /** The work, by which the next comparison is paced. */
+  /**
+   * The cost of hashing in milliseconds, from which the pause before the next comparison follows.
+   */
   readonly costMs: number
 }
 
@@ -27,12 +32,16 @@ export interface Copy {
 
 const sliceBytes = 256 << 10
 
-/** Work is counted, so that simulated time paces it too. The store is about this fast. */
+/**
+ * The cost of hashing is estimated from its bytes at this rate, so that it also causes pauses in
+ * simulations, where hashing takes no time. The store is hashed about this fast.
+ */
 const bytesPerMs = 200_000
 
 /**
- * The measured time counts if it is longer, as for a slow schema. This limit keeps a paused process
- * from postponing comparisons for hours.
+ * If the measured time exceeds the estimate, as with a slow schema, it counts instead, up to this
+ * multiple of the estimate. Without the limit, a process that was paused while it hashed would
+ * postpone comparisons for hours.
  */
 const slownessMax = 100
 
@@ -87,7 +96,7 @@ export class StateHashes {
     })
   }
 
-  /** Leaves out a machine that can't write its state. */
+  /** Hashes the copies. A machine that can't write its state is left out of the result. */
   hash(copies: ReadonlyArray<Copy>): Effect.Effect<Hashed> {
     return Effect.gen({ self: this }, function*() {
       const bytesBefore = this.#bytes

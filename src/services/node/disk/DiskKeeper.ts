@@ -1,6 +1,7 @@
 /**
- * Keeps the room that leads out of a full disk (`DiskPlan.ts`). It measures the free space, makes
- * room when `DiskStep.ts` says so, and tells the leader which commands to refuse.
+ * Keeps enough disk space free that a server can recover from a full disk by deletes and snapshots
+ * (`DiskPlan.ts`). It measures the free space, makes room when `DiskStep.ts` says so, and tells the
+ * leader which commands to refuse.
  */
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -25,12 +26,18 @@ export interface Parts extends Pick<NodeBase, "id" | "now"> {
   readonly trimLog: (tailBytesMax: number) => Effect.Effect<void>
 }
 
-/** The pause between two measurements is the time in which fast writes would use up the room. */
+/**
+ * The pause between two measurements is the time in which writes at this rate would use up the
+ * room, within the bounds below.
+ */
 const bytesPerMs = 500_000
 const pauseMsMin = 50
 const pauseMsMax = 1000
 
-/** A command gets into the log and into two snapshots, each time with some bytes of its own. */
+/**
+ * A command takes disk space three times: in the log and in two snapshots. Each copy also has
+ * `overheadBytes`.
+ */
 const copies = 3
 const overheadBytes = 128
 
@@ -46,7 +53,7 @@ export class DiskKeeper implements DiskAccess {
   #measured: DiskStep.Measurement | undefined
   /** The size of the log's tail, and of all history for watches, when room is short. */
   #keptBytes = Infinity
-  /** The room of the plan that later commands have not taken. */
+  /** The room at the latest measurement, less what commands have taken since. */
   #leftBytes = Infinity
   /** The part of a snapshot that no machine reports, such as the sessions. */
   #otherBytes = 0
@@ -62,7 +69,10 @@ export class DiskKeeper implements DiskAccess {
     return DiskStep.conditions[this.#state.condition].isFull || this.#state.refused !== undefined
   }
 
-  /** Call it when the state is copied, and its result with the size of that snapshot. */
+  /**
+   * Call it when the state is copied for a snapshot. Call the returned function with the size of
+   * that snapshot, once it is written.
+   */
   readonly onCapture = (): (sizeBytes: number) => void => {
     const reportedBytes = this.footprint().snapshotBytes - this.#otherBytes
     return (sizeBytes) => void (this.#otherBytes = Math.max(0, sizeBytes - reportedBytes))
@@ -89,7 +99,10 @@ export class DiskKeeper implements DiskAccess {
     return sharedBytes > 0 ? { sharedBytes } : {}
   }
 
-  /** Takes room for a command. With `Later`, the node may still make some. */
+  /**
+   * Reserves disk space for a command. "Later" means that there is none now, but that the node may
+   * still make some, so the client should retry.
+   */
   admit(command: Uint8Array): "Fits" | "Later" | "Full" {
     const plan = this.#measured?.plan
     if (plan === undefined) return "Fits"
@@ -97,7 +110,8 @@ export class DiskKeeper implements DiskAccess {
     const { isFull } = DiskStep.conditions[this.#state.condition]
     if (isFull || costBytes > this.#leftBytes) {
       const demand = this.#parts.use?.demandOf(command) ?? "None"
-      // The other half of the reserve stays for deletes.
+      // A command with the demand "Reserve" may use half of the reserve. The other half stays for
+      // deletes.
       const fits = demand === "None" || (demand === "Reserve" && costBytes <= this.#leftBytes + plan.reserveBytes / 2)
       if (!fits) return isFull ? "Full" : this.#refuse(plan, costBytes)
     }
@@ -130,8 +144,9 @@ export class DiskKeeper implements DiskAccess {
   })
 
   /**
-   * Makes room for a leader's snapshot of `sizeBytes`, if that needs the room of databases. The
-   * plan holds none for the pages that they share, and all of those may have changed.
+   * Deletes this server's database files if a leader's snapshot of `sizeBytes` fits only without
+   * them. The plan holds no space for pages that snapshots share, but the leader's snapshot may
+   * differ in all of those pages.
    */
   readonly makeRoomFor = Effect.fnUntraced(
     { self: this },

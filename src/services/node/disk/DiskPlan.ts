@@ -8,11 +8,13 @@ import type { Space } from "../../Storage.ts"
 export interface Plan {
   readonly heldBytes: number
   readonly reserveBytes: number
-  /** The free space beyond both. It may be negative. */
+  /** The free space beyond the held space and the reserve. It may be negative. */
   readonly roomBytes: number
   /** The allowance for errors of the estimates. A disk with less room counts as full. */
   readonly marginBytes: number
-  /** The room that a snapshot would make, or 0 if that is not worth its work. */
+  /**
+   * The space that taking a snapshot would free, or 0 if that is too little to be worth the work.
+   */
   readonly gainBytes: number
 }
 
@@ -42,13 +44,15 @@ export const add = (a: Footprint, b: Footprint): Footprint => ({
 /** Returns the new room that the next snapshot takes. */
 export const writtenBytesOf = ({ sharedBytes = 0, snapshotBytes }: Footprint): number => snapshotBytes - sharedBytes
 
-/** `latestBytes` is the room that the snapshot takes on the disk. */
+/**
+ * Divides the free space. `latestBytes` is the space that the latest snapshot takes on the disk.
+ */
 export const make = (space: Space, footprint: Footprint, latestBytes: number): Plan => {
   const { freeBytes, hasNextSegment, oldLogBytes, segmentBytes } = space
   const { snapshotBytes } = footprint
   const writtenBytes = writtenBytesOf(footprint)
   const marginBytes = Math.min(Math.max(segmentBytes, marginBytesMin), marginBytesMax)
-  // The tail keeps the whole segment in which it begins.
+  // The log is deleted in whole segments, so the segment in which the kept tail begins stays too.
   const trimmedBytes = Math.max(0, oldLogBytes - keptBytesOf(space, latestBytes) - segmentBytes)
   const freedBytes = latestBytes + trimmedBytes - snapshotBytes
   // If the next snapshot takes more than it frees, the one after it must still fit.
@@ -59,7 +63,7 @@ export const make = (space: Space, footprint: Footprint, latestBytes: number): P
   return { heldBytes, reserveBytes, roomBytes, marginBytes, gainBytes: isWorthIt ? freedBytes : 0 }
 }
 
-/** A snapshot's list of pages takes less than this share of them. */
+/** A snapshot's list of pages takes less than this share of the size of those pages. */
 const listShare = 1 / 128
 
 interface Transfer {

@@ -6,10 +6,13 @@ import type { Footprint } from "../../machine/interface/DiskUse.ts"
 import type { Space } from "../../Storage.ts"
 import * as DiskPlan from "./DiskPlan.ts"
 
-/** The conditions of a disk, and their part of a `Budget`. */
+/** The conditions of a disk, each with the flags that it sets in a `Budget`. */
 export const conditions = {
   Ok: { isFull: false, isOverdrawn: false },
-  /** Writes during the last attempt took the held space, but left enough to reclaim. */
+  /**
+   * Writes during the last attempt to make room have used the space that is held for snapshots, but
+   * another attempt can free enough.
+   */
   Reclaiming: { isFull: false, isOverdrawn: true },
   /** An attempt has left no room, so growth is refused. */
   Full: { isFull: true, isOverdrawn: false },
@@ -31,11 +34,14 @@ export interface State {
   readonly attempted: Moment
   /** The latest measurement that found new entries. */
   readonly progress: Moment
-  /** The time of the latest snapshot that seemed of no use. */
+  /** When the latest snapshot was tried although the estimates promised that it would not help. */
   readonly doubtedAtMs: number
   /** The room after the latest attempt that a write has asked for. */
   readonly settledBytes: number
-  /** The last write that was too large, until there is more room. */
+  /**
+   * The time and the room at the last write that was refused as too large. It is cleared once there
+   * is more room, or after `refusedMs`.
+   */
   readonly refused: { readonly atMs: number; readonly roomBytes: number } | undefined
 }
 
@@ -66,13 +72,19 @@ export interface Step {
 /** Without new entries, an attempt to make room is repeated after this time. */
 const repeatMs = 5000
 
-/** A snapshot that seems of no use is tried this often, because its size is only an estimate. */
+/**
+ * A snapshot that the estimates say won't help is still tried at this interval, because they may be
+ * wrong.
+ */
 const doubtfulMs = 60_000
 
-/** A disk that has room only for smaller writes counts as full for so long after a refusal. */
+/**
+ * After a write was refused as too large, the disk counts as full for this long, even if smaller
+ * writes still fit.
+ */
 const refusedMs = 60_000
 
-/** A large transaction stands still if no entry is applied for this time. */
+/** A large transaction counts as stalled if no entry is applied for this long. */
 const stalledMs = 1000
 
 const never: Moment = { atMs: -Infinity, index: -1 }
@@ -86,15 +98,22 @@ export const initial: State = {
   refused: undefined
 }
 
-/** Only a snapshot shows whether the part that no machine reports has become smaller. */
+/**
+ * Returns true if a full disk justifies a snapshot on trial. No machine reports the size of some
+ * parts of a snapshot, such as the sessions, so only a new snapshot shows whether they have shrunk.
+ */
 const mayHaveShrunk = ({ condition, doubtedAtMs }: State, { now, otherBytes, plan }: Facts): boolean =>
   conditions[condition].isFull && otherBytes > plan.marginBytes && now.atMs >= doubtedAtMs + doubtfulMs
 
-/** Making room begins while as much is left as it makes, so that writes go on meanwhile. */
+/**
+ * Returns true if an attempt to make room should begin. It begins early, once the remaining room is
+ * no more than the attempt would free, so that writes can go on meanwhile.
+ */
 const isDue = (state: State, facts: Facts): boolean => {
   const { attempted, condition, progress } = state
   const { footprint, now, plan: { gainBytes, marginBytes, roomBytes } } = facts
-  // A large transaction has checked its room, so it may end first, unless it stands still.
+  // A large transaction has checked beforehand that it fits, so let it finish first, unless it has
+  // stalled.
   if (footprint.isChanging && now.atMs < progress.atMs + stalledMs) return false
   if (roomBytes < marginBytes && !conditions[condition].isFull) return true
   if (now.index === attempted.index && now.atMs < attempted.atMs + repeatMs) return false
@@ -102,7 +121,9 @@ const isDue = (state: State, facts: Facts): boolean => {
     gainBytes + footprint.looseBytes >= Math.max(roomBytes - marginBytes, marginBytes / 4)
 }
 
-/** The condition becomes worse only after an attempt. */
+/**
+ * Returns the disk's next condition. It gets worse only after an attempt to make room (`hasTried`).
+ */
 const conditionOf = (state: State, { footprint, now, plan }: Facts, hasTried: boolean): Condition => {
   const { gainBytes, marginBytes, reserveBytes, roomBytes } = plan
   const before = conditions[state.condition]
@@ -154,7 +175,10 @@ export const step = (state: State, event: Event, facts: Facts): Step => {
   }
 }
 
-/** Notes a write that was too large. A huge one doesn't make a disk full that is mostly empty. */
+/**
+ * Records that a write was refused as too large, so that the disk counts as full. It doesn't if
+ * half of the capacity is still free, because the write was then simply huge.
+ */
 export const onRefused = (state: State, { latestBytes, plan, space }: Measurement, atMs: number): State => {
   // The refused write may still take room.
   const roomBytes = Math.max(plan.roomBytes, state.settledBytes)

@@ -1,7 +1,8 @@
 /**
- * The persist loop. It writes in order, combines everything that waits into one group, and after
- * each group releases what waited for it. Turns continue while the disk works, so a group holds
- * what arrived during the last sync.
+ * The persist loop. It combines all queued writes into one group and writes the groups in order.
+ * After each group, it executes the commands that waited for those writes. The node's main loop
+ * (`TurnLoop.ts`) keeps running during a write, so each group holds the writes that were queued
+ * during the previous one.
  */
 import * as Effect from "effect/Effect"
 import { type Command, isEmptyWrite, mergeWrites, type Send, type Write } from "../../../domain/Command.ts"
@@ -19,8 +20,8 @@ interface Job {
 }
 
 /**
- * Returns the answer to the leader if a job consists of nothing else. Heartbeats leave such jobs
- * while the disk is busy.
+ * Returns the job's answer to the leader, if the job writes nothing and only sends that answer.
+ * Each heartbeat queues such a job while the disk is busy.
  */
 const onlyAnswer = ({ then, write }: Job): Send | undefined => {
   const [only] = then
@@ -53,8 +54,9 @@ export interface Persister {
 const groupBytesMax = 32 << 20
 
 /**
- * Splits the jobs, in order, into groups of limited size. An installed snapshot begins a new group,
- * because a write can hold only one, and before its entries.
+ * Splits the jobs, in order, into groups of limited size. A job that installs a snapshot begins a
+ * new group, because a write can install only one snapshot, and does so before it appends its
+ * entries.
  */
 const groupJobs = (jobs: ReadonlyArray<Job>): ReadonlyArray<ReadonlyArray<Job>> => {
   if (jobs.length === 1) return [jobs]
@@ -115,7 +117,8 @@ export const make = (
     return Eager.andThen(written, () => {
       writingSinceMs = Infinity
       return Eager.andThen(Eager.forEach(group.values(), (job) => releaseAll(job.then)), () => {
-        // Only now may a barrier be released at once, because everything before it has been.
+        // Count the jobs as done only now. Otherwise `submit` could release a new barrier at once,
+        // ahead of the commands of this group.
         outstanding -= group.length
         if (outstanding === 0) onIdle()
         return Effect.void

@@ -16,11 +16,17 @@ export interface Heap {
   readonly used: () => Usage
   /** Returns the usage that the latest full garbage collection has left, or `atStart`. */
   readonly collected: () => Usage
-  /** Leaves some garbage, as work would. V8 may never collect in a process that has none. */
+  /**
+   * Allocates some garbage, to provoke a collection. V8 may never collect in an idle process, and
+   * `collected` would then stay outdated.
+   */
   readonly litter: () => void
 }
 
-/** Without a heap, a node refuses nothing for lack of memory. */
+/**
+ * Provides the measurements of a node's memory. With `undefined`, the node refuses nothing for lack
+ * of memory.
+ */
 export type HeapSource = (id: NodeId) => Effect.Effect<Heap | undefined, never, Scope.Scope>
 
 export const ofProcess: HeapSource = Effect.fnUntraced(function*() {

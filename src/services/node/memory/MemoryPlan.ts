@@ -1,15 +1,21 @@
 /** Decides from measurements whether a server has room. All sizes are in bytes. */
 
-/** Growth ends at this share of the memory. V8 ends a process that stays far above it. */
+/**
+ * From this share of the memory on, commands that add data are refused. V8 ends a process that
+ * stays far above it.
+ */
 export const fullShare = 3 / 4
 
-/** Coordination, timers, the ends of jobs and a small store go on up to this share. */
+/**
+ * Some commands are still accepted up to this share: those for coordination such as locks, timers,
+ * the ends of jobs, and writes to a small store.
+ */
 export const reserveShare = 7 / 8
 
 /** The measurements of one kind of memory. */
 export interface Gauge {
   readonly max: number
-  /** The lowest usage so far, which holds no state. */
+  /** The lowest usage so far, which is taken as the usage without any state. */
   readonly base: number
   /** The usage after the latest garbage collection, and the largest size of all states since. */
   readonly collected: number

@@ -1,4 +1,7 @@
-/** Words refusals for lack of memory. A limited caller doesn't learn the names of others' data. */
+/**
+ * Builds the errors for commands that are refused for lack of memory. For a caller with a limited
+ * token, they don't name the data that takes the room, because it may belong to others.
+ */
 import { DiskFull } from "../../errors/RaftErrors.ts"
 import { storeFullText } from "../../errors/Refusal.ts"
 import { describeAs, type Limit, statesAdvice, statesWords, withParts } from "../../status/Limit.ts"

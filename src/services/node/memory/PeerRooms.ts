@@ -1,4 +1,7 @@
-/** Exchanges the servers' use of memory by notes, and finds the server that a majority needs. */
+/**
+ * Tells the servers each other's use of memory, by notes. From that it finds the server whose
+ * memory limits the cluster: the fullest one of the majority that has the most room.
+ */
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import type { NodeId } from "../../../domain/NodeId.ts"
@@ -9,7 +12,10 @@ import * as PeerNotes from "../cluster/PeerNotes.ts"
 import type { NodeBase } from "../NodePart.ts"
 import { fullShare } from "./MemoryPlan.ts"
 
-/** The bytes that a server needs of its scarcer kind of memory. */
+/**
+ * A server's use of memory, in bytes. It describes the heap or the whole process, whichever is
+ * closer to its limit.
+ */
 export interface Room {
   readonly used: number
   readonly max: number
@@ -57,7 +63,8 @@ export class PeerRooms {
     const isUp = (one: NodeId): boolean =>
       one === state.id || !isLeader(state) || nowMs - (state.role.progress.get(one)?.lastContactMs ?? 0) < repeatMs
     for (const [one, { atMs }] of this.#rooms) if (one !== state.id && nowMs - atMs > validMs) this.#rooms.delete(one)
-    // A dead server has neither room nor a veto. Without a majority, the leader's own room counts.
+    // Rank a silent server last, so that it neither counts as having room nor blocks commands. If
+    // no majority answers, the leader's own memory decides.
     const rank = (one: NodeId): number => isUp(one) ? 1 / (1 + shareOf(this.of(one))) : 0
     const reached = reachedByQuorum(state.configuration.latest, rank)
     const found = (reached > 0 ? [state.id, ...listPeers(state)].find((one) => rank(one) === reached) : undefined) ??
@@ -69,7 +76,7 @@ export class PeerRooms {
     this.#set(from, topic.decode(note) ?? unknown)
   }
 
-  /** Tells all peers, because each may be the next leader. */
+  /** Sends this server's use of memory to all peers, because any of them may be the next leader. */
   announce(own: Room): Effect.Effect<void> {
     const { now, state, transport } = this.#parts
     this.#set(state().id, own)

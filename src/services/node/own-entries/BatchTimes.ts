@@ -21,8 +21,9 @@ export const BatchClock = Context.Reference<BatchClock | undefined>("titan/Batch
 })
 
 /**
- * The id of a session is the index of its entry, and no log gets this far. `SessionOwners.ts` puts
- * clients' commands into the log under the highest id.
+ * The session of these entries. A session's id is the index of its entry, and no log gets this far.
+ * The highest id is taken, because `SessionOwners.ts` uses it for commands in a session that the
+ * client doesn't own.
  */
 const sequenced: Sequenced = { session: sequenceMax - 1, sequence: 1, firstUnanswered: 1 }
 

@@ -30,7 +30,10 @@ export class KeyAging implements Source {
   readonly #timer: Timer.Timer
   #term = 0
   #ledSinceMs = 0
-  /** The start of the period that no entry has reported yet. The next entry reports it. */
+  /**
+   * The start of the time that no entry has reported yet. The next entry reports the time since
+   * then.
+   */
   #sinceMs: number | undefined
   #onDue: (() => void) | undefined
 

@@ -27,8 +27,8 @@ interface Parts extends Pick<NodeBase, "transport"> {
 }
 
 /**
- * The entry with this program's record. A member that computes all keys in the same way lists
- * `announced` among its supported machines.
+ * The entry with this program's record of its keys. `announced` is a name that a member lists among
+ * its supported machines if it computes all keys in the same way.
  */
 interface Own {
   readonly announced: string

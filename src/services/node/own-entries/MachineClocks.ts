@@ -13,7 +13,10 @@ import type { FeatureLevels } from "../cluster/FeatureLevels.ts"
 import type { NodeBase } from "../NodePart.ts"
 import type { OwnEntry, Source, TooNew } from "./OwnEntries.ts"
 
-/** The shortest time between two entries for timers, which limits the cost of one that loops. */
+/**
+ * The shortest time between two entries that fire timers. It limits the cost of a timer that keeps
+ * setting itself again.
+ */
 const firingPauseMs = 5
 
 /** The pause before timers that had no room in memory are tried again. */
@@ -23,8 +26,9 @@ const heldMs = 50
 const sleepMsMax = 86_400_000
 
 /**
- * The rate of a machine's time while it is ahead of the leader's clock. If it stood still, one
- * wrong date would stop all timers until that date.
+ * A machine's time can be ahead of the leader's clock, for example because an earlier leader had a
+ * wrong date. It then advances at this rate, so that the clock catches up. If it stood still
+ * instead, no timer would fire until that date.
  */
 const rateWhileAhead = 0.95
 
@@ -114,7 +118,10 @@ export class MachineClocks implements Source {
     return Effect.provideService(this.#timer.run, Clock.Clock, this.#parts.clock)
   }
 
-  /** Returns true if a timer is due. Each turn asks, and so notices a jump of the wall clock. */
+  /**
+   * Returns true if a timer is due. It is called after each turn of the node, and so notices a jump
+   * of the wall clock.
+   */
   needsBatch(): boolean {
     if (this.#times.length === 0) return false
     const nowMs = this.#parts.now()
@@ -123,7 +130,10 @@ export class MachineClocks implements Source {
     return waitMs <= 0
   }
 
-  /** Returns the time for due timers, and for the commands that need it. */
+  /**
+   * Returns a time entry for each machine that has due timers, or a command in this batch that
+   * needs the time.
+   */
   entriesDue(
     state: NodeState,
     commands: ReadonlyArray<Proposal>,
@@ -132,7 +142,8 @@ export class MachineClocks implements Source {
     const entries: Array<OwnEntry> = []
     for (const time of this.#times) {
       const hasCommands = commands.some(({ bytes }) => time.isFor(bytes))
-      // These commands have arrived just before this server began to lead.
+      // The cluster lacks the feature level for time entries. These commands passed `tooNew`
+      // unchecked, because they arrived just before this server began to lead.
       if (hasCommands && this.#parts.levels.titanLevel(state) < firstLevel.ownMachines) return "TooEarly"
       if ((hasCommands && time.machine.usesTime) || (hasAsked && time.admitDue())) entries.push(time.entry())
     }

@@ -31,7 +31,10 @@ export class MachineOpenings implements Source {
   readonly #parts: Parts
   /** The opening that all members support, until the next batch takes it. */
   #confirmed: Array<OwnEntry> = []
-  /** For each machine, the highest level that a command has needed while it could rise. */
+  /**
+   * For each machine, the highest level that a command has asked for while all members supported
+   * it.
+   */
   readonly #demanded = new Map<string, number>()
 
   constructor(parts: Parts) {
@@ -48,10 +51,12 @@ export class MachineOpenings implements Source {
     const { hold, machine: { levels, machines }, transport } = this.#parts
     if (machines === undefined || mustMove(state)) return false
     if (this.#parts.isDeclaring(state)) return false
-    // The format of an initial state depends on the level that the machine has applied.
+    // Wait until the latest feature level is applied, because it determines the format of a
+    // machine's initial state.
     if ((state.levels.at(-1)?.index ?? 0) > state.lastApplied) return false
     const command = machines.opening(() => {
-      // A member that holds upgrades counts as one without machines. Schemas are still declared.
+      // While a member holds upgrades, act as if it supported no machine, so that none opens.
+      // Openings that only declare a schema are still written.
       if (hold.holders(state).length > 0) return [{}]
       const announced = this.#announced(state)
       return Array.from(state.role.progress.keys(), (id) => announced.get(id) ?? {})
@@ -99,7 +104,7 @@ export class MachineOpenings implements Source {
     if ([...announced.values()].some((supported) => levelIn(supported, name) !== undefined)) {
       return Reply.tooNew({ message, servers })
     }
-    // The name is more likely wrong than new.
+    // No server has this machine, so its name is more likely misspelt than new.
     const names = [...announced.values()].flatMap(Object.keys).filter((one) => !one.startsWith("titan/"))
     const all = [...new Set(names)].toSorted().map(wordsFor)
     const others = all.flatMap((one) => one.kind === words.kind ? [one.name] : []).join(", ") || "none"

@@ -1,7 +1,7 @@
 /**
- * The entries that a leader writes without a client, such as the time. Their sources stand in one
- * list, whose order is the order in the log. The turn loop puts their entries before the commands
- * of a batch, and the core gets all as one `Propose` event.
+ * The entries that a leader writes without a client, such as the time. Each kind comes from a
+ * `Source`, and the order of the sources is the order of their entries in the log. The turn loop
+ * puts these entries before the commands of a batch, and the core gets both as one `Propose` event.
  */
 import { type EntryId, origin, type Term } from "../../../domain/Entry.ts"
 import type { Event, Proposal, ReadBy } from "../../../domain/Event.ts"
@@ -19,8 +19,9 @@ export type TooNew = Uint8Array | "Soon" | undefined
 
 export interface Source {
   /**
-   * Returns true to ask for a batch even if no client sends a command. A settled leader calls it
-   * after each turn, once it has applied the previous batch that this source asked for.
+   * Returns true to ask for a batch even if no client sends a command. The leader calls it after
+   * each turn, provided that it has applied the entries of earlier terms, and the previous batch
+   * that this source asked for.
    */
   readonly needsBatch?: (state: LeaderState) => boolean
   /**
@@ -46,7 +47,10 @@ export interface Source {
   readonly tooNew?: (state: LeaderState, command: Uint8Array) => TooNew
   /** Returns a command with the same meaning, to be tried in place of one that is too new. */
   readonly substitute?: (state: LeaderState, command: Uint8Array) => Uint8Array | undefined
-  /** Returns the entry for a session's command that is too new. No server applies it. */
+  /**
+   * Returns the placeholder that is appended instead of a session's command that is too new. No
+   * server applies it.
+   */
   readonly voided?: (command: Uint8Array) => Uint8Array
   /** Returns true if reads must be refused until an entry of this source is applied. */
   readonly refusesReads?: (state: NodeState, by: ReadBy) => boolean
@@ -107,15 +111,19 @@ export class OwnEntries {
       if (entries === "TooEarly") return entries
       for (const entry of entries) own.push({ requestId: withoutCaller, sequenced: undefined, ...entry })
       if (entries.length > 0) shares.push({ slot, index: state.log.lastIndex + own.length, hasAsked })
-      // A timer was cancelled meanwhile, for example. The next one must not wait for a retry.
+      // The source asked for this batch but has no entry any more, for example because a timer was
+      // cancelled. Let it ask again at once, so that the next timer is not delayed.
       else if (hasAsked) slot.retryAtMs = -Infinity
     }
-    // An empty batch needs no time.
+    // Leave out the time entry if the batch has nothing else.
     if (shares.length + commands.length === 0) return { proposals: commands, shares }
     return { proposals: own.length === 0 ? commands : [...own, ...commands], shares }
   }
 
-  /** Called with the state after the batch's step. The core may have taken only its beginning. */
+  /**
+   * Tells the sources which of their entries were appended. Called with the state after the core
+   * has handled the batch, of which it may have accepted only the first entries.
+   */
   onProposed({ shares }: Batch, state: NodeState): void {
     for (const { hasAsked, index, slot } of shares) {
       if (index > state.log.lastIndex) return

@@ -1,6 +1,7 @@
 /**
- * Begins the timeline of a cluster (`StateMachine.Timelines`), and lets the requests of a new,
- * restored or recovered cluster wait until it has begun.
+ * Begins the timeline of a cluster (`StateMachine.Timelines`), which is the random id of its life
+ * since its creation, restore or recovery. The requests of a new, restored or recovered cluster
+ * wait until it has begun.
  *
  * The command that begins it needs a feature level, which rises when all members are connected. If
  * a member runs an earlier program, or does not connect in time, requests go on without a timeline.
@@ -53,7 +54,10 @@ export const isReader = (isForFollowers: boolean): (state: NodeState) => boolean
 export class Timelines implements Source {
   readonly #parts: Parts
   readonly #requests: StateWaiters
-  /** Subscriptions, by whether they need the timeline even in an upgraded cluster. */
+  /**
+   * The waiting subscriptions. Those in `needing` wait even in a cluster that was upgraded from a
+   * version without timelines, and those in `any` don't.
+   */
   readonly #subscriptions: { readonly any: StateWaiters; readonly needing: StateWaiters }
   /** The size of the commands that wait. */
   #waitingBytes = 0
@@ -104,8 +108,8 @@ export class Timelines implements Source {
     this.#hasBegun = this.id() !== undefined
     if (this.#hasBegun) {
       const beganAt = this.#parts.machine.timelines?.beganAt?.(this.#parts.clusterId) ?? 0
-      // If a member is missing, sessions can be opened before the timeline begins. Those of a
-      // backup are much older.
+      // Allow a margin, because sessions can be opened shortly before the timeline begins if a
+      // member is missing. The sessions from a backup have far lower ids.
       this.#firstSession = Math.max(0, beganAt - lostIndicesMax)
     }
     // Subscriptions come first, so that they begin before the writes that have waited.
@@ -120,7 +124,10 @@ export class Timelines implements Source {
       && !mustMove(state)
   }
 
-  /** Commands can arrive too early to wait, such as in the turn that made this server a leader. */
+  /**
+   * Returns the entry that begins the timeline. Refuses commands that should have waited for it,
+   * but arrived before this server led, such as in the turn in which it was elected.
+   */
   entriesDue(state: NodeState): ReadonlyArray<OwnEntry> | "TooEarly" {
     const { clock, clusterId, id, machine: { timelines } } = this.#parts
     if (this.#hasBegun || timelines === undefined || this.#appendedTerm === state.term) return []
@@ -139,7 +146,8 @@ export class Timelines implements Source {
 
   /** Returns whether the state comes from an earlier version of the program in this cluster. */
   #isUpgraded(state: NodeState): boolean {
-    // The state can be older than the place to which the log has moved.
+    // After the log has moved to its first index (`domain/Bootstrap.ts`), `lastApplied` may still
+    // be lower than that index.
     const index = Math.max(state.lastApplied, state.log.prev.index)
     return !mustMove(state) && this.#parts.machine.timelines?.isUpgraded(index) === true
   }
@@ -147,7 +155,7 @@ export class Timelines implements Source {
   /** Returns whether the timeline can begin without an upgrade of a connected member. */
   #isComing(state: NodeState): boolean {
     if (this.#hasBegun) return false
-    // The timeline begins at once.
+    // The cluster has the needed level already, so the timeline begins at once.
     if (Levels.latest(state.levels) >= this.#level) return true
     const { announced, hold } = this.#parts.levels
     if (hold.holders(state).length > 0) return false
@@ -168,7 +176,8 @@ export class Timelines implements Source {
       const isFull = this.#requests.size >= waitingMax || this.#waitingBytes >= waitingBytesMax
       if (isFull || !this.#requests.isNeeded) return Effect.void
       this.#waitingBytes += bytes
-      // Lasts a little longer than the wait for members, because the leader refuses early commands.
+      // Wait a little longer than the node waits for members. A command that went on sooner would
+      // be refused as too early.
       return Effect.ensuring(
         Effect.asVoid(Effect.timeoutOption(this.#requests.ended, waitMsMax + retryMs)),
         Effect.sync(() => void (this.#waitingBytes -= bytes))
@@ -185,7 +194,10 @@ export class Timelines implements Source {
         : Stream.empty
     })
 
-  /** Lets a request wait if this server would take it. Others are refused at once, as usual. */
+  /**
+   * Delays a request until the timeline has begun, if this server would take it (`isTaken`). Any
+   * other request goes on at once, and is refused as usual.
+   */
   readonly held = <A, E>(
     request: Effect.Effect<A, E>,
     isTaken: (state: NodeState) => boolean,

@@ -1,8 +1,9 @@
 /**
- * Long queries, which go on beside the apply loop. Each has its own copy of the state, or of the
- * part that it reads. The copies share memory with the state until commands change it, so only a
- * few queries may have one at the same time. The others wait. Brief ones among them have places of
- * their own, so that they don't wait for those that take seconds. Origins take turns.
+ * Runs long queries beside the apply loop. Each has its own copy of the state, or of the part that
+ * it reads. A copy shares memory with the state only until commands change it, so only a few
+ * queries may have one at the same time, and the others wait. Brief queries have a separate limit,
+ * so that they don't wait for those that take seconds. Callers with different origins
+ * (`Fairness.ts`) take turns.
  */
 import * as Effect from "effect/Effect"
 import type * as Exit from "effect/Exit"
@@ -71,7 +72,7 @@ class Lane {
       onStart(query)
       try {
         copy()
-        // The apply loop comes first.
+        // Yield first, so that the apply loop goes on before the query does.
         resume(Effect.yieldNow)
       } catch (defect) {
         resume(Effect.die(defect))
@@ -104,7 +105,7 @@ export class LongQueries {
         const waiting: Waiting = { query: fiber, copy, resume, origin: fiber.getRef(CurrentOrigin) }
         lane.add(waiting)
         this.#onDetached?.()
-        // A query that was not brief asks for its second copy.
+        // A query that turned out not to be brief detaches a second time. Free its first place.
         this.#release(fiber)
         return Effect.sync(() => lane.remove(waiting))
       })

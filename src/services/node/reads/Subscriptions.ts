@@ -172,7 +172,10 @@ export class Subscriptions {
   }
 }
 
-/** The same request would probably fail on every server, so the client must not repeat it. */
+/**
+ * Turns a defect of the state machine into "Refused", so that the client doesn't retry. The same
+ * request would probably fail on every server.
+ */
 const failed = (defect: unknown): Effect.Effect<never, SubscriptionFailed> =>
   Effect.andThen(
     ErrorReporter.report(Cause.die(defect)),

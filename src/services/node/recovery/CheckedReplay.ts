@@ -1,9 +1,10 @@
 /**
- * Applies the entries that an earlier process has noted checksums for, before the node runs, and
- * refuses to start if this program computes something else from them.
+ * Checks at a start that this program computes the same from the log as the previous process did.
+ * Before the node runs, it applies the entries for which that process has stored checksums
+ * (`ChecksumKeeper.ts`), and refuses to start if they differ.
  *
- * A false refusal could stop a whole cluster. So a note counts only if it names both the snapshot
- * and an entry that are on the disk.
+ * A false refusal could stop a whole cluster. So stored checksums count only if both the snapshot
+ * at which they begin and the entry at which they end are on the disk.
  */
 import * as Effect from "effect/Effect"
 import type { LogIndex } from "../../../domain/Entry.ts"
@@ -52,7 +53,7 @@ export const findExpected = Effect.fnUntraced(function*(
   const { index, term } = note.last
   const results = note.results.find(({ after }) => after === base)?.checksums
   if (results === undefined || index <= base || entries[index - prev.index - 1]?.term !== term) return undefined
-  // A diverged server has noted the wrong checksums.
+  // The checksums of a diverged server describe its wrong state, so ignore them.
   if ((yield* readVerdict(verdictNotes?.read ?? Effect.undefined)).length > 0) return undefined
   return { ...note, results, path: checksumNotes.path }
 }, Effect.catch(() => Effect.as(unreadable, undefined)))

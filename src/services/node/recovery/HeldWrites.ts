@@ -1,4 +1,7 @@
-/** Holds back the writes of a start, so that the previous program still runs after a refusal. */
+/**
+ * Holds back a starting server's writes until all checks have passed. If this program is refused,
+ * the disk is then unchanged, and the previous program can still start.
+ */
 import * as Effect from "effect/Effect"
 import type { Storage, StorageError } from "../../Storage.ts"
 

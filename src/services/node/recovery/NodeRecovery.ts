@@ -44,7 +44,10 @@ export interface Recovered {
   readonly accept: Effect.Effect<void, StorageError>
 }
 
-/** The time of a write is no stall of the machine. */
+/**
+ * Excludes the writes of the machine's notes from the `ApplyMonitor`, so that a slow disk doesn't
+ * count as a stalled state machine.
+ */
 const unwatched = (storage: Storage["Service"], applyMonitor: ApplyMonitor): Storage["Service"] => {
   const { machineNotes } = storage
   return machineNotes === undefined ? storage : {

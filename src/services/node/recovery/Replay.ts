@@ -34,7 +34,10 @@ import * as ReplayErrors from "./ReplayErrors.ts"
 type Machine = StateMachine["Service"]
 
 export interface Source {
-  /** Content of format 5. It runs once, and once more for each database. */
+  /**
+   * The content of the snapshot (`ReplayContent.ts`). The stream is run once, and once more for
+   * each database.
+   */
   readonly content: Stream.Stream<Uint8Array, StorageError>
   readonly decodeEntries: (block: Uint8Array) => ReadonlyArray<Entry>
 }
@@ -45,10 +48,13 @@ export interface State {
   index: LogIndex
 }
 
-/** The pause between two lines of the log. */
+/** The interval at which the progress is logged. */
 const progressMs = 10_000
 
-/** Adds the checks that a running node has. The schemas before a declaration are unknown. */
+/**
+ * Wraps the machine in the checks of commands that a running node has. The schemas of commands that
+ * precede the log's first declaration are unknown.
+ */
 export const guarded = (machine: Machine, last: LogIndex): Machine => {
   const format = findFormat(machine)
   if (format === undefined) return machine.machines === undefined ? owning(machine) : machine
@@ -126,11 +132,13 @@ export const apply = Effect.fnUntraced(
     let block: ReadonlyArray<Entry> = []
     machine.nodeHooks?.attach?.(accessTo(source, (index) => {
       const entry = block[index - (block[0]?.index ?? 0)]
-      // Otherwise a file that needs an earlier block would be rebuilt for ever.
+      // Fail if a database asks for an entry of an earlier block, which is no longer in memory. It
+      // would otherwise rebuild its file forever.
       if (entry === undefined && index > head.base) Deferred.doneUnsafe(lost, Effect.fail(lostFile))
       return entry
     }))
-    // Only one block is in memory, so each file must have caught up before the next one.
+    // Only one block of entries is in memory, so each database's file must have caught up before
+    // the next block is read.
     const caughtUp = machine.nodeHooks?.canSnapshot ?? Effect.void
     const replayed = Stream.runForEach(
       blocks,

@@ -27,7 +27,10 @@ export interface Head {
 
 const headBytes = 19
 
-/** Returns the level of a restored cluster whose log begins after `index`. Level 0 stays. */
+/**
+ * Raises the feature level of a restored cluster to at least `levelMin`, from `index` on. Level 0,
+ * which is `undefined` here, is not raised.
+ */
 export const levelAtLeast = (level: Raised | undefined, levelMin: number, index: LogIndex): Raised | undefined =>
   level !== undefined && level.level < levelMin ? { level: levelMin, index } : level
 

@@ -1,4 +1,7 @@
-/** Words the errors of a replay, which shares its checks with a running node. */
+/**
+ * Builds the errors of a replay. A replay uses the checks of a running node, whose messages don't
+ * suit it.
+ */
 import * as Effect from "effect/Effect"
 import { CommandUnreadable } from "../../machine/compatibility/CommandGuard.ts"
 import { describe } from "../../machine/encoding/Reply.ts"

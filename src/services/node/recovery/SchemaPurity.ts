@@ -106,7 +106,9 @@ const checkCommands = (hosted: Hosted, log: Recovered): Effect.Effect<void, Stor
   return Effect.void
 }
 
-/** The machine must have restored the snapshot of `log`. */
+/**
+ * Checks the schemas of all hosted machines. The machine must have restored the snapshot of `log`.
+ */
 export const check = Effect.fnUntraced(
   function*(machine: Service, log: Recovered): Effect.fn.Return<void, StorageError> {
     for (const hosted of hostedBy(machine).all) {

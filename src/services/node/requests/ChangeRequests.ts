@@ -15,7 +15,11 @@ import type { NodeRequests, Parts } from "./NodeRequests.ts"
 type Requesting = Pick<Parts, "handOvers" | "isStopped" | "now" | "requests" | "turns">
 type Preparing = Requesting & Pick<Parts, "machine">
 
-/** A handover is the server's own request, so those of clients must not crowd it out. */
+/**
+ * Submits a change, and waits for its result. A handover (`isHandover`) is accepted even if too
+ * many requests wait, because clients must not keep a stopping or unhealthy leader from handing
+ * over.
+ */
 const submitted = (
   { isStopped, requests }: Requesting,
   submit: (resume: Resume<void, ChangeError>) => number,
@@ -40,14 +44,20 @@ const transferAtOnce = (
     return requestId
   }, isHandover)
 
-/** Hands over at the wish of a state machine, which needs no preparation. */
+/**
+ * Hands over because a state machine has asked for it. Unlike `prepared`, it doesn't let the
+ * machine prepare first.
+ */
 export const forMachine = (parts: Requesting): Effect.Effect<void> =>
   Effect.suspend(() => {
     const decision = parts.handOvers.decide({ _tag: "Machine" })
     return decision === undefined ? Effect.void : Effect.ignore(transferAtOnce(parts, decision.to, true))
   })
 
-/** A server that stops lets transactions finish even without a successor. */
+/**
+ * Lets the state machine prepare, for example by finishing its transactions, and then transfers the
+ * leadership. A server that stops lets transactions finish even if it has no successor.
+ */
 const prepared = (
   parts: Preparing,
   to: NodeId | undefined,
@@ -66,7 +76,8 @@ const prepared = (
     const whole = preparation === undefined
       ? transfer
       : Effect.andThen(Effect.timeoutOption(preparation, preparationMsMax), transfer)
-    // The caller of `handOver` needs time to stop the server, but may also keep it running.
+    // At a stop, resume the machine only after a delay. The caller of `handOver` needs time to stop
+    // the server, but may also decide to keep it running.
     return Effect.ensuring(whole, Effect.sync(() => early.resume(isStopping ? preparationMsMax : 0)))
   })
 

@@ -39,9 +39,9 @@ export const refusalWhenFull = ({ handOvers, hasRoom, now, requests, turns: { of
 }
 
 /**
- * Returns true if the command has been applied, and so gets the answer that its session keeps,
- * however full the server is (rule R4). A leader knows that once it has applied everything from
- * earlier terms.
+ * Returns true if the command has been applied already. Its session then has the answer, so it is
+ * admitted however full the server is (rule R4). A leader knows this only once it has applied
+ * everything from earlier terms.
  */
 const isRetry = ({ applier }: Parts, state: NodeState.NodeState, sequenced: Sequenced | undefined): boolean =>
   sequenced !== undefined && isSettled(state) && !applier.sessions().isNew(sequenced)
@@ -62,7 +62,8 @@ const refusalOfGrowth = (
   if (memory !== undefined) {
     const inHeap = memory.admit(command)
     if (inHeap === "Full" && isSettled(state)) return MemoryRefusals.ofHeap(memory.limit(memory.rooms.deciding), origin)
-    // A new leader can't tell retries yet, so the client tries again.
+    // Let the client try again, even if the memory is full. A new leader can't tell yet whether
+    // this is the retry of an applied command, so it must not answer "not applied".
     if (inHeap !== "Fits") return new Overloaded()
   }
   const verdict = disk.admit(command)
@@ -71,7 +72,8 @@ const refusalOfGrowth = (
 }
 
 /**
- * Reserves room within the quotas. A new leader can't tell retries yet, so the client tries again.
+ * Reserves room within the quotas. If there is none, a new leader lets the client try again,
+ * because it can't tell yet whether this is the retry of an applied command.
  */
 const reservation = (
   { machine }: Parts,
@@ -159,7 +161,7 @@ export const make = (parts: Parts): Admit => {
     // answer (rule R4). So that command goes through the log even if it is too new.
     if (tooNew !== undefined && sequenced === undefined) return { _tag: "Answer", answer: tooNew }
     if (isRetry(parts, state, sequenced)) {
-      // Its entry takes disk space all the same.
+      // A retry is never refused, but its entry takes disk space, so count that.
       disk.admit(command)
       return { _tag: "Accept", ifUnreadable: tooNew, isRetry: true }
     }

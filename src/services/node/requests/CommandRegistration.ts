@@ -41,7 +41,11 @@ const replacing = (reply: Uint8Array, finish: Finish | undefined): Finish => (an
 const finishOf = (received: Received | undefined): Finish | undefined =>
   received?.refusal === undefined ? received?.finish : replacing(received.refusal, received.finish)
 
-/** Only the log can show that no earlier attempt was applied, so that the client may resend. */
+/**
+ * Returns the reply to a command that is answered without going through the log. "Unreadable" would
+ * allow the client to send the command again, but only the log can show that no earlier attempt was
+ * applied. So the client gets `refusedBySchema` instead.
+ */
 const replyWithoutLog = (received: Received | undefined, answer: Uint8Array): Uint8Array =>
   received?.finish !== undefined && received.refusal === undefined && isUnreadable(answer)
     ? refusedBySchema
@@ -58,9 +62,10 @@ const earlyCaller = ({ resume }: Batch, at: number, finish: Finish | undefined) 
   resume(finish === undefined ? ending : Exit.map(ending, finish), at)
 
 /**
- * Returns a function that gives a command to the machine instead of the log. It returns false for
- * one that must not run, and gets its answer from its session. The log never gets such a command as
- * it is, because a client could forge the entries that only leaders may write.
+ * Returns a function that lets the machine run a command before the log (`EarlyCommands.ts`). The
+ * function returns false if the command must not run, and gets its answer from its session instead.
+ * Even then the log gets only a placeholder, because a client could otherwise forge the entries
+ * that only leaders may write.
  */
 const runningEarly = ({ requests, turns: { state } }: Parts, early: EarlyCommands) => {
   const copy = ByteArena.make()

@@ -1,11 +1,17 @@
-/** Refuses commands by their size. Those that run before the log have their own limit. */
+/**
+ * Refuses commands that are too large. Commands that the leader runs before it appends them
+ * (`EarlyCommands.ts`) have a limit of their own.
+ */
 import { TooLarge } from "../../errors/RaftErrors.ts"
 import { type EarlyWork, smallBytesMax } from "../../machine/interface/EarlyWork.ts"
 
 const exceeding = (sizeBytes: number, limitBytes: number): TooLarge | undefined =>
   sizeBytes > limitBytes ? new TooLarge({ sizeBytes, limitBytes }) : undefined
 
-/** `bytesMax` limits everything that the log gets as the client has sent it. */
+/**
+ * Returns the error for a command that is too large. `bytesMax` limits the part of a command that
+ * goes into the log unchanged, which is usually all of it.
+ */
 export const refusalOfSize = (
   command: Uint8Array,
   bytesMax: number,

@@ -24,8 +24,8 @@ interface Parts {
 }
 
 /**
- * Returns whether an earlier attempt may have been applied, or still be. A leader that has applied
- * an entry of its own term knows every entry that can be committed.
+ * Returns true if an earlier attempt may have been applied, or may still be applied. A leader that
+ * has applied an entry of its own term knows every entry that can be committed.
  */
 const mayExist = ({ applier, turns, pacedWrites }: Parts, sequenced: Sequenced): boolean => {
   const state = turns.state()

@@ -1,7 +1,7 @@
 /**
- * Keeps the commands that the leader's state machine runs before the log (`EarlyWork.ts`).
- * A retry joins the attempt that is running, and the session answers it afterwards. So each command
- * takes effect once.
+ * Tracks the commands that the leader's state machine runs before they are in the log, such as SQL
+ * writes (`EarlyWork.ts`). A retry that arrives while the command runs waits for the same answer. A
+ * later retry is answered from the session. So each command takes effect once.
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -23,7 +23,10 @@ import type { Asked, NodeRequests, Parts } from "./NodeRequests.ts"
 
 /** The memory for commands and their kept answers. */
 const bytesMax = 128 << 20
-/** New large commands stop here, so that they leave room for small ones and for continuations. */
+/**
+ * New large commands are refused from this much memory on. The rest is for small commands, and for
+ * those that continue work which has begun.
+ */
 const largeBytesMax = 64 << 20
 /** The cost of a command besides its bytes. */
 const overheadBytes = 1024
@@ -31,7 +34,10 @@ const overheadBytes = 1024
 /** A client that polls hears within twice this time that its command is still running. */
 const pollMs = 60
 
-/** Released clients poll with the whole command. A poll waits 1 ms longer for so many bytes. */
+/**
+ * Clients of earlier releases send the whole command again with each poll. To limit that traffic,
+ * the answer to a poll waits 1 ms longer for each `bytesPerMs` of the command.
+ */
 const bytesPerMs = 2000
 const longerMsMax = 500
 
@@ -47,7 +53,7 @@ interface Running {
   callers: Array<Caller>
   /** The longest wait of a caller. It is infinite unless the client polls. */
   waitMs: number
-  /** The time at which the first of the callers came, or the answer. */
+  /** When the first of the waiting callers arrived, or when the answer was kept. */
   sinceMs: number
   /** An answer that waits for the next poll, and the function that frees its memory. */
   kept?: { readonly answer: Uint8Array; readonly forget: () => void }
@@ -59,7 +65,10 @@ const running = Exit.succeed(Reply.running)
 
 type Appending = Pick<Parts, "isStopped" | "now" | "requests" | "turns"> & Partial<Pick<Parts, "traces">>
 
-/** Skips the pacing of writes, because it would change the order of entries. */
+/**
+ * Proposes an entry directly to the core. It bypasses the pacing of writes (`Fairness.ts`), which
+ * would change the order of entries.
+ */
 const append = (parts: Appending, asked: Asked, onEnd: Caller, release?: () => void): void => {
   if (parts.isStopped()) return onEnd(Exit.fail(new Stopped()))
   const requestId = parts.requests.proposal(parts.now(), asked.command.length, onEnd, 0, release)
@@ -85,7 +94,8 @@ export class EarlyCommands {
     const nowMs = this.#parts.now()
     for (const one of this.#inSessions.values()) {
       if (one.kept !== undefined && nowMs - one.sinceMs >= keptMs) one.kept.forget()
-      // Each answer renews the client's deadline, which must pass if the log commits nothing.
+      // Each "still running" answer renews the client's deadline. Send none while the log commits
+      // nothing, so that the client times out.
       if (nowMs - one.sinceMs < one.waitMs || this.#isStalled()) continue
       for (const caller of one.callers.splice(0)) caller(running)
     }
@@ -165,7 +175,10 @@ export class EarlyCommands {
   }
 }
 
-/** A large transaction leaves a quarter of the log to others while a snapshot makes room. */
+/**
+ * Makes a large transaction wait while the log is three quarters full and a snapshot is under way,
+ * so that other commands still have room.
+ */
 export const untilRoomInLog = (parts: Pick<Parts, "turns">): Effect.Effect<void> =>
   Effect.suspend(() => {
     const { isTakingSnapshot, log, settings } = parts.turns.state()

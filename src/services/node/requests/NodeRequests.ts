@@ -164,8 +164,8 @@ export interface NodeRequests {
 }
 
 /**
- * Within a node, a request may come apart from the `head` of its envelope (`Envelope.takeApart`).
- * Its answer is then not copied.
+ * The requests as the node uses them internally. A caller may pass the `head` of a request's
+ * envelope as a separate argument (`Envelope.takeApart`). The answer is then not copied.
  */
 export interface InnerRequests extends NodeRequests {
   readonly propose: (command: Uint8Array, head?: Uint8Array) => Effect.Effect<Uint8Array, ProposeError>

@@ -94,7 +94,7 @@ export const make = (parts: Parts): Pick<InnerRequests, "read" | "readAll" | "re
         const refuse = () => Effect.fail(new Behind({ minIndex: index, hasDiverged: true }))
         if (NodeState.hasDiverged(state())) return refuse()
         return readAt(query, index).pipe(
-          // The verdict may have come while the read waited for its index.
+          // A comparison may have found this server diverged while the read waited for its index.
           Effect.flatMap(({ answer, appliedIndex }) =>
             NodeState.hasDiverged(state()) ? refuse() : Effect.succeed({
               answer: Reads.own(answer),

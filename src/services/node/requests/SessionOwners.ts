@@ -1,6 +1,6 @@
 /**
- * Keeps a limited token to the sessions of its own name. Session ids are log indices, so they are
- * easy to guess.
+ * Lets a limited token use only the sessions that were opened under its name. Session ids are log
+ * indices, so they are easy to guess.
  *
  * The entry that opens a session names its owner, and the owner never changes. So a command may go
  * to the log once the applied table has its session with that owner. Any other command goes to the
@@ -34,12 +34,16 @@ interface Parts extends Pick<RequestParts, "applier" | "now" | "requests" | "tur
   readonly timelines: Timelines
 }
 
-/** No command can follow the entry with this index, so no command finds this session. */
+/**
+ * The id of a session that never exists. It is the highest index, so no command could follow the
+ * entry that opens it.
+ */
 const noSession = sequenceMax
 
 /**
- * Returns the numbers with which a command goes to the log. Returns a refusal if this server may
- * not have applied the opening of the session yet.
+ * Returns the session and numbers under which a command goes to the log. Returns a refusal if this
+ * server can't tell the session's owner, because it may not have applied the entry that opens the
+ * session yet.
  */
 const place = (
   { applier, requests, turns }: Parts,

@@ -87,7 +87,10 @@ interface Parts extends Pick<NodeBase, "offer" | "state"> {
   readonly storage: Storage["Service"]
   readonly applier: Pick<Applier, "capture" | "lastApplied" | "onSnapshotFailed" | "renumber">
   readonly counts: Counts
-  /** Called when the state is copied. Its result gets the size of the snapshot. */
+  /**
+   * Called when the state is copied. The function that it returns is called with the size of the
+   * finished snapshot.
+   */
   readonly onCapture?: () => (sizeBytes: number) => void
   readonly users: ReadonlyArray<Pick<DiskUser, "delaySnapshot">>
 }
@@ -118,7 +121,10 @@ const postponed = "a database cannot be copied into a snapshot at the moment, an
 
 const stillRecovering = "this server was recovered, and is still saving the recovered state: try again later"
 
-/** The same for a recovered server, whose log must move first (`domain/Bootstrap.ts`). */
+/**
+ * Replaces `reports` on a recovered server, which takes no requests before it has written its first
+ * snapshot (`domain/Bootstrap.ts`).
+ */
 const reportsOfRecovered = {
   StorageError:
     "no room for a snapshot of the recovered state, so this server takes no requests yet: free some disk space",
@@ -226,7 +232,7 @@ const renewing = (jobs: Queue.Queue<Job>): Compactor["renew"] =>
 const failureOf = (error: StorageError | SnapshotFailed): Failure =>
   error._tag === "StorageError" ? "DiskFull" : error instanceof SnapshotPostponed ? "Postponed" : "Unwritable"
 
-/** Returns the storage, which remembers a failed snapshot until the server has a later one. */
+/** Wraps the storage so that it remembers a failed snapshot until the server has a later one. */
 const watched = ({ state, storage }: Parts) => {
   let failed: { readonly afterIndex: LogIndex; readonly failure: Failure } | undefined
   const remember = (error: StorageError | SnapshotFailed) =>
@@ -292,7 +298,8 @@ export const make = Effect.fnUntraced(function*(parts: Parts) {
   return {
     offer: (job) => void Queue.offerUnsafe(jobs, job),
     take: Effect.suspend(() => {
-      // The latest snapshot lacks the end of the old log.
+      // A recovered server can't offer its latest snapshot, which lacks the last entries of the old
+      // log.
       if (isRecovering(state())) return Effect.fail(new SnapshotFailed({ message: stillRecovering }))
       if (requested !== undefined) return Deferred.await(requested)
       const waiting = Deferred.makeUnsafe<Snapshot, SnapshotFailed>()

@@ -11,10 +11,13 @@ import type { ChecksumKeeper } from "../checksums/ChecksumKeeper.ts"
 import type { NodeBase } from "../NodePart.ts"
 import type { Compactor } from "./Compactor.ts"
 
-/** False where closing the scope of a node stands for a crash. */
+/** Tests set this to false where closing a node's scope simulates a crash. */
 export const IsPlanned = Context.Reference<boolean>("titan/IsStopPlanned", { defaultValue: () => true })
 
-/** Leaves time for a handover within the 10 seconds after which Docker kills a process. */
+/**
+ * The time limit for the final snapshot. Docker kills a process 10 seconds after it has asked it to
+ * stop, and a handover needs some of that time too.
+ */
 const stopMsMax = 5000
 
 /** Uses the real clock, because nothing moves the clock of a test while its scope closes. */
@@ -23,8 +26,9 @@ export const Deadline = Context.Reference<Effect.Effect<void>>("titan/StopDeadli
 })
 
 /**
- * Returns true if a start drops the entries that the snapshot covers; a stop never does. An archive
- * may lack them, so they then stay until the next snapshot, unless they take half of the log.
+ * Returns true if a starting server should delete the log entries that its snapshot covers, which a
+ * stopping server never does. With an archive (`isLogCopied`), they may not be uploaded yet. They
+ * then stay until the next snapshot, unless the log is half full.
  */
 export const compactsAtStart = ({ log, settings, snapshot }: NodeState, isLogCopied: boolean): boolean =>
   snapshot.last.index > log.prev.index
@@ -37,14 +41,18 @@ interface Parts extends Pick<NodeBase, "applier" | "machine" | "state" | "storag
 
 const warning = Effect.logWarning("stops without a snapshot, so the next start applies the latest commands again")
 
-/** Returns the work of a node that takes no more requests, and whose loops still run. */
+/**
+ * Returns the last work of a stopping node. It runs when the node takes no more requests, but
+ * before its loops end.
+ */
 export const make = Effect.fnUntraced(function*(
   { applier, checksums, compactor, machine, state, storage }: Parts
 ): Effect.fn.Return<Effect.Effect<void>> {
   if (machine.nodeHooks?.hasFixedRules === true || !(yield* IsPlanned)) return Effect.void
   const overdue = Effect.andThen(yield* Deadline, Effect.fail({ message: `it took more than ${stopMsMax} ms` }))
   return Effect.suspend(() => {
-    // A replay may heal a diverged server.
+    // A diverged server takes no snapshot, because applying the log again may give it the right
+    // state.
     if (hasDiverged(state()) || mustMove(state()) || storage.canWriteAtStop?.() === false) return Effect.void
     return applier.finish.pipe(
       Effect.andThen(checksums?.note ?? Effect.void),

@@ -1,6 +1,7 @@
 /**
- * Finds out which pages of a snapshot a follower has, so that the leader sends only the others. The
- * questions are notes, each about the next keys of the snapshot's list.
+ * Finds out which database pages of a snapshot a follower has already, so that the leader sends
+ * only the others. The leader asks by notes, each with the next keys from the snapshot's list of
+ * pages.
  */
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
@@ -24,8 +25,8 @@ export type Question = typeof Question.Type
 export const questions = PeerNotes.topic("pages?", Question)
 
 /**
- * `has` is the result of `PageStorage.claim`. `?Never` comes from a storage of whole snapshots. The
- * question marks tell both words from Base64.
+ * `has` is the result of `PageStorage.claim`. A storage that keeps only whole snapshots answers
+ * `?Never`. The two words begin with a question mark so that they are not valid Base64.
  */
 const Answer = Schema.Struct({
   ...header,
@@ -52,7 +53,10 @@ interface Asking {
 
 const keysMax = 2048
 
-/** The waits for an answer, in election timeouts. They grow, so that a slow link gets no queue. */
+/**
+ * How long to wait for the answer to each attempt, in election timeouts. The waits grow, so that
+ * repeated questions don't pile up on a slow link.
+ */
 const waits = [1, 1, 2, 4]
 
 /** Sends a question until it has an answer. Returns `undefined` if it gets none. */

@@ -1,6 +1,6 @@
 /**
- * Takes the latest snapshot anew if it is damaged in a part that the start has skipped, or in a
- * page that later snapshots would share.
+ * Replaces the latest snapshot by a new one if it is damaged. That concerns the parts that a
+ * starting server doesn't read, and the pages that later snapshots would share.
  */
 import * as Effect from "effect/Effect"
 import type { NodeId } from "../../../domain/NodeId.ts"

@@ -55,7 +55,7 @@ interface Transfer {
   readonly answers: Queue.Queue<InstallSnapshotResponse>
   readonly pageAnswers: Queue.Queue<PageQuestions.Answer>
   sending: Sending | undefined
-  /** The size of the last difference that was left for a later snapshot. */
+  /** The size of the last difference (see `File`) that was abandoned for a later snapshot. */
   supersededBytes?: number
 }
 
@@ -72,26 +72,36 @@ const withLevel = (snapshot: Snapshot, { levels }: NodeState): Snapshot => {
   return level === undefined ? snapshot : { ...snapshot, level }
 }
 
-/** At a low rate, the pause after a whole chunk would make the receiver drop all that it has. */
+/**
+ * Returns the size of a piece. At a low rate limit it is below `snapshotChunkBytes`, because the
+ * pause after a whole chunk would be so long that the receiver gives up the transfer.
+ */
 const pieceBytesOf = ({ electionTimeoutMsMax, snapshotBytesPerSecondMax, snapshotChunkBytes }: Settings): number => {
   const pauseMsMax = silentTimeouts * electionTimeoutMsMax / 3
   return Math.min(snapshotChunkBytes, Math.ceil(snapshotBytesPerSecondMax * pauseMsMax / 1000))
 }
 
-/** The bytes of one transfer. A difference lacks the pages that the follower has. */
+/**
+ * The bytes of one transfer: a whole snapshot, or a *difference*, which leaves out the pages that
+ * the follower has already.
+ */
 interface File extends Pick<SnapshotReader, "snapshot" | "read"> {
   readonly isDifference: boolean
-  /** The offsets between which a later snapshot may take its place. */
+  /** While the transfer is between these offsets, it may be abandoned for a later snapshot. */
   readonly replaceable?: { readonly from: number; readonly to: number }
 }
 
-/** A transfer sends this share of a snapshot before it is left, to pay for the new questions. */
+/**
+ * A transfer sends at least this share of a snapshot before it is abandoned for a later one,
+ * because asking again which pages the follower has takes time too.
+ */
 const sentShareMin = 1 / 16
 
 /**
- * Returns true if the latest snapshot should replace an outdated one, whose pages take room on the
- * leader. The follower keeps the pages that it has got. Each difference that is left must be
- * smaller than the previous one, so that the transfer ends.
+ * Returns true if the transfer of an outdated snapshot should be abandoned for the latest one,
+ * because the old pages take disk space on the leader. The follower keeps the pages that it has
+ * received. Each abandoned difference must be smaller than the previous one, so that a transfer
+ * finishes eventually.
  */
 const isSuperseded = (state: NodeState, transfer: Transfer, { replaceable, snapshot }: File, offset: number): boolean =>
   replaceable !== undefined && replaceable.from <= offset && offset < replaceable.to &&
@@ -215,7 +225,8 @@ const chooseFile = Effect.fnUntraced(
     yield* Queue.clear(responses)
     const has = list === undefined ? "Never" : yield* PageQuestions.askAll(asking, list, snapshot.last.index)
     if (has === undefined) return undefined
-    // Answers to pieces that have arrived by now concern another difference.
+    // Drop the answers to pieces that have arrived by now. They belong to an earlier difference,
+    // which has other offsets.
     if (list !== undefined) yield* Queue.clear(transfer.answers)
     if (list === undefined || has === "Never") return { ...reader, isDifference: false } satisfies File
     const { pagesBytes, read, sizeBytes } = list.without(has)
@@ -226,7 +237,8 @@ const chooseFile = Effect.fnUntraced(
 
 /** Sends the latest file once, starting where the follower is. */
 const sendLatest = Effect.fnUntraced(function*(parts: Parts, transfer: Transfer) {
-  // The follower would get the wrong state, which could then outvote the right one.
+  // A diverged leader sends no snapshot. The follower would get the wrong state, which could then
+  // outvote the right one.
   if (hasDiverged(parts.state())) return "Missing"
   const reader = yield* parts.storage.openToSend
   if (reader === undefined) return "Missing"

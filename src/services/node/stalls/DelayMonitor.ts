@@ -13,8 +13,8 @@ import { quorumContactMs } from "../../../domain/Replication.ts"
 import type { Settings } from "../../../domain/Settings.ts"
 
 /**
- * Delays up to this part of the shortest election timeout count as normal, such as those of the
- * garbage collector. Each millisecond beyond it gives `gracePerDelay` of grace.
+ * Delays up to this share of the shortest election timeout count as normal, such as those of the
+ * garbage collector. Each further millisecond of delay adds `gracePerDelay` milliseconds of grace.
  */
 const normalShare = 1 / 5
 const gracePerDelay = 20
@@ -37,7 +37,10 @@ export class DelayMonitor {
   readonly #settings: Required<Settings>
   /** The time at which the grace will have fallen to 0. */
   #calmAtMs = -Infinity
-  /** The grace that bridges the recent pauses, the time of the latest one, and the end of both. */
+  /**
+   * The grace that is kept for recent pauses, when the latest one happened, and until when that
+   * grace is kept.
+   */
   #bridge = { graceMs: 0, atMs: -Infinity, untilMs: -Infinity }
   /** The latest contact with the leader or with a majority, and the term in which it was. */
   #contactMs: number | undefined
@@ -52,7 +55,8 @@ export class DelayMonitor {
 
   /** Returns the event that brings the grace up to date for a turn, if it has changed. */
   eventsFor(state: NodeState, nowMs: number): ReadonlyArray<Event> {
-    // The timer misses a delay that begins in the middle of a turn.
+    // A late timer doesn't reveal a delay that began in the middle of a turn, so also check how
+    // overdue the leader's heartbeat is.
     if (isLeader(state)) this.late(nowMs - state.deadlineMs, nowMs)
     const graceMs = this.graceMs(nowMs)
     return graceMs === state.graceMs ? none : [{ _tag: "GraceChanged", graceMs }]
@@ -86,7 +90,10 @@ export class DelayMonitor {
     return nowMs < this.#bridge.untilMs ? this.#bridge.graceMs : 0
   }
 
-  /** Keeps the grace for a pause until `fadeMs` have passed, or two intervals if it recurs. */
+  /**
+   * Keeps enough grace for another such pause, for `fadeMs`. If pauses recur, it keeps it for at
+   * least twice the interval between them.
+   */
   #notePause(pauseMs: number, nowMs: number): void {
     const { electionGraceMsMax, electionTimeoutMsMax, electionTimeoutMsMin, heartbeatIntervalMs } = this.#settings
     if (pauseMs + heartbeatIntervalMs < electionTimeoutMsMin) return
@@ -103,8 +110,9 @@ export class DelayMonitor {
   }
 
   /**
-   * Notes the state after a turn. Only a silence that has ended counts as a delay. Otherwise a
-   * server would wait the longer for a dead one, the longer it has been dead.
+   * Measures the gaps in contact after a turn. Only a silence that has ended counts as a delay.
+   * Otherwise the silence of a dead server would keep raising the grace, and so keep postponing the
+   * election.
    */
   observe(state: NodeState, hasTicked: boolean, nowMs: number): void {
     const isLeading = isLeader(state)
@@ -114,7 +122,8 @@ export class DelayMonitor {
     if (contactMs === undefined || contactMs === this.#contactMs) return
     const { electionTimeoutMsMax, heartbeatIntervalMs } = this.#settings
     const silenceMs = contactMs - (this.#contactMs ?? -Infinity)
-    // A leader that has outlasted this server's timeout was heard by the others: it was not slow.
+    // If the leader kept its term through a silence beyond this server's timeout, the others must
+    // have heard it. So it was not slow, and the silence is no delay.
     const isDelay = state.term === this.#term && silenceMs <= electionTimeoutMsMax + state.graceMs
     if (isDelay) this.late(silenceMs - heartbeatIntervalMs, nowMs)
     this.#contactMs = contactMs

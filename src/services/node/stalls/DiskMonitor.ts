@@ -28,7 +28,10 @@ export class DiskMonitor {
     return Math.max(0, nowMs - Math.max(this.#parts.writingSinceMs(), this.#resumedMs))
   }
 
-  /** Returns the duration of a write that hangs. A wait for room has its own reports. */
+  /**
+   * Returns the duration of a write that hangs, or `undefined`. A write that waits for disk space
+   * doesn't count, because a full disk is reported separately.
+   */
   hungMs(state: NodeState, nowMs: number): number | undefined {
     const ms = this.writingMs(nowMs)
     return ms >= DiskWaits.stalledAfterMs(state) && this.#parts.hasRoom() ? Math.round(ms) : undefined
@@ -40,7 +43,8 @@ export class DiskMonitor {
 
   /** Call it after each turn. */
   observe(state: NodeState, nowMs: number): void {
-    // Heartbeats and election timeouts cause turns more often than this.
+    // Heartbeats and election timeouts cause turns more often than this, so a longer gap means that
+    // the process was paused.
     if (nowMs - this.#observedMs > DiskWaits.stalledAfterMs(state) / 2) this.#resumedMs = nowMs
     this.#observedMs = nowMs
     this.#logHang(state, nowMs)

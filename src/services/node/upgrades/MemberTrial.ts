@@ -19,7 +19,10 @@ export interface Parts extends NodeBase {
   readonly copyWork: CopyWork
 }
 
-/** The longer timeouts outlast a trial, so that the servers hear each other before they end. */
+/**
+ * Servers keep their longer election timeouts for this long after a trial, so that they hear each
+ * other again before the usual timeouts apply.
+ */
 const lingerMs = 1000
 
 const problemLengthMax = 1000
@@ -56,7 +59,10 @@ export class MemberTrial {
     this.#untilMs = Math.min(this.#untilMs, this.#parts.now() + lingerMs)
   }
 
-  /** The answer follows in a turn, which first lengthens the timeouts. */
+  /**
+   * Handles the leader's question. `observe` answers it after the node's next turn, so that the
+   * election timeouts have been lengthened by then.
+   */
   onQuestion(leader: NodeId, question: Question): void {
     const known = this.#asked?.question
     if (known?.term === question.term && known.beganMs > question.beganMs) return
@@ -85,7 +91,10 @@ export class MemberTrial {
     this.#parts.send(asked.leader, { _tag: "Answered", machine, term, beganMs, answer })
   }
 
-  /** All members convert together, so a lack of memory would end them all, at every start. */
+  /**
+   * Tries the conversion only if the heap has room for it. All members convert at the same time, so
+   * running out of memory would crash all of them, and again after every restart.
+   */
   #tryIfRoom(): Effect.Effect<Trial> {
     return Effect.suspend((): Effect.Effect<Trial> => {
       const { copyWork, memory } = this.#parts
@@ -97,7 +106,8 @@ export class MemberTrial {
   }
 
   #convert(asked: Asked): Effect.Effect<void> {
-    // The leader's questions must leave before it blocks, so that all members convert together.
+    // Delay the conversion, which blocks the process, so that the leader's questions are sent
+    // first. All members then convert at the same time.
     return Effect.map(Effect.delay(this.#tryIfRoom(), 1), (result) => {
       asked.result = result._tag === "Failed"
         ? { _tag: "Failed", problem: result.problem.slice(0, problemLengthMax) }

@@ -6,9 +6,10 @@
  *            └──────────┴─────────┴────→ Failed → Preparing
  * ```
  *
- * The entry of a switch is a fact, and no attempt. If it could fail, a corrected conversion would
- * succeed in a replay where the first one threw. So every member first converts the same state,
- * and the machine's commands wait from then until the entry is applied.
+ * Applying the entry of a switch must never fail. If the conversion could throw there, a program
+ * with a corrected conversion would later replay the same entry with another outcome. So every
+ * member first tries the conversion on the same state, which is called a *trial*. The machine's
+ * commands wait from then until the entry is applied.
  */
 import type { LogIndex } from "../../../domain/Entry.ts"
 import type { NodeId } from "../../../domain/NodeId.ts"
@@ -26,7 +27,10 @@ export interface Trial {
    * - `Switching`: all have succeeded, so the leader appends the entry.
    */
   readonly _tag: "Preparing" | "Draining" | "Trying" | "Switching"
-  /** Tells this trial's answers from earlier ones of the same term. */
+  /**
+   * The start of this trial. It also tells this trial's answers from those of earlier trials in the
+   * same term.
+   */
   readonly beganMs: number
   readonly patienceMs: number
   readonly members: ReadonlyArray<NodeId>
@@ -38,7 +42,7 @@ interface Failed {
   readonly _tag: "Failed"
   readonly problem: string
   readonly retryAtMs: number
-  /** The least patience of the next trial. */
+  /** The next trial gets at least this much time. */
   readonly patienceMs: number
 }
 
@@ -62,10 +66,16 @@ const patienceMsMin = 10_000
 const patienceMsMax = 600_000
 const bytesPerMs = 1000
 
-/** Each trial makes commands wait. The restart of a member ends the pause. */
+/**
+ * The pause after a failed conversion. It is long because each trial makes commands wait. The
+ * restart of a member ends it.
+ */
 export const retryMs = 600_000
 
-/** No command has waited for a member that was only behind. */
+/**
+ * The pause after a trial that ended because a member was behind. It is short because no command
+ * has waited for that member.
+ */
 const laggingRetryMs = 20_000
 
 export const isTrial = (phase: Phase): phase is Trial => "members" in phase
@@ -113,7 +123,8 @@ export const onTurn = (phase: Phase, facts: Facts): Phase => {
   if (phase._tag === "Idle") return begin(facts, 0)
   if (phase._tag === "Failed") return nowMs < phase.retryAtMs ? phase : begin(facts, phase.patienceMs)
   if (members.length !== phase.members.length || !members.every((id) => phase.members.includes(id))) return idle
-  // Even after a failure, the others may still block, and need the longer timeouts.
+  // Wait for all answers, even if one member has failed already. The others may still be blocked by
+  // the conversion, and need the longer timeouts.
   const isAnswered = unanswered(phase).length === 0
   if (isAnswered && phase._tag === "Preparing") return { ...phase, _tag: "Draining" }
   if (isAnswered && phase._tag === "Trying") {
