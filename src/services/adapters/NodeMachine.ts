@@ -1,6 +1,7 @@
 /**
- * Adapts a program's `StateMachine` for its node. The checks at the start stand between `adopt` and
- * `adapt`, because they need the schemas and put a guard around `apply`.
+ * Adapts a program's `StateMachine` for its node. A starting node calls `adopt`, then runs its
+ * checks, and then calls `adapt`. The checks need the schemas that `adopt` provides, and they put a
+ * guard around `apply` that `adapt` must see.
  */
 import * as Effect from "effect/Effect"
 import { attached } from "../composition/BoundService.ts"
@@ -29,7 +30,9 @@ export const findFormat = (machine: Service): Format | undefined =>
 const unchecked = "a decorator of the state machine replaces apply, so this server doesn't check the schemas of its "
   + "format: use StateMachine.around"
 
-/** Gives a wrapper the abilities of the machine inside it. */
+/**
+ * If a program has wrapped a machine, gives the wrapper the schemas and hooks of the inner machine.
+ */
 export const adopt = Effect.fnUntraced(function*(given: Service): Effect.fn.Return<Service> {
   const machine = adopted(given)
   if (findFormat(machine) !== machine.format) yield* Effect.logWarning(unchecked)

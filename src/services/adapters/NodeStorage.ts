@@ -1,9 +1,10 @@
 /**
  * Adapts a program's `Storage` for its node.
  *
- * Shared pages need shortcuts past the bytes of a snapshot. A decorator that replaces a stream,
- * `read` or `write` may change or copy these bytes, so it gets all of them. Every other decorator
- * passes the standard ones on, and keeps the shortcuts.
+ * Snapshots can share the pages of databases (`SharedPages.ts`). That relies on shortcuts which
+ * skip parts of a snapshot's bytes. A program's decorator that replaces a stream, `read` or `write`
+ * may change or copy those bytes, so it gets all of them, and the shortcuts are off. Any other
+ * decorator keeps the shortcuts.
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
@@ -22,15 +23,22 @@ export interface Outgoing extends SnapshotReader {
 }
 
 export interface Incoming extends SnapshotWriter {
-  /** Returns false if these bytes begin a difference, and this writer needs a whole snapshot. */
+  /**
+   * Returns false if these bytes begin a snapshot that leaves out shared pages, but this writer
+   * needs a whole snapshot.
+   */
   readonly canBeginWith: (bytes: Uint8Array) => boolean
   /**
-   * Returns the size of the finished snapshot. A leader that leaves out pages announces another.
+   * Returns the size of the finished snapshot. It differs from the size that the leader has
+   * announced if the leader left out pages.
    */
   readonly sizeBytes: () => number
 }
 
-/** The optional members have no defaults, because a node works differently without each. */
+/**
+ * A storage as the node uses it. The optional members of `Storage` get no defaults, because the
+ * node behaves differently when one of them is missing.
+ */
 export interface NodeStorage extends Service {
   readonly openToSend: Effect.Effect<Outgoing | undefined, StorageError, Scope.Scope>
   readonly receiveSnapshot: (snapshot: Snapshot) => Effect.Effect<Incoming, StorageError, Scope.Scope>
@@ -59,7 +67,9 @@ const warningOnce = (node: string): Warn => {
 }
 
 /**
- * Lets `content` emit stand-ins for stored pages, if the storage runs the returned stream itself.
+ * Lets `content` emit placeholders for pages that the storage has already (`SharedPages.Reuse`).
+ * That works only if the storage itself runs the returned stream. If a decorator has replaced the
+ * stream, `onReplaced` runs instead.
  */
 export const allowReuse = (
   content: Stream.Stream<Uint8Array>,
@@ -76,7 +86,8 @@ export const allowReuse = (
 const reading = (storage: Service, warn: Warn): Pick<NodeStorage, "openSnapshot" | "openToSend"> => {
   const { pages } = storage
   const open = Effect.gen(function*() {
-    // Asks twice, because another snapshot may become the latest one meanwhile.
+    // Call `isInUse` before and after opening, because a newer snapshot may become the latest one
+    // in between.
     const wasShared = pages?.isInUse() === true
     const reader = yield* storage.openSnapshot
     if (reader === undefined || !wasShared || !pages.isInUse()) return reader
@@ -92,7 +103,8 @@ const reading = (storage: Service, warn: Warn): Pick<NodeStorage, "openSnapshot"
 
 const receiving = (storage: Service, warn: Warn): Pick<NodeStorage, "claimPages" | "receiveSnapshot"> => {
   const { pages } = storage
-  // Only a writer shows what a decorator does, so the first transfer may have to begin again.
+  // Whether a decorator has replaced `write` shows only once a writer is opened. So the first
+  // transfer may begin without the shared pages, and then has to begin again.
   let isWriteReplaced = false
   let wasAsked = false
   return {

@@ -20,7 +20,10 @@ export interface Note {
 
 export type NodeInbound = Inbound | { readonly _tag: "Note"; readonly from: NodeId; readonly note: Note }
 
-/** These have no default, because a node works differently without each. */
+/**
+ * The members of `Transport` that get no default, because the node behaves differently when one of
+ * them is missing.
+ */
 type Abilities = { readonly [K in "isWaiting" | "moved" | "supportedLevels" | "supportedMachines"]: Service[K] }
 
 export interface NodeTransport extends Required<Omit<Service, keyof Abilities | "inbound" | "sendsAs">>, Abilities {
@@ -31,8 +34,9 @@ export interface NodeTransport extends Required<Omit<Service, keyof Abilities | 
 }
 
 /**
- * A new kind of message would stop earlier versions, and the codecs of users' transports. So a note
- * travels in an answer to a snapshot that no server sends.
+ * Wraps a note in a message that every transport can carry. A new kind of message would break
+ * earlier versions of Titan, and the codecs of users' transports. So the note travels in an
+ * `InstallSnapshotResponse` for a snapshot that can't exist.
  */
 export const carrierOf = ({ body, topic }: Note): InstallSnapshotResponse => ({
   _tag: "InstallSnapshotResponse",

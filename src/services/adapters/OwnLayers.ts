@@ -55,7 +55,8 @@ export const checked =
   <E, R>(layer: Layer.Layer<I, E, R>): Layer.Layer<I, E | SettingsError, R> =>
     Layer.effectContext(Effect.gen(function*() {
       if (!Layer.isLayer(layer as unknown)) return yield* invalid(name, "the function must return a Layer")
-      // Two nodes must not share a constant Layer, such as a decorator.
+      // Build a fresh copy, because two nodes must not share one service if the program returns the
+      // same Layer for both.
       const context = yield* Layer.build(Layer.fresh(layer))
       const service = Context.getOrUndefined(context, key)
       if (service === undefined) return yield* invalid(name, `the Layer must provide the service ${key.key}`)

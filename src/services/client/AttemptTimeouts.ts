@@ -7,7 +7,7 @@
 /** The limit may grow to this multiple of `attemptMs`, or to half the deadline if that is more. */
 const growthMax = 8
 
-/** Returns the further time for a large request: 150 ms for each 2 MiB, as at about 100 Mbit/s. */
+/** Returns the extra time for a large request: 150 ms for each 2 MiB, as at about 100 Mbit/s. */
 export const uploadMs = (bytes: number): number => 150 * (bytes >> 21)
 
 export class AttemptTimeouts {

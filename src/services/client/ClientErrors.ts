@@ -51,7 +51,7 @@ export class NoLeader extends Schema.TaggedError<NoLeader>()("NoLeader", {
   outcome: Schema.tag("not-applied")
 }) {
   override get message(): string {
-    // Behind such a proxy, the servers can be running.
+    // If a proxy is the obstacle, the servers may well be running, so don't advise checking them.
     const isAtProxy = this.attempts.some(({ obstacle }) => obstacle === "Proxy")
     const advice = isAtProxy ? "" : "; check that a majority of the servers is running"
     return `not applied: no server that leads was found within ${this.deadlineMs} ms${inWords(this.attempts)}${advice}`

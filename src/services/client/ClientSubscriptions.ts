@@ -73,7 +73,10 @@ const begin = Effect.fnUntraced(function*(
   return { first, rest: Stream.fromPull(Effect.succeed(pull)) }
 })
 
-/** Failures that last. Another attempt helps only if a server of another kind is down. */
+/**
+ * Failures that don't end by themselves. If every server that answers fails in the same of these
+ * ways, a retry helps only if some other server is down at the moment.
+ */
 const lasting: ReadonlyArray<{
   readonly reason: SubscriptionFailed["reason"]
   readonly text: (failures: ReadonlyArray<Explanation>) => string

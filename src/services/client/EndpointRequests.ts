@@ -1,6 +1,6 @@
 /**
- * Sends a request to each configured server. No other server can answer in its place, so the limit
- * is the deadline, for connecting too.
+ * Sends a request to each configured server. No other server can answer in its place, so each one
+ * gets the whole deadline, including the time to connect.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"

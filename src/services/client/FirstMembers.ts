@@ -1,6 +1,7 @@
 /**
- * Finds the members for a client that no leader has answered yet. A load balancer may lead its one
- * connection to a server that is cut off or removed, where the client would otherwise stay.
+ * Finds the members for a client with a single endpoint, before any leader has answered it. That
+ * endpoint may be a load balancer, which can connect the client to a server that is cut off or
+ * removed. Without the list of members, the client would stay at that server.
  */
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"

@@ -1,4 +1,7 @@
-/** Sends a command to its lane through `propose`, so that a decorator of `propose` sees it. */
+/**
+ * Sends a command to its *lane*, a separate session with its own batches (`Lanes.ts`). If a program
+ * has decorated the client's `propose`, the command still passes through that decorator.
+ */
 import type { Propose } from "./Lanes.ts"
 
 type Lane = (name: string, isEager: boolean) => Propose
@@ -20,8 +23,9 @@ export const writes = (plain: Writes["propose"], lane: Lane): Required<Writes> =
 }
 
 /**
- * Proposes a command by `inLane`. A decorator gets the bytes of `plain`, which need no lane,
- * because it may change them or send them elsewhere.
+ * Proposes a command by calling `inLane`. If `client.propose` is decorated, the decorator gets the
+ * bytes of `plain` instead. Those work without a lane, because a decorator may change them or send
+ * them elsewhere. If it passes them on unchanged, `inLane` is called after all.
  */
 export const propose = (client: Writes, plain: () => Uint8Array, inLane: (lane: Lane) => Sent): Sent => {
   const { lane } = client

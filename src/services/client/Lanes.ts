@@ -11,7 +11,10 @@ import { withShortPolls } from "./ShortPolls.ts"
 
 export type Propose = (command: Uint8Array, revise?: Revise) => Effect.Effect<Uint8Array, ProposeError>
 
-/** Names can come from requests, so further ones share a lane. */
+/**
+ * The most lanes with their own names. Names can come from requests, so their number must be
+ * limited. Further names share a lane.
+ */
 const lanesMax = 64
 
 export class Lanes {

@@ -13,8 +13,9 @@ const none: Firsts = new Map()
 
 /**
  * Returns a function that runs `answer` within the spans of its requests. `exitOf` returns the
- * result of one request. If callers share a request, its stages belong to the first sampled one, to
- * which the others link. Without `own`, the running fiber must be one of the server.
+ * result of one request. If several callers share a request, its child spans belong to the first
+ * sampled caller, and the spans of the others link to that one. `own` is the server's tracer.
+ * Without it, the tracer comes from the running fiber, which must be one of the server.
  */
 export const make = (own: Tracer.Tracer | undefined) =>
 <A, E>(

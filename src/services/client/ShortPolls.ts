@@ -1,7 +1,8 @@
 /**
- * Asks for a long command that is still running by its number in the session, without its bytes.
- * The poll is a command that no machine can read. A server that knows the number answers as for
- * the original. Any other answers `unreadable` without the log, and then gets the original again.
+ * Polls for a large command that is still running, without sending its bytes again. The poll has
+ * the command's number in the session, but content that no machine can read. A server that knows
+ * the number answers as it would for the original. Any other server answers `unreadable` without
+ * appending anything, and the client then sends the original again.
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"

@@ -1,6 +1,7 @@
 /**
- * Services that a program implements by a class. A copy by a spread lacks the methods of the class,
- * and a method that is called alone has lost its object.
+ * Makes services safe to copy if a program has implemented them as a class. A spread such as
+ * `{ ...service }` would lose the methods of the class, and a method that is called on its own
+ * would lose its `this`.
  */
 import * as Effect from "effect/Effect"
 
@@ -43,7 +44,8 @@ export const bound = <S extends object>(service: S): S => {
 
 /**
  * Returns a copy whose methods and effects use the original, even if that is a plain object. After
- * a spread, they would keep a second state in the copy. The functions lose their identity.
+ * a plain spread, `this` would be the copy, so the methods would change the copy's fields instead.
+ * The returned functions are not identical to the original ones.
  */
 export const attached = <S extends object>(given: S): S => {
   const service = bound(given)

@@ -1,14 +1,14 @@
 /**
- * Layers that a program can use for several clusters. Effect builds a layer once, whatever services
- * it is given, so all its users would reach the first cluster.
+ * Lets a program use the same layer for several clusters. Effect builds a layer only once, whatever
+ * services it is given, so all its users would otherwise reach the first cluster.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 
 /**
- * Returns a layer that is built once for each instance of `service`. `make` returns a new layer.
- * The constant layers within it stay shared, unless they are fresh.
+ * Returns a layer that is built once for each instance of `service`. `make` must return a new layer
+ * each time. Constant layers inside it are still shared, unless they use `Layer.fresh`.
  */
 export const layerPer = <I, S extends object, A, E, R>(
   service: Context.Key<I, S>,

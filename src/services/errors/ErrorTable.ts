@@ -44,7 +44,8 @@ export const rows = {
   Stopped: { status: 503, etcd: "stopped", page: requests },
   TooManyConnections: { status: 503, page: requests },
   Closed: { status: 503, statusIf: { unknown: 504 }, etcd: "stopped", page: requests },
-  // A schema has one status, and 503 would invite proxies to repeat an applied command.
+  // 500 for all cases, because a schema can have only one status, and 503 would invite proxies to
+  // repeat a command that was applied.
   MachineError: { status: 500, page: requests },
   SubscriptionFailed: {
     status: 503,

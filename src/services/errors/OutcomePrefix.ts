@@ -1,4 +1,7 @@
-/** The message of an error begins with its outcome. Only this module takes the two apart. */
+/**
+ * The message of an error begins with one of these prefixes, which states its outcome. Only this
+ * module separates the prefix from the rest.
+ */
 
 export const prefixes = { "not-applied": "not applied: ", unknown: "unknown: " } as const
 

@@ -14,7 +14,10 @@ export interface Refusal extends Error {
 export const storeFullText =
   "the command needs more room than the limit on stored data leaves; delete something first, or raise the limit on every server"
 
-/** The `quota` of a token that has too many leases. No part of the store has this spelling. */
+/**
+ * The value of `DiskFull.quota` for a token that has too many leases. No quota of the store can
+ * have this name.
+ */
 export const leasesQuota = "token:leases"
 
 /** The `part` of a refusal whose request names a lease that the token may not use. */

@@ -1,4 +1,4 @@
-/** Decodes the reasons that released servers send only as text. */
+/** Recognizes the cause of an error from its text, where released servers send no field for it. */
 import { fromSystem, type Obstacle } from "./Obstacle.ts"
 
 /**

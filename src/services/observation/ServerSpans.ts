@@ -31,7 +31,10 @@ import * as Tracer from "effect/Tracer"
  */
 export const Tracing = Context.Reference<boolean>("titan/Tracing", { defaultValue: () => false })
 
-/** The tracer of a server's program. Without `Tracing`, it only continues traces of clients. */
+/**
+ * The tracer that the server's program provides. Unless `Tracing` is on, the server uses it only to
+ * continue the traces of clients.
+ */
 export const ProgramTracer = Context.Reference<Tracer.Tracer | undefined>("titan/ProgramTracer", {
   defaultValue: () => undefined
 })

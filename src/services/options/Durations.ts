@@ -34,7 +34,7 @@ const fields: KnownOptions.Names<Duration.DurationObject> = {
   nanoseconds: true
 }
 
-/** The fields of a `Temporal.Duration` are not its own, so `in` looks for them. */
+/** Uses `in` to find the fields, because those of a `Temporal.Duration` are inherited. */
 const isDurationObject = (given: object): boolean =>
   Object.keys(fields).some((name) => name in given) && Object.keys(given).every((name) => name in fields)
 
@@ -46,8 +46,9 @@ const spelledOut = (text: string): string => {
 }
 
 /**
- * Returns a duration in milliseconds, and `NaN` for any other value. Effect takes `NaN` itself, and
- * objects with it or without a known field, such as a `Date`, for 0.
+ * Returns a duration in milliseconds, and `NaN` for any other value. It has its own checks because
+ * Effect reads some invalid values as 0: `NaN`, an object with a `NaN` field, and an object without
+ * any known field, such as a `Date`.
  */
 export const toMs = (given: unknown): number => {
   const isObject = typeof given === "object" && given !== null

@@ -2,7 +2,10 @@
 
 const youngBytesMax = 192 << 20
 
-/** V8 reports only a limit that includes the room for new objects, which is three semi-spaces. */
+/**
+ * Returns the limit of V8's old generation. V8 reports only `limitBytes`, which also includes three
+ * semi-spaces for new objects.
+ */
 export const oldBytesMax = (limitBytes: number, flags: string): number => {
   const sizeOf = (space: string): number => {
     const pattern = new RegExp(`max-${space}-space-size=(\\d+)`, "g")
@@ -71,13 +74,13 @@ export const ofProcess = (): { readonly heap: number; readonly process: number }
   process: findProcessLimit()
 })
 
-/** Each limit is the memory divided by `per`, up to `max`. */
+/** The default of each limit is the memory in bytes divided by `per`, but at most `max`. */
 const table = {
   storeBytes: { per: 1.6, max: Number.MAX_SAFE_INTEGER },
   logBytes: { per: 5, max: 512 << 20 },
   keyHistoryBytes: { per: 16, max: 64 << 20 },
   unreadEventBytes: { per: 16, max: 64 << 20 },
-  /** A watch takes about 12 kB, so all take a quarter. */
+  /** A watch takes about 12 kB, so all watches together take at most a quarter of the memory. */
   subscriptions: { per: 48_000, max: 50_000 },
   waitingRequests: { per: 10_000, max: 100_000 },
   waitingBytes: { per: 4, max: 256 << 20 },
@@ -85,6 +88,9 @@ const table = {
   connectionBytes: { per: 2, max: 512 << 20 }
 }
 
-/** Half of a container is left for values and buffers, as Node does when it sizes the heap. */
+/**
+ * Returns the default of a limit. It counts only half of the container's memory, as Node does when
+ * it sizes the heap, so that the other half is left for values and buffers.
+ */
 export const defaultOf = (name: keyof typeof table, limits: ReturnType<typeof ofProcess> = ofProcess()): number =>
   Math.min(table[name].max, Math.floor(Math.min(limits.heap, limits.process / 2) / table[name].per))

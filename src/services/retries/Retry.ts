@@ -37,14 +37,15 @@ export const waitWarning = (subject: string): Warn => {
   return ({ _tag, message }) =>
     Effect.clockWith((clock) => {
       const nowMs = monotonicMs(clock)
-      // Unlike a client, a node refuses at once, in every ordinary election.
+      // Don't warn about `NotLeader`. Unlike a client, a node fails with it at once, in every
+      // ordinary election.
       if (_tag === "NotLeader" || nowMs - warnedMs < warnEveryMs) return Effect.void
       warnedMs = nowMs
       return Effect.logWarning(`${subject} waits until the cluster answers: ${message}`)
     })
 }
 
-/** The target of a typed machine can fail with any value. */
+/** Like `isPassing`, for any value, because a typed machine's request can fail with anything. */
 const passes = (error: unknown): boolean => isPassing(Object(error))
 
 /** Repeats a request until the cluster has answered it. A write must be safe to apply twice. */

@@ -15,15 +15,19 @@ type Present<E> = Effect.Effect<Position, E>
 
 type Start = Deferred.Deferred<Position>
 
-/** The time after which a caller that waits for a start sends a request of its own. */
+/**
+ * If a subscription's start is still unknown after this time, a caller that waits for it sends a
+ * read of its own to find it.
+ */
 export const patienceMs = 250
 
 export class StartBarrier {
   readonly #unfixed = new Set<Start>()
 
   /**
-   * Adds a start, and tries once to fix it. Returns an effect that waits for its position. If that
-   * effect fails, the start stays open, and the caller can repeat it.
+   * Registers a new subscription, and tries once to read its start position. Returns an effect that
+   * waits for that position. If that effect fails, the start remains unknown, and the caller can
+   * run the effect again.
    */
   begin<E>(present: Present<E>): Effect.Effect<Effect.Effect<Position, E>> {
     return Effect.suspend(() => {
@@ -34,7 +38,10 @@ export class StartBarrier {
     })
   }
 
-  /** Runs a linearizable read, whose answer fixes the starts that were added before it was sent. */
+  /**
+   * Runs a linearizable read. Its answer sets the start position of all subscriptions that were
+   * registered before the read was sent.
+   */
   fix<A, E>(read: Effect.Effect<A, E>, positionOf: (answer: A) => Position): Effect.Effect<A, E> {
     return Effect.suspend(() => {
       const earlier = [...this.#unfixed]
@@ -46,7 +53,10 @@ export class StartBarrier {
     })
   }
 
-  /** Returns a `write` that waits for earlier starts. If `present` fails, it sends nothing. */
+  /**
+   * Wraps `write` so that it waits until earlier subscriptions know their start positions. If
+   * `present` fails, the write is not sent.
+   */
   holding<Given extends ReadonlyArray<unknown>, A, E, E2>(
     present: Present<E>,
     write: (...given: Given) => Effect.Effect<A, E2>,

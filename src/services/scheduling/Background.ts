@@ -1,6 +1,7 @@
 /**
- * Runs long background work in slices, and pauses between them while commands arrive. A command
- * needs about eight turns of event loops. Without the pauses, it would wait for a slice in each.
+ * Runs long background work in *slices*, the pieces between two of its yields, and pauses between
+ * them while commands arrive. A command needs about eight turns of the servers' event loops.
+ * Without the pauses, it would wait for a slice in each of those turns.
  */
 import * as Effect from "effect/Effect"
 import * as Scheduler from "effect/Scheduler"

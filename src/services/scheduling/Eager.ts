@@ -11,7 +11,10 @@ import * as Marks from "../composition/Marks.ts"
 
 type Operation = (...given: ReadonlyArray<never>) => Effect.Effect<unknown, unknown>
 
-/** Returns an ordinary function for a service, whose effect calls `eager`. `of` finds it again. */
+/**
+ * Turns an eager function into an ordinary one for a service, which does nothing until its effect
+ * runs. `of` gets the eager function back from the result.
+ */
 export const lazy = <P extends ReadonlyArray<unknown>, A, E = never>(
   eager: (...given: P) => Effect.Effect<A, E>
 ): (...given: P) => Effect.Effect<A, E> => {
@@ -21,8 +24,8 @@ export const lazy = <P extends ReadonlyArray<unknown>, A, E = never>(
 }
 
 /**
- * Returns the eager form of a service's function. The form belongs to the function and not to the
- * service, so a program that replaces the function is called itself, and in a fiber.
+ * Returns the eager form of a service's function. The form is attached to the function, not to the
+ * service. So if a program has replaced the function, its replacement is called, in a fiber.
  */
 export const of = <K extends string, S extends Readonly<Record<K, Operation>>>(service: S, name: K): S[K] => {
   // Called as a method, because it may use `this`.

@@ -8,12 +8,13 @@ import * as Eager from "./Eager.ts"
 
 type Task = () => void
 
-/** The tasks that follow the present call of `asEvent`. */
+/** The tasks that run at the end of the current call of `asEvent`; `undefined` outside of one. */
 let following: Array<Task> | undefined
 
 /**
- * Calls `handle`, and then does the work that it has passed on. Only callbacks of Node's event loop
- * may use it, because other callers may be in the middle of a change.
+ * Calls `handle`, and then runs the work that it has passed to mailboxes. Use it only directly in a
+ * callback of Node's event loop. Any other caller may be in the middle of a change, which that work
+ * must not see.
  */
 export const asEvent = (handle: Task): void => {
   if (following !== undefined) return handle()
@@ -41,7 +42,10 @@ export interface Mailbox<A> {
   readonly close: () => void
 }
 
-/** The most loops that work in a row. A write needs four: turn, persist, apply and turn. */
+/**
+ * The most loops that run one after the other before the event loop gets control. A write needs
+ * four: the turn loop, the persist loop, the apply loop, and the turn loop again.
+ */
 const handoffsMax = 6
 
 const hooks = globalThis.process?.getBuiltinModule?.("node:async_hooks")
@@ -63,7 +67,10 @@ export class Handoffs {
   #isPlanned = false
   #running: Task | undefined
   #handoffsLeft = 0
-  /** The latest event that has run these loops. Each does so once, so that it ends. */
+  /**
+   * The latest call of `asEvent` that has run these loops. Each call runs them only once, because
+   * it might otherwise never end.
+   */
   #event: typeof following
 
   constructor(dispatcher: SchedulerDispatcher) {
@@ -86,7 +93,8 @@ export class Handoffs {
 
   #add(task: Task): void {
     this.#due.push(task)
-    // A loop gives itself work in order to let timers and connections go first.
+    // A loop that queues work for itself wants timers and connections to go first, so return to the
+    // event loop.
     if (task === this.#running) this.#handoffsLeft = 0
     if (this.#isPlanned) return
     this.#isPlanned = true

@@ -1,13 +1,14 @@
 /**
- * Work in slices. Deleting a million keys takes a second, and the event loop must run meanwhile. So
- * functions that may visit many keys are generators, which yield after each slice.
+ * Splits long work into short pieces, called *slices*. Deleting a million keys takes a second, and
+ * the event loop must run meanwhile. So functions that may visit many keys are generators, which
+ * yield after each slice.
  */
 import * as Effect from "effect/Effect"
 
 /** See `ReadContext.detach`. */
 type Detach = (copy: () => void, isBrief?: boolean) => Effect.Effect<void>
 
-/** A slice can end with the request to copy what the rest of the work needs from the state. */
+/** A value that a query yields to ask for a copy of the part of the state that it still needs. */
 export interface Copying {
   readonly copy: () => void
   /** See `ReadContext.detach`. */
@@ -71,7 +72,7 @@ export const begin = <T>(steps: Steps<T>, detach: Detach = Effect.sync): Effect.
   return Effect.andThen(copying ? detach(copying.copy, copying.isBrief) : Effect.yieldNow, run(steps, detach))
 }
 
-/** Does the same when the effect runs. */
+/** Like `begin`, but runs the first step only when the effect runs. */
 export const run = <T>(steps: Steps<T>, detach?: Detach): Effect.Effect<T> => Effect.suspend(() => begin(steps, detach))
 
 const chunkItems = 512

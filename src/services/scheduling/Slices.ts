@@ -10,7 +10,7 @@ export const inSlices = (slice: () => boolean): Effect.Effect<void> => {
   return next
 }
 
-/** Calls `work` for each number below `count`, with so many numbers in one slice. */
+/** Calls `work` for each number below `count`, and yields after every `perSlice` calls. */
 export const eachInSlices = (count: number, perSlice: number, work: (i: number) => void): Effect.Effect<void> =>
   Effect.suspend(() => {
     let i = 0

@@ -1,6 +1,6 @@
 /**
- * Tells everything that a program runs for long, such as scheduled jobs and workers of a queue,
- * that no new work may begin. The program provides it, and {@link finishWithin} in
+ * Tells a program's long-running work, such as scheduled jobs and the workers of a queue, not to
+ * begin anything new. The program provides it, and {@link finishWithin} in
  * `features/coordination/GracefulStop.ts` reads it.
  */
 import * as Context from "effect/Context"

@@ -14,7 +14,10 @@ export const framed = (bytes: Uint8Array): Uint8Array => {
   return frame
 }
 
-/** A frame with a page or more is written in two pieces, so that a storage can recognize it. */
+/**
+ * A frame of 4096 bytes or more may hold a database page. Its length and its content are then
+ * separate pieces, so that a storage can recognize the page.
+ */
 const copiedBytesMax = 4095
 
 /** Returns the frame in consecutive pieces. A large one has `bytes` itself, and no copy. */

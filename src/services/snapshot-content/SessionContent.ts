@@ -167,7 +167,10 @@ export const write = (
     Stream.concat(machine)
   )
 
-/** Returns the content of a snapshot with another feature level. It must have one above 0. */
+/**
+ * Returns the content of a snapshot with another feature level. The content must already have a
+ * level above 0, because only then does its format have a field for the level.
+ */
 export const withLevel = <E>(content: Stream.Stream<Uint8Array, E>, level: Raised): Stream.Stream<Uint8Array, E> =>
   Stream.suspend(() => {
     const beginning = new Uint8Array(1 + levelBytes)
@@ -184,8 +187,8 @@ export const withLevel = <E>(content: Stream.Stream<Uint8Array, E>, level: Raise
   })
 
 /**
- * Passes the table, and returns the feature level. Returns `undefined` at once for a format without
- * a level.
+ * Skips the table of sessions, and returns the feature level. Returns `undefined` at once for a
+ * format without a level.
  */
 export function* skipSessions(): Plan<"Plain", number | undefined> {
   const head = yield look(headBytes + levelBytes)

@@ -16,9 +16,14 @@ export interface Replacement {
   readonly pages: Uint8Array
 }
 
-/** Lets a database leave unread what the storage has from an earlier snapshot. */
+/**
+ * Lets a database skip reading the pieces that the storage already has from an earlier snapshot.
+ */
 export interface Reuse {
-  /** Returns a piece without content that stands for a stored one. It must reach the storage. */
+  /**
+   * Returns a placeholder for the piece that is stored under `name`, or `undefined` if there is
+   * none. The placeholder lacks the content, so it must reach the storage itself.
+   */
   readonly standIn: (name: object) => Uint8Array | undefined
   /**
    * Returns `piece`, which the storage then knows by that name. The same name must always mean the
@@ -27,7 +32,10 @@ export interface Reuse {
   readonly named: (piece: Uint8Array, name: object, replacement?: Replacement) => Uint8Array
 }
 
-/** The adapter of the storage provides this to a content that no decorator reads. */
+/**
+ * `adapters/NodeStorage.ts` provides this to a snapshot's content, but only if no decorator reads
+ * that content. The default reuses nothing.
+ */
 export const Reuse = Context.Reference<Reuse>("titan/PageReuse", {
   defaultValue: () => ({ standIn: () => undefined, named: (piece) => piece })
 })
@@ -50,12 +58,15 @@ export interface Encoded<E> {
   readonly read: (offset: number, length: number) => Effect.Effect<Uint8Array, E>
 }
 
-/** A snapshot without some pages. It begins with the others, which take `pagesBytes`. */
+/**
+ * A snapshot without the pages that the receiver has already. It begins with the remaining pages,
+ * which take `pagesBytes`.
+ */
 export interface Difference<E> extends Encoded<E> {
   readonly pagesBytes: number
 }
 
-/** The different pages of an open snapshot. */
+/** The distinct pages of an open snapshot. */
 export interface PageList<E> {
   readonly count: number
   readonly keys: (first: number, count: number) => Uint8Array

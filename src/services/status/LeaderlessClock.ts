@@ -17,7 +17,9 @@ export interface Gap {
 /** Grace can prolong two elections that fail, and the one that succeeds. */
 const gracesMax = 3
 
-/** Returns true if a gap has lasted for so many of the longest timeouts, and its grace. */
+/**
+ * Returns true if a gap has lasted for `timeouts` of the longest election timeouts, plus its grace.
+ */
 export const hasLasted = (gap: Gap | undefined, timeouts: number, electionTimeoutMsMax: number): boolean =>
   gap !== undefined && gap.forMs >= timeouts * electionTimeoutMsMax + (gap.graceMs ?? 0)
 
@@ -47,8 +49,9 @@ export class LeaderlessClock {
   }
 
   /**
-   * Notes the grace after a turn. A server without any may be held back by the grace of others, so
-   * it allows for that once a majority has answered it.
+   * Updates by how much grace may prolong the current gap. Call it after each turn of the node. A
+   * server without grace may still be held back by the grace of others, so it allows for that once
+   * a majority has answered its pre-vote.
    */
   observe(state: NodeState): void {
     const othersMs = isAnswered(state, this.#wasAsking) ? state.settings.electionGraceMsMax : 0

@@ -8,7 +8,7 @@ export type { Limit, LimitPart }
 export const statesLimitName = "state-memory-bytes"
 export const statesWords = "the memory for replicated state"
 
-/** Returns the way out for the largest state. */
+/** Returns advice on how to free memory, which depends on the largest state. */
 export const statesAdvice = ({ isOfContainer, parts: [largest] = [] }: Limit): string => {
   const restart = `restart the servers one by one with ${
     isOfContainer ? "more memory" : "a higher --max-old-space-size"

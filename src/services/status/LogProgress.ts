@@ -9,7 +9,10 @@ import { isLeader, knownLeader, type NodeState } from "../../domain/NodeState.ts
 import { entriesAfter } from "../../domain/Numbering.ts"
 import type { Status } from "./NodeStatus.ts"
 
-/** Commits or a leader may be missing for so many milliseconds, or longest election timeouts. */
+/**
+ * How long commits or a leader may be missing: this many milliseconds, or this many of the longest
+ * election timeouts if that is longer.
+ */
 const patience = { ms: 5000, timeouts: 10 } as const
 
 /**
@@ -48,7 +51,10 @@ interface Round {
 interface Parts {
   /** Monotonic milliseconds. */
   readonly now: () => number
-  /** `ApplyMonitor` judges the time that the state machine itself takes. */
+  /**
+   * While the state machine works, the wait for it is not counted here. `ApplyMonitor` judges that
+   * time.
+   */
   readonly machine: { readonly isWorking: boolean }
 }
 
@@ -85,7 +91,8 @@ export class LogProgress {
   #hasUncommitted(state: NodeState, commit: LogIndex): boolean {
     if (isLeader(state)) return state.log.lastIndex > commit
     if (state.term === this.#leaderTerm && this.#leaderLast > commit) return true
-    // Every leader begins its term with an entry.
+    // Every leader begins its term with an entry. So one is still uncommitted if the last committed
+    // entry is of an earlier term.
     return commit === state.commitIndex && Log.termAt(state.log, commit) !== state.term
   }
 
@@ -94,7 +101,8 @@ export class LogProgress {
     // A new leader knows the true commit index only once an entry of its own term is committed.
     if (lastApplied < round.target || Log.termAt(log, lastApplied) !== term) return
     const tookMs = nowMs - round.beganMs
-    // Under a load that delays every server, the rounds stop getting shorter.
+    // Also count the server as caught up once the rounds stop getting shorter, as under a load that
+    // delays every server.
     this.#isCatchingUp = lastApplied < commit && tookMs > currentMs && tookMs < round.previousMs
     this.#round = { target: commit, beganMs: nowMs, previousMs: tookMs }
   }
@@ -110,7 +118,8 @@ export class LogProgress {
     if (knownLeader(state) === undefined) return
     const absentMs = nowMs - this.#ledMs
     this.#ledMs = nowMs
-    // Elections and pauses of this process neither count in full nor end a standstill.
+    // Count at most one election timeout. An election or a pause of this process then adds little
+    // to a standstill, but doesn't reset it either.
     const elapsedMs = Math.min(absentMs, state.settings.electionTimeoutMsMax)
     const commit = this.#clusterCommit(state)
     const { lastApplied, log } = state

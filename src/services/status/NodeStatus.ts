@@ -66,7 +66,7 @@ export interface Status extends CoreStatus, SharedFields {
    * counts those that it knows to be left.
    */
   readonly catchingUp?: { readonly entries: number }
-  /** The snapshot that is being received. */
+  /** The snapshot that this server is receiving from the leader. */
   readonly receiving: Receiving | undefined
   /** This server's connections to the other members. */
   readonly peers: ReadonlyArray<Contact>

@@ -145,7 +145,10 @@ const state = ({ id, isRecovering, lastApplied, leaderId, prevLogIndex, snapshot
     `applied up to index ${lastApplied}`
   )
 
-/** Fails only if the log has room, because a full disk explains the problem. See `disk`. */
+/**
+ * Returns a check that doesn't fail while the disk has no room for the log. The full disk then
+ * explains the problem, and doesn't make a server unready (see `disk`).
+ */
 const unlessFull = (status: Status, name: string, problem: string | undefined, text: string): Check =>
   check(name, status.disk === "full" && status.hasDiskReserve !== true ? undefined : problem, problem ?? text)
 
@@ -168,7 +171,10 @@ const snapshots = (status: Status): ReadonlyArray<Check> => {
   return status.isLogStuck === true ? [unlessFull(status, "snapshots", problem, "")] : []
 }
 
-/** A full disk is no excuse here, because other servers have what this one lacks. */
+/**
+ * Fails while the server is catching up. It does so even with a full disk, because other servers
+ * have the entries that this one lacks.
+ */
 const log = (status: Status): Check => {
   const { catchingUp, id, lastApplied, receiving } = status
   const isReceiving = receiving !== undefined && receiving.index > lastApplied

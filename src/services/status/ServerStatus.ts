@@ -43,7 +43,9 @@ const Peer = Schema.Struct({
   contactAgeMs: Schema.NullOr(Schema.Int),
   /** The round trip in milliseconds; null if it hasn't been measured. */
   roundTripMs: Schema.NullOr(Schema.Finite),
-  /** The least offset of its clock, in milliseconds; positive if it is ahead. */
+  /**
+   * The offset of the member's clock is at least this many milliseconds; positive if it is ahead.
+   */
   clockAheadMs: Schema.optionalKey(Schema.Finite),
   /** The version that it runs; missing if it isn't connected or runs a version before 0.2.0. */
   version: Schema.optionalKey(Schema.String),
@@ -56,7 +58,10 @@ const Peer = Schema.Struct({
   )
 })
 
-/** Later fields that `Status` lacks, or has in another form. Older servers leave them out. */
+/**
+ * Fields that later versions have added, and that `Status` lacks or has in another form. Older
+ * servers leave them out.
+ */
 const addedFields = {
   /** The reason why this server isn't ready (`/readyz`); null if it is. */
   notReady: Schema.optionalKey(Schema.NullOr(Schema.String)),

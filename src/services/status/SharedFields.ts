@@ -64,8 +64,8 @@ const Archiving = Schema.Struct({
   /** The latest revision that the archive can restore, as far as this server knows. */
   index: Schema.optionalKey(Schema.Int),
   /**
-   * The age of the oldest committed entry that the archive can't restore. A follower
-   * leaves out two minutes, in which its leader should upload.
+   * The age of the oldest committed entry that the archive can't restore. A follower subtracts two
+   * minutes, in which its leader should upload the entry.
    */
   lagMs: Schema.Finite,
   /** The number of failures since the last success. */
@@ -156,7 +156,8 @@ export const sharedFields = {
   awaitsComparison: Schema.optionalKey(Schema.Boolean),
   /**
    * The commands that this server has answered since it started, and the sum of their times from
-   * the call to the result, in seconds. Two values give the mean time between them.
+   * the call to the result, in seconds. The difference between two readings gives the mean time of
+   * a command in that period.
    */
   answered: Schema.optionalKey(Schema.Struct({ commands: Schema.Int, seconds: Schema.Finite })),
   /** The id of the server's latest event (`GET /v1/events`). */

@@ -1,4 +1,4 @@
-/** The result of a comparison of the servers' states, and its words. */
+/** The result of a comparison of the servers' states, and the messages that describe it. */
 import * as Schema from "effect/Schema"
 
 /** These names have a space, which the name of a machine beside the store can't have. */

@@ -12,7 +12,10 @@ export const VersionStatus = Schema.Struct({
   unnumbered: Schema.optionalKey(Schema.Int),
   /** The oldest version that this server may need at its next start. */
   needed: Schema.Int,
-  /** The oldest earlier version that has given the reply to a stored idempotency key. */
+  /**
+   * The oldest version, if it is not the running one, that has produced a reply which is still
+   * stored for an idempotency key.
+   */
   neededByKeys: Schema.optionalKey(Schema.Int),
   /** The members that lack the next version, or that this server can't reach. */
   waitsFor: Schema.Array(Schema.String),

@@ -15,7 +15,10 @@ export const counted = (count: number, one: string, several: string = `${one}s`)
 
 const timeUnits = [["days", 86_400_000], ["h", 3_600_000], ["min", 60_000]] as const
 
-/** Returns the largest unit that fits twice, because "90 s" is easier to read than "1.5 min". */
+/**
+ * Returns the largest unit of which the duration has at least two, because "90 s" is easier to read
+ * than "1.5 min".
+ */
 const timeUnitFor = (ms: number): readonly [unit: string, unitMs: number] =>
   timeUnits.find(([, unitMs]) => ms >= 2 * unitMs) ?? ["s", 1000]
 

@@ -30,11 +30,13 @@ export const make = ({ monotonicMs, uptimeMs, wallMs }: MachineClocks): () => nu
   return () => {
     const nowMs = monotonicMs()
     const aheadMs = wallMs() - nowMs
-    // The uptime costs a system call or more. A suspension also moves the wall clock.
+    // Read the uptime only when the wall clock has jumped, as it does after a suspension, because
+    // reading it costs at least a system call.
     if (!(Math.abs(aheadMs - wallAheadMs) <= stepMs)) {
       // The uptime is rounded down, so the largest difference is the most exact one.
       suspendedMs = Math.max(suspendedMs, uptimeMs() - monotonicMs())
-      // Last, because `uptimeMs` throws on Deno without `--allow-sys`.
+      // Set this last. `uptimeMs` throws on Deno without `--allow-sys`, and the next call must then
+      // try again.
       wallAheadMs = aheadMs
     }
     return nowMs + suspendedMs

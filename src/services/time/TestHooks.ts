@@ -1,6 +1,7 @@
 /**
- * The few points at which a simulated cluster takes over from the machine: random numbers, and the
- * routine that goes on while nothing happens. `testing/cluster/IdleTime.ts` skips that routine.
+ * Hooks through which a simulated cluster replaces the real environment. They supply random
+ * numbers, and control the routine work of an idle cluster, such as renewals and polls.
+ * `testing/cluster/IdleTime.ts` skips that routine work.
  *
  * The hooks travel with a client, because a test can call it from fibers that have no service of
  * the cluster. A server's state machine finds them in {@link Current}.
@@ -12,7 +13,10 @@ import { constVoid } from "effect/Function"
 import * as Random from "effect/Random"
 import type * as Scope from "effect/Scope"
 
-/** Stops the time of a lease. Returns a function that lets it go on, unless it has ended. */
+/**
+ * Stops the countdown of a lease. Returns a function that resumes it, or `undefined` if the lease
+ * has ended.
+ */
 export type SuspendLease = (lease: number) => (() => void) | undefined
 
 /** A lock, permit, leadership, scheduled run or job, which a program holds with a lease. */
@@ -42,8 +46,8 @@ export interface TestHooks {
   /** The time that a request takes while the cluster has a leader, if that is known. */
   readonly roundTripMs?: number
   /**
-   * Sleeps between two renewals, or two looks at the clock. While the cluster is idle, the pause
-   * goes on for as long as `dueInMs` returns then.
+   * Sleeps between two renewals, or between two checks of the clock. While a simulated cluster is
+   * idle, the pause is extended by the time that `dueInMs` returns at that point.
    */
   readonly pause: (ms: number, dueInMs?: () => number) => Effect.Effect<void>
   /** Sleeps between two requests for the same data. Goes on while the cluster is unchanged. */
@@ -55,7 +59,7 @@ export interface TestHooks {
   readonly setRenewed: (lease: number, by: Clock.Clock | undefined) => void
   /** Returns the total of the skipped time that has not shortened a lease. */
   readonly suspendedMs: (lease: number) => number
-  /** Offers the leases of a leader, until the returned function is called. */
+  /** Lets a simulation suspend the leases of a leader, until the returned function is called. */
   readonly leading: (suspend: SuspendLease) => () => void
 }
 
@@ -80,8 +84,9 @@ const key = Symbol.for("titan/TestHooks")
 export const of = (holder: object): TestHooks => Reflect.get(holder, key) ?? none
 
 /**
- * Returns the hooks of a `RaftClient`. Those that skip time belong to its function `read`: a test
- * that replaces it can fail renewals, and an idle cluster would not notice that.
+ * Returns the hooks of a `RaftClient`. The hooks that skip time are attached to its function
+ * `read`, so they are lost if a test replaces that function. Such a test may want renewals to fail,
+ * which would go unnoticed if they were skipped.
  */
 export const ofClient = (client: { readonly read?: object }): TestHooks =>
   Reflect.get(client.read ?? {}, key) ?? of(client)

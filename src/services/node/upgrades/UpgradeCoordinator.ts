@@ -1,4 +1,7 @@
-/** Follows the version of one machine, and on the leader carries out `SwitchStep.ts`. */
+/**
+ * Tracks which version of one machine runs. On the leader, it also switches the machine to its next
+ * version, as `SwitchStep.ts` decides.
+ */
 import * as Effect from "effect/Effect"
 import { members } from "../../../domain/Configuration.ts"
 import { type Proposal, type RequestId, ticked } from "../../../domain/Event.ts"
@@ -22,7 +25,10 @@ export interface Parts extends MemberParts {
   readonly takeSnapshot: Effect.Effect<void>
 }
 
-/** The first commands of a new machine wait for so long for members that don't connect. */
+/**
+ * A new machine begins at its newest version once all members support that. Its first commands wait
+ * at most this long for members that are not connected.
+ */
 const absenceMsMax = 2000
 
 /** The facts that hold for one term and one version of the machine. */
@@ -49,11 +55,16 @@ export class UpgradeCoordinator implements Source {
   readonly member: MemberTrial
   readonly #parts: Parts
   #round: Round
-  /** Commands up to this request were checked and encoded for an earlier version. */
+  /**
+   * Commands with request ids up to this one were checked and encoded for an earlier version, so
+   * they must not be appended any more.
+   */
   #staleId: RequestId = 0
   /** The version that this server's snapshot is known to have. */
   #needed: number
-  /** An index at or after the latest switch, until a snapshot covers it. */
+  /**
+   * Set after a switch, until a snapshot includes it. `index` is at or after the switch's entry.
+   */
   #uncovered: { readonly index: number; isRequested: boolean } | undefined
 
   /** `needed` is the version of the stored snapshot. */
@@ -106,7 +117,10 @@ export class UpgradeCoordinator implements Source {
       && this.#lacking(state, this.machine.versions.newest).every((id) => !transport.supportedMachines().has(id))
   }
 
-  /** A single server switches before it answers, so that its program meets only the new version. */
+  /**
+   * Returns true if this server is the only member and has yet to switch. It switches before it
+   * answers requests, so that its program only ever sees the new version.
+   */
   #switchesAlone(state: NodeState): boolean {
     return !this.#isCurrent && this.#round.phase._tag !== "Failed" && listPeers(state).length === 0
       && this.#parts.levels.hold.holders(state).length === 0
@@ -116,7 +130,7 @@ export class UpgradeCoordinator implements Source {
     return this.#isBeginning(state) || this.#switchesAlone(state)
   }
 
-  /** Returns true while the log must get no command or time for this machine. */
+  /** Returns true while no command or time entry for this machine may be appended. */
   isFrozen(state: NodeState): boolean {
     if (this.#isCurrent) return false
     const { isAppended, phase, term, version } = this.#round
@@ -154,7 +168,10 @@ export class UpgradeCoordinator implements Source {
     if (!this.#isCurrent && isLeader(state) && this.#round.isAppended !== true) this.#lead(state, nowMs)
   }
 
-  /** Takes a snapshot after a switch, so that the old version can leave the program. */
+  /**
+   * Takes a snapshot after a switch. A restart then no longer needs the old version, which can be
+   * removed from the program.
+   */
   #cover({ lastApplied, snapshot }: NodeState): void {
     const uncovered = this.#uncovered
     if (uncovered === undefined) return
@@ -170,7 +187,8 @@ export class UpgradeCoordinator implements Source {
   #lead(state: LeaderState, nowMs: number): void {
     const round = this.#round
     const { newest, oldest } = this.machine.versions
-    // A server stops at a command of a version that it lacks, so such a version has had none.
+    // Find out whether the machine has had no command yet. That is the case if this program lacks
+    // the running version, because the server would have stopped at a command of that version.
     round.isNew ||= Log.isBlank(state.log) || (isSettled(state) && (!this.machine.isOpen() || round.version < oldest))
     round.isNew &&= !this.machine.versions.hasCommands()
     const needsNoTrial = round.version < oldest || (round.isNew && this.#canRun(state, newest))

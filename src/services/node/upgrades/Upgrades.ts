@@ -1,4 +1,7 @@
-/** Connects the switches of all machines to the node, and lets their commands wait. */
+/**
+ * Connects each machine's `UpgradeCoordinator` to the node, and makes a machine's commands wait
+ * while it switches to another version.
+ */
 import * as Effect from "effect/Effect"
 import type { NodeId } from "../../../domain/NodeId.ts"
 import type { NodeState } from "../../../domain/NodeState.ts"
@@ -80,7 +83,11 @@ export class Upgrades implements NodePart {
     return { machineVersions: this.#coordinators.map((one) => one.status(state)) }
   }
 
-  /** A command that can wait no longer is refused as not applied, and its client tries again. */
+  /**
+   * Runs `ask` once the machine's gate opens. If too many requests wait, or after half of the
+   * request timeout, it runs `ask` anyway. A command is then refused as not applied, and its client
+   * tries again.
+   */
   #after<A, E>(
     gates: ReadonlyArray<Gate>,
     requests: ReadonlyArray<Uint8Array>,
@@ -100,7 +107,10 @@ export class Upgrades implements NodePart {
     })
   }
 
-  /** Commands wait before the node takes them, because it reads them with the running version. */
+  /**
+   * Wraps the requests so that they wait during a switch. Commands must wait before the node takes
+   * them, because the node decodes them with the version that runs at that moment.
+   */
   holding(all: InnerRequests): InnerRequests {
     if (this.#coordinators.length === 0) return all
     const gates = this.#commandGates

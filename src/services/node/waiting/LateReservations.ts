@@ -12,7 +12,10 @@ export class LateReservations {
     this.#held.push({ index, term, release })
   }
 
-  /** Releases the commands up to `entry`, and those of earlier terms, which can't follow it. */
+  /**
+   * Releases the room of the commands up to `entry`. It also releases that of commands from earlier
+   * terms, which can no longer be applied after `entry`.
+   */
   applied(entry: EntryId): void {
     for (let first = this.#held[0]; first !== undefined; first = this.#held[0]) {
       if (first.index > entry.index && first.term >= entry.term) return

@@ -42,7 +42,7 @@ export class StateWaiters {
     }))
   }
 
-  /** Waits for the turn after which callers need not wait, unless it is over. */
+  /** Waits until callers need not wait any more. Returns at once if that is so already. */
   readonly ended: Effect.Effect<void> = Effect.callback((resume) => {
     if (!this.isNeeded) return resume(Effect.void)
     const end = (): void => resume(Effect.void)
