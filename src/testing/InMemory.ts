@@ -51,7 +51,7 @@ const problemOf = (options: InMemoryOptions): string | undefined =>
     ?? (options.tick === undefined || options.startTime === undefined ? undefined : bothClocks)
     ?? (options.tick === undefined || typeof options.tick === "function" ? undefined : "tick: must be a function")
 
-/** `advance` goes up to this much further for work that is under way, in milliseconds. */
+/** The extra time that `advance` may pass so that running work can finish, in milliseconds. */
 const finishMsMax = 1000
 
 /** The time in which followers hear of the last commit, in milliseconds. */
@@ -99,7 +99,7 @@ const serversOf = (cluster: TestCluster.TestCluster, time: ProgramTime, run: Run
   }
 }
 
-/** Starts a program. `services` are those of the cluster. */
+/** Connects a simulated program: a client that the test can kill. `services` are the cluster's. */
 const connect = <C extends Client>(
   services: Context.Context<RaftClient>,
   time: ProgramTime,
@@ -130,7 +130,8 @@ const connect = <C extends Client>(
   const runtime = { ...managed, dispose: () => run(managed.disposeEffect) }
   const client = followClient(makeClient(runtime, followPromises(Runner.make(runtime, run), time)), time)
   const kill = (): void => {
-    // A renewed lease doesn't age in skipped time, and `close` would give it up only later.
+    // A lease that counts as renewed doesn't age while idle time is skipped. Unmark the leases now,
+    // because `close` would do that only later.
     for (const lease of renewed) setRenewed(lease, undefined)
     isKilled = true
     void client.close()

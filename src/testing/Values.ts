@@ -6,7 +6,7 @@ import { Buffer } from "node:buffer"
 
 /** The longest text. */
 const textMax = 400
-/** The most parts of a state. */
+/** The most values that `partsOf` returns for one state. */
 const partsMax = 200
 
 /** Returns bytes as text such as `0x00ff`. */
@@ -55,7 +55,7 @@ const join = (path: string, name: string): string =>
 
 const leafOf = (value: unknown): Json => {
   if (typeof value === "boolean" || (typeof value === "number" && Number.isFinite(value))) return value
-  // A recorded `null` removes a value, so one in the state becomes text.
+  // In a recording, `null` means that a value was removed, so a real `null` becomes text.
   if (value === null || value === undefined) return "null"
   if (typeof value === "string") return cut(value)
   return lineOf(value)

@@ -10,7 +10,8 @@ interface Wrappers {
 }
 
 const wrapped = (member: unknown, wrappers: Wrappers): unknown => {
-  // Errors count as effects, but `permit` returns one as a value.
+  // An error can itself be an effect, but `permit` returns one as a value, which must not be
+  // wrapped.
   if (member instanceof Error) return member
   if (Effect.isEffect(member)) return wrappers.effect(member as Effect.Effect<unknown>)
   if (Stream.isStream(member)) return wrappers.stream?.(member as Stream.Stream<unknown>) ?? member

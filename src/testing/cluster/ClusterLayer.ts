@@ -56,7 +56,10 @@ const simulatedTime = Effect.fnUntraced(function*(startTime: LayerOptions["start
   return time
 })
 
-/** Lets time pass for the requests of a client. A test that writes is not stuck. */
+/**
+ * Wraps a client so that simulated time passes during its requests. Each successful write restarts
+ * the minute that may pass by itself, because a test that writes is not stuck.
+ */
 const passingTime = (time: SimulatedTime, client: Client): Client => {
   const { lane, propose } = client
   const writes = aroundCalls({ propose, ...lane && { lane } }, {
@@ -88,7 +91,7 @@ export const inSimulatedTime = Effect.fnUntraced(function*<C extends Cluster>(
   // The rules compare the servers, so the followers first apply the last commands.
   yield* Effect.addFinalizer(() => time.clock.adjust(0))
   yield* Effect.addFinalizer(() => Effect.sync(() => time.work.abandonNamed()))
-  // A test with a misspelt name would pass without its fault.
+  // Reject an unknown node id. Otherwise a test with a misspelt id would pass without its crash.
   const crash: C["crash"] = (id, keepUnits) =>
     cluster.ids.includes(id) ? cluster.crash(id, keepUnits) : Effect.die(new Error(`the cluster has no node ${id}`))
   return { cluster: { ...cluster, crash, client: passingTime(time, cluster.client) }, services }

@@ -102,7 +102,7 @@ export interface Options extends SharedOptions, TestedLayers {
  */
 export interface NodeChanges extends Omit<SharedOptions, "client">, Pick<Options, "machines" | "stateMachine"> {}
 
-/** Options whose `settings` have all given settings of Raft, as numbers. */
+/** Options whose `settings` hold every Raft setting that the test gave, converted to numbers. */
 export interface CheckedOptions extends Options {
   readonly settings?: Partial<Settings>
 }

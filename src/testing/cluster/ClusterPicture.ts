@@ -22,12 +22,12 @@ import { cut } from "../Values.ts"
 import type { Options } from "./ClusterOptions.ts"
 
 /**
- * Every test keeps this much, in case of a violation. An idle cluster of three servers has about a
- * hundred happenings in a second, and a command about 30.
+ * The recording limits of a test that asked for no picture, which gets one only after a violation.
+ * An idle cluster of three servers records about 100 events a second, and a command about 30.
  */
 const always: Limits = { happenings: 2000, states: 100, snapshotBytes: 32 << 20 }
 
-/** Tests that want a picture keep this much. */
+/** The recording limits of a test that sets the option `picture`. */
 const wanted: Limits = { happenings: 400_000, states: 10_000, snapshotBytes: 512 << 20 }
 
 /** The beginning of the text of a partition. */

@@ -45,7 +45,8 @@ export const connect = (nodes: Nodes, hooks = TestHooks.none): RaftClient.Connec
       ...ofNode(node, (id) => id),
       subscribe: (request) =>
         Stream.interruptWhen(node.subscribe(request), silence(nodes.processes?.get(url), hooks)).pipe(
-          // The client gets a message in a turn of its own process, which can be paused.
+          // Yield, so that the client's own scheduler delivers the message. A paused client then
+          // doesn't get it until it resumes.
           Stream.tap(() => Effect.yieldNow)
         )
     })

@@ -1,4 +1,7 @@
-/** Reports the promises and the callbacks of a client without Effect to `ProgramTime`. */
+/**
+ * Wraps a client of the promise API, so that `ProgramTime` learns which promises the program awaits
+ * and which of its callbacks are running.
+ */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import type { Cache, CacheOptions } from "../../promise/Cache.ts"
@@ -31,7 +34,8 @@ const nameOf = ({ kind, name }: Work) => (): string => `${kind} ${JSON.stringify
 const followIterator = <A>(iterator: AsyncIterableIterator<A>, time: ProgramTime): AsyncIterableIterator<A> => {
   const { next, [Symbol.asyncIterator]: loop } = iterator
   iterator.next = () => time.follow(next.call(iterator), undefined, () => "a watch or another iterator")
-  // A loop gets another object, whose own `Symbol.asyncIterator` returns itself.
+  // `for await` may get another iterator object, which must be followed too. That object's
+  // `Symbol.asyncIterator` returns the object itself.
   iterator[Symbol.asyncIterator] = () => {
     const inner = loop.call(iterator)
     return inner === iterator ? inner : followIterator(inner, time)
@@ -42,7 +46,8 @@ const followIterator = <A>(iterator: AsyncIterableIterator<A>, time: ProgramTime
 export const followPromises = (promises: Promises, time: ProgramTime): Promises => ({
   ...promises,
   run: (ask, options) => {
-    // V8 can't find the caller of a followed promise.
+    // Capture the call site now, because V8's async stack trace loses it once `follow` wraps the
+    // promise.
     const site = callSite()
     const result = promises.run(ask, options).catch((error: unknown) => Promise.reject(forCaller(error, site)))
     return time.follow(result, {}, () => `a call ${placeOf(site)}`)
@@ -74,7 +79,8 @@ const followTransaction = <T extends OpenTransaction>(transaction: T, time: Prog
       hasEnded ||= name === "commit" || name === "rollback" || name === Symbol.asyncDispose
       const answer: unknown = method(...given)
       if (hasEnded) onAnswer()
-      // The promise's own `then` would hide a missing `await` from the transaction.
+      // Use the prototype's `then`. The promise's own `then` would mark it as awaited, and the
+      // transaction could no longer detect a missing `await`.
       else if (answer instanceof Promise) void Reflect.apply(Promise.prototype.then, answer, [onAnswer, onAnswer])
       return answer
     })
@@ -84,7 +90,7 @@ const followTransaction = <T extends OpenTransaction>(transaction: T, time: Prog
 }
 
 export const followClient = <C extends Client>(client: C, time: ProgramTime): C => {
-  /** The client refuses a value that is no function. */
+  /** Pass on a value that is not a function unchanged, so that the client still rejects it. */
   const followed = <P, A>(callback: (given: P) => Promise<A> | A): typeof callback =>
     typeof callback === "function" ? (given) => time.run(() => callback(given)) : callback
   const members: Omit<Client, "close"> = {

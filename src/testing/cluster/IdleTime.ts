@@ -11,8 +11,9 @@
  * machines, and leases that nobody renews. So nothing needs to be predicted. Every request and
  * fault wakes the cluster, which goes on from the moment at which it fell asleep.
  *
- * The quiet moment is long after the start and after a disturbance, because nodes react to those by
- * their timers. Later it only lets the followers hear of the last commit.
+ * The cluster must be quiet for longer after its start and after a disturbance, because nodes react
+ * to those when their timers fire. Otherwise it waits only until the followers have heard of the
+ * last commit.
  */
 import type * as Clock from "effect/Clock"
 import * as Duration from "effect/Duration"
@@ -26,7 +27,7 @@ import { Timers } from "./Timers.ts"
 /** Clocks count whole nanoseconds, so a sleep can end this much too early, in milliseconds. */
 const roundingMs = 1e-3
 
-/** The highest age of the answer that a loop has when it pauses, in milliseconds. */
+/** How old a polling loop's last answer can be when the loop pauses, in milliseconds. */
 const answerMsMax = 300
 
 /** The times for which a cluster stays awake, in milliseconds. Skipped time doesn't count. */
@@ -49,7 +50,10 @@ export class IdleTime {
   #activeAtMs = 0
   #disturbedAtMs = 0
   #recoveryMs = Infinity
-  /** The sleepers that stood still, by their deadlines. Most wakes are too short for them. */
+  /**
+   * Sleeps that were suspended when the cluster fell asleep, ordered by deadline. They resume only
+   * when their deadline is near, because the cluster usually falls asleep again before it.
+   */
   readonly #parked = new Timers()
   #requests = 0
   #clockChanges = 0
@@ -57,9 +61,9 @@ export class IdleTime {
   #changedAtMs = -Infinity
   readonly #leaders = new Set<SuspendLease>()
   readonly #renewed = new Set<number>()
-  /** The leases of the present sleep, and the functions that let them go on. */
+  /** The leases that are suspended while the cluster sleeps, and the functions that resume them. */
   readonly #suspended = new Map<number, ReadonlyArray<() => void>>()
-  /** The time of ended sleeps during which each lease was suspended. */
+  /** The total time for which each lease was suspended, not counting the current sleep. */
   readonly #suspendedMs = new Map<number, number>()
 
   constructor(clock: Clock.Clock) {
@@ -130,10 +134,12 @@ export class IdleTime {
     })
   }
 
-  /** The yield lets the caller of `onRoutine` finish what it does. */
+  /**
+   * Waits until the cluster wakes, then yields so that the caller of `onRoutine` finishes first.
+   */
   readonly #woken = Effect.andThen(this.#awake.await, Effect.yieldNow)
 
-  /** Sleeps for a time in which the cluster is awake. */
+  /** Sleeps for `duration`, counting only the time in which the cluster is awake. */
   sleep(duration: Duration.Duration): Effect.Effect<void> {
     return Effect.suspend(() => {
       const endMs = this.#nowMs + Duration.toMillis(duration)
@@ -150,7 +156,7 @@ export class IdleTime {
     return Effect.callback((resume) => Effect.sync(this.#parked.add(endMs, () => resume(Effect.yieldNow))))
   }
 
-  /** Lets the sleepers go on whose sleep ends within `ms`. */
+  /** Resumes the parked sleeps that end within `ms`. */
   #unpark(ms: number): void {
     while (this.#parked.firstMs < this.#nowMs + ms + roundingMs) this.#parked.fireFirst()
   }
@@ -169,14 +175,21 @@ export class IdleTime {
       })
     })
 
-  /** The cluster may have changed and fallen asleep again during the pause. */
+  /**
+   * Pauses a polling loop for `ms`, and then for as long as the cluster sleeps. If the cluster
+   * changed during the pause and fell asleep again, the loop polls once more so that it sees the
+   * change.
+   */
   #pausePolling(ms: number): Effect.Effect<void> {
     // A poll can use the answer of the previous one.
     const seenMs = monotonicMs(this.#clock) - ms - answerMsMax
     return this.pause(ms, () => this.#changedAtMs >= seenMs ? 0 : Infinity)
   }
 
-  /** A program with a clock of its own can be paused, which the cluster would not notice. */
+  /**
+   * Runs `pause` only for a fiber on the test's clock; others sleep normally. A program with its
+   * own clock can be paused, which the cluster would not notice.
+   */
   #onOwnClock(ms: number, pause: () => Effect.Effect<void>): Effect.Effect<void> {
     return Effect.clockWith((clock) => clock === this.#clock ? pause() : Effect.sleep(ms))
   }

@@ -52,7 +52,7 @@ const countsSilence = (state: NodeState, nowMs: number): boolean => {
   )
 }
 
-/** Reports every step but those of a heartbeat. */
+/** Wraps `step` so that every step keeps the cluster awake, except routine heartbeat traffic. */
 export const withSteps = (idle: IdleTime, step: typeof Step.step): typeof Step.step => (before, event, nowMs) => {
   const stepped = step(before, event, nowMs)
   if (!routine.has(event._tag) || !isSameRole(before, stepped.state)) idle.onActivity()
@@ -62,7 +62,10 @@ export const withSteps = (idle: IdleTime, step: typeof Step.step): typeof Step.s
   return stepped
 }
 
-/** Reports requests, whose deadlines would stand still with the node's clock. */
+/**
+ * Keeps the cluster awake during a node's requests. Otherwise their deadlines would never pass,
+ * because the node's clock stops while the cluster sleeps.
+ */
 export const withNodeRequests = (idle: IdleTime, node: RaftNode.Service): RaftNode.Service => {
   const { changes, halted, measures, status, whileLeading, ...requests } = node
   const woken = Effect.sync(() => idle.onRoutine())
@@ -70,7 +73,7 @@ export const withNodeRequests = (idle: IdleTime, node: RaftNode.Service): RaftNo
   return { ...wrapped, changes, halted, measures, status, whileLeading }
 }
 
-/** Builds a state machine whose own work sees all the time that passes. */
+/** Wraps a state machine so that its own work runs on a clock that includes skipped time. */
 export const withUnskippedTime = (
   idle: IdleTime,
   { unskippedClock: clock }: Process,
@@ -150,7 +153,7 @@ const isSettled = (statuses: ReadonlyArray<RaftNode.Status>): boolean => {
   const leader = running.find(({ role }) => role === "Leader")
   if (leader === undefined || leader.transferringTo !== undefined) return false
   const members = running.filter(({ id }) => Configuration.isMember(leader.configuration, id))
-  // A handover for priority waits for the nodes' clocks.
+  // A leadership transfer to a voter of higher priority is due, and needs the nodes' clocks to run.
   const voters = members.filter(({ id }) => leader.configuration.voters.includes(id))
   if (voters.some(({ leaderPriority = 0 }) => leaderPriority > (leader.leaderPriority ?? 0))) return false
   return decide(leader.configuration, (id) => members.some((member) => member.id === id))
@@ -169,12 +172,13 @@ export const skipsIdleTime = (options: Options, clock: Clock.Clock): boolean => 
 
 /** Shorter moves of Effect's `TestClock` skip nothing. */
 const longMoveMs = 60_000
-/** Longer moves don't skip this last part. */
+/** A longer move runs its last milliseconds without skipping. */
 const lastPartMs = 100
 
 /**
- * Runs `skipping` during the long moves of Effect's `TestClock`, until the scope closes. That clock
- * lets forked fibers run only between its timers, so a test needs the heartbeats otherwise.
+ * Runs `skipping` during long moves of Effect's `TestClock`, until the scope closes. Short moves
+ * keep their heartbeats: that clock runs forked fibers only between two timers, so a test relies on
+ * the heartbeat timers to let its fibers run.
  */
 const duringLongMoves = (clock: TestClock, skipping: Effect.Effect<never>): Effect.Effect<void, never, Scope.Scope> => {
   const { adjust, currentTimeMillisUnsafe: now, setTime } = clock

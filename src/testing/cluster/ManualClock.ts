@@ -11,13 +11,18 @@ import { type Claim, claimWhile } from "./real-work/RealOperations.ts"
 import { type AnyFiber, manualClocks, RealWork, unseen } from "./real-work/RealWork.ts"
 import * as Stalls from "./Stalls.ts"
 
-/** The test clocks that move by themselves, and have their own watch. */
+/**
+ * The test clocks that move by themselves. They detect real work and stalls without this module.
+ */
 export const ownClocks = new WeakSet<Clock.Clock>()
 
 /** Returns whether only the test moves the clock. */
 export const isManual = (clock: Clock.Clock): boolean => "withLive" in clock && !ownClocks.has(baseOf(clock))
 
-/** All clusters on one clock share this, because each detector slows every promise and fiber. */
+/**
+ * Detects real work and stalls on one clock. All clusters on that clock share an instance, because
+ * each detector slows down every promise and fiber.
+ */
 class ClockWatch {
   readonly work: RealWork = new RealWork({ onBegun: (type) => this.#onBegun(type), claim: () => this.#claim() })
   /** The id of the fiber for which time passes. Older fibers belong to the test. */
@@ -40,7 +45,8 @@ class ClockWatch {
       const waiter = this.#waiter
       if (waiter === undefined || waiter.id < fiber.id || waiter.pollUnsafe() !== undefined) this.#waiter = fiber
     }
-    // `adjust` lets immediates run, and a pause for those of the nodes would change the run.
+    // Don't count `setImmediate` as real work. `adjust` lets immediates run anyway, and pausing for
+    // those of the nodes would change the run.
     return type !== "Immediate"
   }
 

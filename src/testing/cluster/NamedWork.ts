@@ -1,4 +1,4 @@
-/** Runs an effect that a test has named as real work. */
+/** Implements `realWork`: runs an effect while the simulated clock waits for it. */
 import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -7,7 +7,7 @@ import * as Scheduler from "effect/Scheduler"
 import * as ManualClock from "./ManualClock.ts"
 import type { RealWork } from "./real-work/RealWork.ts"
 
-/** The real work for which the fiber's clock waits, unless that is Effect's own `TestClock`. */
+/** The tracker of real work for the fiber's clock. It is undefined on Effect's own `TestClock`. */
 export const CurrentWork = Context.Reference<RealWork | undefined>("titan/testing/CurrentWork", {
   defaultValue: () => undefined
 })

@@ -1,4 +1,4 @@
-/** Builds the transport of a test node, so that the faults of the network also hit a user's own. */
+/** Wraps a custom transport of a test node, so that simulated network faults apply to it too. */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -8,7 +8,10 @@ import * as OwnLayers from "../../services/adapters/OwnLayers.ts"
 import type { Storage } from "../../services/Storage.ts"
 import { type Contact, type Inbound, Transport } from "../../services/Transport.ts"
 
-/** A message that arrives by another way than `network` passes through it afterwards. */
+/**
+ * If the custom transport doesn't use `network`, each message that it receives is sent through
+ * `network` before it is delivered.
+ */
 export const layer = (
   id: NodeId,
   network: TransportMemory.Network,

@@ -16,22 +16,31 @@ import { type Claim, claimWhile } from "./real-work/RealOperations.ts"
 import { realWaitMsMax, warnOfLongWait } from "./real-work/RealWork.ts"
 import { type Pace, patienceMs, type SimulatedTime } from "./SimulatedTime.ts"
 
-/** The time after a request in which its consequences arrive, in milliseconds. */
+/** How long the clock keeps moving after a request, so that its effects arrive, in milliseconds. */
 const echoMs = 50
 
-/** The time after the program's last action for which requests move the clock, in milliseconds. */
+/**
+ * Requests move the clock for at most this long after the program's last action, in milliseconds.
+ */
 const requestsMs = 6000
 
 /**
- * The time that requests get at once during real work, in milliseconds. A test may give its workers
- * a short real pause, in which they need an election. A transaction keeps its turn for longer.
+ * The simulated time that requests get at once during real work, in milliseconds. A test may wait
+ * briefly in real time for its workers, which may need an election in that time. The limit is
+ * shorter than the time for which an idle transaction keeps the write lock.
  */
 const headStartMs = 500
 
-/** The real wait for a callback that has begun no operation, but may have asked a worker thread. */
+/**
+ * How long the clock waits, in real milliseconds, for a callback that has begun no visible
+ * operation but may be waiting for a worker thread.
+ */
 const threadMsMax = 200
 
-/** In another thread, the port belongs to the test runner. */
+/**
+ * Returns true if the program may have worker threads. Only the main thread can tell, because in
+ * another thread the message port belongs to the test runner.
+ */
 const hasThreads = (): boolean => isMainThread && process.getActiveResourcesInfo().includes("MessagePort")
 
 /** Fake timers move by a tenth of the time since the program's last action, within these limits. */
@@ -48,9 +57,9 @@ const advice = "Only calls move the clock, each by up to a minute. "
 interface Callback {
   /** The number of Titan's promises that it awaits. */
   waits: number
-  /** The number of those that are sleeps, which may be time limits for real work. */
+  /** How many of `waits` are sleeps. A sleep may be a time limit for real work. */
   sleeps: number
-  /** The sign of real input or output since its last wait. */
+  /** Says whether the callback has begun real input or output since it last awaited Titan. */
   input: "unknown" | "begun" | "none"
   hasWaitedForThread: boolean
   hasDoneRealWork?: true
@@ -66,11 +75,17 @@ const awaitsNoCall = ({ sleeps, waits }: Callback): boolean => waits === sleeps
 /** A call that can let time pass. */
 export interface Call {
   readonly patienceMs?: number
-  /** The work under its lock. While that awaits nothing of Titan, the call needs no time. */
+  /**
+   * The callback that the call is running, such as the work under a lock. While the callback awaits
+   * none of Titan's promises, the call doesn't move the clock.
+   */
   callback?: Callback | undefined
 }
 
-/** Tells when a promise gets its first handler for a value, also through `catch`. */
+/**
+ * Calls `listener` when the promise gets a handler for its value, as with `await`. This also covers
+ * promises that are derived from it with `catch`.
+ */
 const onAwaited = <A>(promise: Promise<A>, listener: () => void): Promise<A> => {
   const then: Promise<A>["then"] = (onValue, onError) => {
     const next: Promise<never> = Reflect.apply(Promise.prototype.then, promise, [onValue, onError])
@@ -83,7 +98,7 @@ const onAwaited = <A>(promise: Promise<A>, listener: () => void): Promise<A> => 
 }
 
 export class ProgramTime implements Pace {
-  /** Has the first error of `tick`, which a timer's function may throw. */
+  /** The first error of `tick`, as a defect. `tick` throws if a fake timer's callback does. */
   tickFailure: Effect.Effect<never> | undefined
   readonly #time: SimulatedTime
   readonly #tick: ((ms: number) => void) | undefined
@@ -98,7 +113,7 @@ export class ProgramTime implements Pace {
   #requestedAtMs = 0
   #actedAtMs = 0
   #tickedMs: number
-  /** The descriptions of all that may wait for the clock. */
+  /** Functions that describe the pending waits, for the warning about a test that hangs. */
   readonly #named = new Set<() => string>()
 
   constructor(time: SimulatedTime, tick: ((ms: number) => void) | undefined) {
@@ -130,7 +145,11 @@ export class ProgramTime implements Pace {
     else this.#turns.set(transaction, this.#time.nowMs + databaseDefaults.transactionIdleMs)
   }
 
-  /** A test that advances the clock may want the transaction to expire. */
+  /**
+   * Returns true while an open transaction should keep the write lock, so that the clock waits for
+   * its real work. That is false during `advance`, where the test may want the transaction to
+   * expire.
+   */
   readonly #keepsTurn = (): boolean => !this.#time.isAdjusting && this.#turns.size > 0
 
   claim(): Claim | undefined {
@@ -190,7 +209,10 @@ export class ProgramTime implements Pace {
     return Effect.acquireUseRelease(count(1), () => request, () => count(-1))
   }
 
-  /** Follows a promise of Titan. With `call`, time passes while the test awaits it. */
+  /**
+   * Tracks when the program awaits one of Titan's promises. If `call` is given, simulated time
+   * passes while the test awaits the promise.
+   */
   follow<A>(promise: Promise<A>, call?: Call, name?: () => string): Promise<A> {
     return this.#follow(promise, call, name, false)
   }
@@ -252,14 +274,15 @@ export class ProgramTime implements Pace {
       call.callback = undefined
       callback.hasEnded = true
       this.#callbacks.delete(callback)
-      // Many short jobs in a row are not one long wait.
+      // Restart the limit on real waiting, so that many short jobs don't count as one long wait.
       if (callback.hasDoneRealWork) this.#time.work.renew()
       this.#onAction()
     }
   }
 
   /**
-   * Runs work that the test has named. It doesn't count towards the two seconds of its callback.
+   * Runs the function of `realWork`. Its time doesn't count towards the two real seconds for which
+   * the clock waits for the surrounding callback.
    */
   async realWork<A>(work: () => PromiseLike<A> | A): Promise<A> {
     const callback = this.#owner()
@@ -326,7 +349,8 @@ export class ProgramTime implements Pace {
     for (const [transaction, endMs] of this.#turns) {
       if (endMs > this.#time.nowMs) continue
       this.#turns.delete(transaction)
-      // Calls may wait behind several idle transactions, so that time doesn't count.
+      // A call may wait behind several idle transactions, so its time limit restarts when one
+      // expires.
       for (const [call, untilMs] of this.#awaited) this.#awaited.set(call, Math.max(untilMs, endMs + patienceMs))
     }
     const ms = this.#time.clock.currentTimeMillisUnsafe() - this.#tickedMs
@@ -337,7 +361,7 @@ export class ProgramTime implements Pace {
       ticked.catch(() => {})
       throw new TypeError("tick must not be asynchronous; use vi.advanceTimersByTime")
     } catch (error) {
-      // Tests may restore the real timers before they close the cluster.
+      // Don't throw here, because tests may restore the real timers before they close the cluster.
       this.tickFailure ??= Effect.die(error)
     }
   }

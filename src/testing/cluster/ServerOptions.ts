@@ -1,4 +1,6 @@
-/** Reads the options that a test cluster shares with real servers, with their code. */
+/**
+ * Checks the options that a test cluster shares with real servers, using the servers' own checks.
+ */
 import * as Effect from "effect/Effect"
 import type { Settings } from "../../domain/Settings.ts"
 import { storeLayers } from "../../layers/kv/machine/NamedLayers.ts"

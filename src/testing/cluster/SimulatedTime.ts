@@ -28,19 +28,25 @@ import { type AnyFiber, RealWork, unseen } from "./real-work/RealWork.ts"
 import * as Stalls from "./Stalls.ts"
 import { Timers } from "./Timers.ts"
 
-/** The simulated time that passes by itself, in milliseconds. */
+/** How much simulated time may pass by itself while a test waits, in milliseconds. */
 export const patienceMs = 60_000
 
 /** The simulated time by which `adjust` may go too far, in milliseconds. */
 const finishMsMax = 20
 
-/** Requests wait this long for real work, so that short work doesn't change a run. */
+/**
+ * During real work, the clock stands still for this many real milliseconds even if a request is
+ * pending, so that short work doesn't change a run.
+ */
 const stillMs = 250
 
-/** The real time after which Node gets a turn, so that a test runner can end an endless test. */
+/**
+ * The scheduler yields to Node's event loop after this many real milliseconds, so that a test
+ * runner can time out an endless test.
+ */
 const sliceMs = 100
 
-/** The number of steps after which the real time is read. */
+/** The most steps in one `#turn`. The real time is checked between two turns. */
 const turnStepsMax = 64
 
 const stallWarning = (sleepMs: number | undefined): string =>
@@ -63,12 +69,15 @@ const standard = new Scheduler.MixedScheduler()
 
 const resolved = Promise.resolve()
 
-/** A fake of `nextTick` has its clock as a field. */
+/**
+ * The real `process.nextTick`, or a substitute if fake timers have replaced it. A fake can be
+ * recognized by its field `clock`.
+ */
 const nextTick: (run: () => void) => void = "clock" in process.nextTick
   ? (run) => void RealTime.turn().then(run)
   : process.nextTick
 
-/** Other rules for the time that passes by itself. */
+/** Replaces the default rules for when the clock moves by itself. `ProgramTime` implements it. */
 export interface Pace {
   /** Returns the monotonic time up to which the clock may move now. */
   limitMs(isAdjusting: boolean): number
@@ -77,7 +86,7 @@ export interface Pace {
   /** Returns the simulated time that may pass in `realMs` of real work. */
   allowedMs(realMs: number): number
   onBegun(type: string): void
-  /** Claims a real timer that the running code begins. */
+  /** Returns a `Claim` if the clock may have to wait for the real timer that is being created. */
   claim(): Claim | undefined
   /** Returns whether a sleep of the program ends before this monotonic time. */
   wakesBefore(atMs: number): boolean
@@ -112,7 +121,9 @@ export class SimulatedTime implements Scheduler.Scheduler, Scheduler.SchedulerDi
   /** Fibers with lower ids were there before this clock. */
   readonly #firstId: number
   #latest: AnyFiber | undefined
-  /** Tells for each fiber whether it is one of the test, which nothing in here has started. */
+  /**
+   * For each fiber, true if it belongs to the test: it was not started by this scheduler's tasks.
+   */
   readonly #isOfTest = new WeakMap<AnyFiber, boolean>()
   readonly #promised = new PromiseWaits((fiber) => fiber.getRef(WatchingClock) === this)
   readonly work: RealWork = new RealWork({
@@ -130,15 +141,15 @@ export class SimulatedTime implements Scheduler.Scheduler, Scheduler.SchedulerDi
       this.#hasMicrotasks = true
     }
   })
-  /** The times at which the clock began to wait for real work. */
+  /** The real and the simulated time at which the clock began to wait for real work. */
   #held: { readonly realMs: number; readonly nowMs: number } | undefined
   #isPolling = false
-  /** The latest sleep of the test that doesn't end by itself. */
+  /** The test's latest sleep that is longer than `patienceMs`, and so needs `adjust` to end. */
   #longSleep: { readonly ms: number; readonly endMs: number } | undefined
   #turns = 0
   readonly #endWatch: () => void
 
-  /** Keeps the async context of a caller out of the turns that it causes. */
+  /** Runs `#turn` outside the `AsyncLocalStorage` context of the code that scheduled it. */
   readonly #outside = AsyncLocalStorage.snapshot()
   #isScheduled = false
   #isInTurn = false
@@ -226,7 +237,7 @@ export class SimulatedTime implements Scheduler.Scheduler, Scheduler.SchedulerDi
     for (const task of tasks) task()
   }
 
-  /** Schedules a turn for when all promises have run that can. */
+  /** Schedules `#turn` to run after all pending promise callbacks. */
   #schedule(): void {
     if (this.#isScheduled) return
     this.#isScheduled = true
@@ -244,7 +255,10 @@ export class SimulatedTime implements Scheduler.Scheduler, Scheduler.SchedulerDi
 
   readonly #afterMicrotasks = (): void => unseen(() => nextTick(this.#turn))
 
-  /** Takes steps until Node has something to run between two of them. */
+  /**
+   * Runs one turn of the scheduler: a series of steps, each of which runs the ready tasks or moves
+   * the clock. The turn ends early when a step leaves promise callbacks for Node to run.
+   */
   readonly #turn = (): void => {
     // If `process.nextTick` callbacks are pending, take no step in this turn. Node also runs them
     // whenever a slice ends, which depends on real time. Letting them run first in every turn keeps
@@ -279,7 +293,7 @@ export class SimulatedTime implements Scheduler.Scheduler, Scheduler.SchedulerDi
     return this.#goal !== undefined
   }
 
-  /** Asks `pace` again. */
+  /** Schedules a turn, which asks `pace` again whether the clock may move. */
   wake(): void {
     this.#schedule()
   }
@@ -296,14 +310,20 @@ export class SimulatedTime implements Scheduler.Scheduler, Scheduler.SchedulerDi
     })
   }
 
-  /** Asks all three detectors, so that their two seconds run at the same time. */
+  /**
+   * Returns true if any of the three detectors sees real work. All are asked every time, so that
+   * their two-second limits run concurrently.
+   */
   #detectsWork(): boolean {
     const isPromised = this.#promised.holdsClock()
     const isCalledBack = this.pace?.holdsClock() === true
     return this.work.holdsClock() || isPromised || isCalledBack
   }
 
-  /** Returns whether real work keeps the clock from moving to `toMs`, and then tries again soon. */
+  /**
+   * Returns true if real work keeps the clock from moving to `toMs`. In that case, schedules a
+   * retry.
+   */
   #isHeld(toMs: number): boolean {
     if (!this.work.hasNamed && !this.#detectsWork()) {
       this.#held = undefined
@@ -313,7 +333,8 @@ export class SimulatedTime implements Scheduler.Scheduler, Scheduler.SchedulerDi
     const realMs = RealTime.nowMs() - held.realMs
     const allowedMs = this.pace?.allowedMs(realMs) ?? (this.#requests > 0 ? realMs - stillMs : 0)
     if (toMs < held.nowMs + allowedMs) return false
-    // Real time in which no call waits must not be made up for later.
+    // Restart the measurement while no time may pass, so that the clock doesn't catch up on it
+    // later.
     if (allowedMs === 0) this.#held = undefined
     if (!this.#isPolling) void unseen(() => RealTime.sleep(1).then(this.#poll))
     this.#isPolling = true

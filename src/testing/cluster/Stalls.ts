@@ -2,7 +2,10 @@
 import * as RealTime from "../../services/time/RealTime.ts"
 import { type RealWork, unseen } from "./real-work/RealWork.ts"
 
-/** Counts checks instead of time, so that a machine that stands still causes no warning. */
+/**
+ * The number of checks without progress before a warning. Counting checks instead of elapsed time
+ * avoids a false warning when the whole computer stalls.
+ */
 const quietChecksMax = 8
 const checkMs = 250
 
@@ -17,7 +20,10 @@ interface Watched {
 const warners = new Set<() => void>()
 const warnAll = (): void => warners.forEach((warn) => warn())
 
-/** Warns after two quiet seconds, or when the event loop runs empty. Returns the watch's end. */
+/**
+ * Warns after two seconds without progress, or when the event loop runs empty. Returns a function
+ * that stops watching.
+ */
 export const watch = ({ explain, progress, work }: Watched): () => void => {
   let said: string | undefined
   let seen = progress()
@@ -35,7 +41,7 @@ export const watch = ({ explain, progress, work }: Watched): () => void => {
     if (quietChecks === quietChecksMax) warn()
     checkLater()
   }
-  // The listener of `node:test` ends the test, and so closes its cluster.
+  // Run before the listener of `node:test`, which ends the test and so closes its cluster.
   if (warners.size === 0) process.prependListener("beforeExit", warnAll)
   warners.add(warn)
   checkLater()

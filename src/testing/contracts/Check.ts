@@ -1,4 +1,4 @@
-/** Turns the claims of a contract into named Effects. */
+/** Turns the claims of a contract (the behaviors that a service must have) into runnable checks. */
 import * as Cause from "effect/Cause"
 import * as Clock from "effect/Clock"
 import * as Duration from "effect/Duration"

@@ -22,8 +22,8 @@ interface Kept<R> {
   readonly key: Key
   readonly result: R
   /**
-   * Is `undefined` until the next aging entry. That one adds nothing, because the time that it
-   * reports may have passed before the command.
+   * The age of the reply. It is `undefined` until the next log entry that ages the keys. That entry
+   * sets it to 0, because the time that it reports may have passed before the command.
    */
   ageMs: number | undefined
 }

@@ -28,7 +28,7 @@ type Stored = {
  * @since 0.1.0
  */
 export interface State {
-  /** The last revision of the key that an answer shows. `Evidence` has the next one. */
+  /** The last revision of the key that an answer shows. The following one is in `Evidence`. */
   readonly last: number
   /**
    * The lowest possible revision of the key's last mutation. It is exact if that revision is known.
@@ -65,7 +65,7 @@ type Shown = {
    * revision and the next one shown.
    */
   readonly ceiling: number
-  /** Known if a read returned it. */
+  /** The key's version at this revision, if a read returned it. */
   readonly version: number | undefined
 }
 
@@ -226,8 +226,8 @@ export const modelOf = (evidence: Evidence = noEvidence): Linearizability.Model<
     return next === undefined ? [] : [next]
   },
   keyOf: stateKey,
-  // A lower floor excludes less, and mutations raise all floors alike. If the revision is known,
-  // the floor equals it.
+  // A state with a lower floor allows more continuations, and each mutation raises all floors
+  // alike. If the revision is known, the floor equals it.
   rank: ({ floor }) => floor,
   // A read that shows a revision is possible only until the next mutation, and one that shows a
   // missing key never changes the state.
@@ -396,10 +396,7 @@ const revisionFindings = (history: ReadonlyArray<Recorded>): ReadonlyArray<strin
   )
 }
 
-/**
- * The most states for each moment that is searched for an explanation. A moment that needs more is
- * not blamed.
- */
+/** The state limit for each search in `explain`. A moment that exceeds it counts as correct. */
 const explanationStatesMax = 20_000
 
 /**

@@ -122,8 +122,8 @@ export type Verdict<I, O> =
  */
 export interface Options {
   /**
-   * Gives up after this many pairs (operations placed, state). Default 500,000, which take some
-   * hundred MB and some seconds.
+   * Gives up after this many pairs (operations placed, state). The default, 500,000, takes a few
+   * hundred MB and a few seconds.
    */
   readonly statesMax?: number
 }

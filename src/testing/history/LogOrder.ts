@@ -67,7 +67,7 @@ class Judge<S, C, R, Q, A> {
   readonly #options: Options<S, C, R, Q, A>
   readonly #replayed: ReadonlyArray<Replayed<S, R>>
   readonly #positions = new Map<number, number>()
-  /** The first position by which everything that has returned took effect. */
+  /** The earliest log position at which every request that has returned so far has taken effect. */
   #floor: Seen = { position: 0, what: "the start" }
   /** The floor at the time of each request's call. */
   readonly #floorAtCall = new Map<number, Seen>()

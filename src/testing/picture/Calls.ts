@@ -30,7 +30,8 @@ export class Calls {
   readonly #list: Array<Call> = []
 
   /**
-   * A client makes a request. Returns a function for the outcome and its time, which it returns.
+   * Records a request. Returns a function that records its outcome and end time, and returns that
+   * time.
    */
   begin(
     client: number,

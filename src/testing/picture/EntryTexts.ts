@@ -18,12 +18,15 @@ const keysIn = (value: unknown): ReadonlyArray<string> => {
   )
 }
 
-/** The most bytes that are shown of a command that nobody can read. */
+/** The most bytes that are shown of a command that can't be decoded. */
 const bytesMax = 40
 
 export class EntryTexts {
   readonly #inspection: Inspection | undefined
-  /** The servers share the objects of a log in memory. */
+  /**
+   * Descriptions by payload object. Servers in memory share these objects, so each is described
+   * once.
+   */
   readonly #known = new WeakMap<object, Described>()
 
   constructor(inspection: Inspection | undefined) {

@@ -15,7 +15,8 @@ export class FaultList {
   }
 
   begins(kind: string, text: string, nodes: ReadonlyArray<NodeId>, fromMs: number): void {
-    // Injectors end all faults of the network and begin them again when one of them changes.
+    // When one network fault changes, an injector ends all of them and begins them again. Merge the
+    // two parts of such a fault.
     const same = this.#list.find((one) => one.text === text && one.toMs === fromMs)
     if (same !== undefined) same.toMs = undefined
     else {

@@ -1,4 +1,4 @@
-/** Finds what is worth a symbol in a step. */
+/** Decides which symbols the picture shows for a step, such as a vote or a commit. */
 import type { Observed } from "../rules/Observed.ts"
 import type { Mark } from "./Recording.ts"
 

@@ -26,7 +26,7 @@ export class Messages {
   readonly #positions: ReadonlyMap<NodeId, number>
   /** By message and receiver: the copies that were sent. Messages are recognized by identity. */
   readonly #copies = new Map<PeerMessage, Map<NodeId, Array<Draft>>>()
-  /** By sender and receiver: the term and the last news of heartbeats and their answers. */
+  /** The index that the last heartbeat or answer reported, by sender, receiver, kind and term. */
   readonly #news = new Map<string, LogIndex>()
 
   constructor(positions: ReadonlyMap<NodeId, number>) {
@@ -93,7 +93,7 @@ export class Messages {
     if (isSnapshot(message)) this.#copies.delete(message)
   }
 
-  /** The step `event` handles a message. */
+  /** Links a delivered message to the step that handles it, whose position is `event`. */
   received(node: NodeId, message: PeerMessage, event: number): void {
     const copy = this.#copies.get(message)?.get(node)?.find((one) =>
       one.fate === "Delivered" && one.receivedBy === null

@@ -9,7 +9,7 @@ import { dirname, join, resolve } from "node:path"
 import { gzipSync } from "node:zlib"
 import type { Recording } from "./Recording.ts"
 
-/** The page lies beside this module in the package, and in `dist` for the sources. */
+/** The paths of the HTML template: in the published package, and when run from the sources. */
 const templates = ["../../ui/picture.html", "../../../dist/ui/picture.html"]
 
 const place = "/* recording */"
@@ -48,7 +48,10 @@ const write = (html: string, file: string): string => {
   return path
 }
 
-/** The most pictures in a default folder that are older than `keptMs`. Errors still name others. */
+/**
+ * A default folder keeps its newest `keptMax` pictures. It also keeps all that are younger than
+ * `keptMs`, because recent error messages still name them.
+ */
 const keptMax = 30
 const keptMs = 3_600_000
 

@@ -15,7 +15,10 @@ import type { Mark, RecordedCall } from "./Recording.ts"
 /** Returns the state of a state machine as it was when this function was made. */
 type Captured = ReturnType<Inspection["state"]>
 
-/** The recorder drops the oldest states, because each may hold a copy of all the user's data. */
+/**
+ * A happening with the state of a state machine. The recorder drops the oldest states, because each
+ * may hold a copy of all the user's data.
+ */
 export interface WithState {
   state: Captured | undefined
 }
@@ -50,9 +53,9 @@ export interface Timed {
 
 /** Limits on what a recorder keeps in memory. */
 export interface Limits {
-  /** At least the last happenings. */
+  /** The number of recent happenings that are always kept. Up to twice as many may be. */
   readonly happenings: number
-  /** The last states of state machines. */
+  /** The number of recent state machine states that are kept. */
   readonly states: number
   /** The bytes of snapshots in messages. Beyond it, the older half of the happenings is dropped. */
   readonly snapshotBytes: number
@@ -68,11 +71,11 @@ export class Recorder {
   readonly #limits: Limits
   #list: Array<Timed> = []
   #snapshotBytes = 0
-  /** The happenings that hold the last states, and the place of the next one. */
+  /** A ring buffer of the happenings that still hold a state. `#nextState` is its next slot. */
   readonly #withStates: Array<WithState> = []
   #nextState = 0
   readonly #inspections = new Map<NodeId, Inspection>()
-  /** Shows commands. All nodes have the same state machine. */
+  /** Decodes commands for display. One is enough, because all nodes have the same state machine. */
   inspection: Inspection | undefined
   /** Nodes whose state machine may have changed other than by commands. */
   readonly #uncaptured = new Set<NodeId>()

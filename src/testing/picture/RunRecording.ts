@@ -88,7 +88,8 @@ class Assembly {
     if (state !== undefined) Object.assign(changes, server.machine(state))
     const applied = this.#applied.get(node)
     if (event._tag === "Applied" && commands.length === 0 && applied !== undefined) {
-      // The core only takes note of what the state machine has done.
+      // This step only tells the Raft core what was applied, so merge it into the event that
+      // applied it.
       Object.assign(applied.changes, changes)
       return
     }

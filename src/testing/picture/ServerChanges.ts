@@ -77,7 +77,7 @@ export class ServerChanges {
   readonly #texts: EntryTexts
   #fields: ReadonlyMap<string, Json> = new Map()
   #machine: ReadonlyMap<string, Json> = new Map()
-  /** The recorded entries of the log, from the first to the last one. */
+  /** The range of log indices that the recording shows for this server. */
   #log: { readonly first: number; readonly last: number } | undefined
 
   constructor(texts: EntryTexts) {

@@ -1,4 +1,4 @@
-/** Reads from the bytes of a request what a service does with it. */
+/** Decodes a service's requests, to describe them in a report and to time the aimed faults. */
 import { Buffer } from "node:buffer"
 import { jobCommands } from "../../features/queue/model/JobCodecs.ts"
 import { machinePrefix } from "../../features/sql/model/Limits.ts"
@@ -22,7 +22,9 @@ export interface Action {
 
 const textOf = (bytes: Uint8Array = new Uint8Array()): string => Buffer.from(bytes).toString()
 
-/** Clients use these keys by themselves, to keep what their programs hold. */
+/**
+ * Titan's clients manage the keys in these areas themselves, so they are no actions of the service.
+ */
 const routine: ReadonlyArray<Area> = ["cron", "elections", "flows", "locks", "queues", "runs", "semaphores"]
 
 const onKey = (verb: string, key: string, lease?: number): Action | undefined =>

@@ -1,4 +1,7 @@
-/** Follows what the programs of a service read, write and hold. */
+/**
+ * Tracks what the programs of a service read, write and hold. A hold is a lock, permit, leadership,
+ * job or leased key that a program has at the moment.
+ */
 import * as Effect from "effect/Effect"
 import { type Area, prefixOf } from "../../layers/kv/ReservedPrefixes.ts"
 import type { Holding } from "../../services/time/TestHooks.ts"
@@ -24,7 +27,7 @@ export interface Moment {
   readonly at: "Taken" | "Holding" | "BeforeWrite" | "AfterWrite" | "AfterRead"
   readonly program: Program
   readonly hold?: Hold
-  /** Keeps a write from leaving, until the result is called. */
+  /** Holds back a write until the returned function is called. */
   readonly delay?: () => () => void
 }
 
@@ -37,16 +40,19 @@ const nouns: ReadonlyArray<readonly [Area, string]> = [
   ["queues", "job"]
 ]
 
-/** The longest lease that a fault outlasts, because the simulation skips no time. */
+/**
+ * Holds with a longer lease are ignored. A fault would have to outlast the lease, and the
+ * simulation can't skip that time.
+ */
 const ttlMsMax = 3_600_000
 
-/** A key with a longer lease counts as data that expires, and not as a claim. */
+/** A key with a longer lease counts as data that expires, and not as something that is held. */
 const keyTtlMsMax = 300_000
 
 export class Activity {
   readonly listeners = new Set<(moment: Moment) => void>()
   readonly holds = new Set<Hold>()
-  /** The length of the latest hold with each noun, or 0 during the first one. */
+  /** How long the latest hold of each kind (`noun`) lasted, or 0 while the first one lasts. */
   readonly lengthsMs = new Map<string, number>()
   ttlMsLongest = 0
   readonly #stage: Stage
@@ -78,7 +84,7 @@ export class Activity {
       this.#story.add(program, `ends its work with ${hold.subject}`, hold.subject)
       this.#leave(hold)
     })
-    // A pause stops a running fiber only when it yields.
+    // If a fault has just paused the program, yield: a pause stops a fiber only when it yields.
     return Effect.flatMap(
       Effect.acquireRelease(take, () => leave),
       () => program.process.isPaused ? Effect.yieldNow : Effect.void

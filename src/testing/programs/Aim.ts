@@ -1,4 +1,8 @@
-/** Injects the faults that wait until a program reads, writes or holds something. */
+/**
+ * Injects the aimed faults. Each waits until a program reads, writes or holds something, and
+ * strikes at that moment. A holder's fault pauses or cuts off a program that holds a lease, such as
+ * a lock, until the lease has expired.
+ */
 import * as Effect from "effect/Effect"
 import { Draws } from "../Draws.ts"
 import { type Activity, type Hold, type Moment, scheduledRun } from "./Activity.ts"
@@ -7,25 +11,31 @@ import type { Program } from "./Program.ts"
 import type { Director, Stage } from "./Stage.ts"
 import { seconds, type Story, textsOf } from "./Story.ts"
 
-/** The time between two looks of a fault that waits. */
+/** The polling interval of a fault that waits for its moment. */
 const lookMs = 200
 
-/** The time for which a holder's fault waits for the moment that it prefers. */
+/** How long a holder's fault insists on its preferred moment before it accepts any other. */
 const choosyMs = 2000
 
-/** The extra time for which a holder's fault waits for the successor of a killed holder. */
+/** The extra time that a holder's fault waits for a new holder, if the current one was killed. */
 const successorMs = 10_000
 
 /** The time for which the other programs make requests at the beginning of a holder's fault. */
 const busyMs = 1000
 
-/** The time between the end of a cut and its late write, in which the program can look for it. */
+/**
+ * For `LateWrite`: the delay from the end of the cut until the write is sent. The program can check
+ * meanwhile whether its write took effect.
+ */
 const lateMs = 2000
 
-/** Seeds prefer these moments in turn, so that a few seeds try them all. */
+/**
+ * The moments at which a holder's fault prefers to strike. Consecutive seeds take them in rotation,
+ * so that a few seeds try them all.
+ */
 const holderMoments: ReadonlyArray<Moment["at"]> = ["BeforeWrite", "Taken", "BeforeWrite", "Holding"]
 
-/** Strikes if the moment suits, and then returns the rest of the fault. */
+/** Begins a fault if the moment suits it, and returns the effect that completes the fault. */
 type Trap = (moment: Moment) => Effect.Effect<void> | undefined
 
 const isUndisturbed = ({ isDead, link, process }: Program): boolean => !isDead && !link.isCut && !process.isPaused
@@ -124,7 +134,7 @@ export class Aim implements Director {
     }
   }
 
-  /** Pauses a program or cuts it off, until the result is called. */
+  /** Pauses a program or cuts it off, until the returned function is called. */
   #disturb(_tag: "Pause" | "Cut", program: Program, when: string, subject?: string): () => void {
     const [begins, ...ends] = textsOf({ _tag, place: program.place })
     const ended = this.#story.strike(program, [`${begins} ${when}`, ...ends], subject)
@@ -175,7 +185,8 @@ export class Aim implements Director {
     const overtimeMs = (): number => [...holds].some(({ program }) => program.isDead) ? successorMs : 0
     let first: { readonly program: Program; readonly ms: number } | undefined
     const trap: Trap = (moment) => {
-      // A leadership that is always held must not draw all faults away from short locks.
+      // Prefer a random kind of hold. Otherwise a leadership, which is always held, would get all
+      // the faults, and short locks none.
       const noun = [...lengthsMs.keys()][Math.floor(luck * lengthsMs.size)]
       const own = moment.hold ? [moment.hold] : [...holds].filter(({ program }) => program === moment.program)
       const hold = own.find((one) => one.noun === noun) ?? own[0]
@@ -199,7 +210,8 @@ export class Aim implements Director {
     this.#outlasting = { sinceMs, ttlMs }
     return Effect.gen({ self: this }, function*() {
       yield* Effect.sleep(ttlMs + marginMs)
-      // A new leader gives each lease its whole time again.
+      // Wait longer if the cluster was disturbed, because a new leader restarts the time of every
+      // lease.
       while (stage.troubles.has(stage.nowMs - ttlMs - marginMs)) yield* Effect.sleep(lookMs)
       this.#outlastedMs += stage.nowMs - sinceMs
       this.#outlasting = undefined

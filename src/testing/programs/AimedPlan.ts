@@ -1,4 +1,4 @@
-/** Adds the aimed faults to the plan of a service. */
+/** Adds the aimed faults (see `Aim.ts`) to the plan of a service. */
 import { deadlineMsDefault } from "../../services/client/ClientOptions.ts"
 import { Draws } from "../Draws.ts"
 import { type Aimed, aimedKinds, type Kind, type Plan, type Planned } from "./plan.ts"
@@ -25,7 +25,10 @@ const ratesOf = (deadlineMs: number): Record<Aimed["_tag"], Rate> => ({
 /** The longest deadline that a fault outlasts, because the other programs stay busy meanwhile. */
 const deadlineMsMax = 60_000
 
-/** The other faults keep their numbers and times, because users have stored them in `keep`. */
+/**
+ * Appends the aimed faults to a plan. The other faults keep their numbers and times, because users
+ * have stored those numbers in the option `keep`.
+ */
 export const withAimed = (
   plan: Plan,
   wanted: ReadonlyArray<Kind>,
@@ -37,7 +40,7 @@ export const withAimed = (
   for (const _tag of aimedKinds.filter((kind) => wanted.includes(kind))) {
     const { everyMs, ms } = rates[_tag]
     for (let left = plan.faultyMs / everyMs; draws.happens(left); left--) {
-      // An early beginning leaves time to wait for the target.
+      // Prefer early start times, which leave the fault time to wait for its moment.
       const fromMs = Math.floor(0.7 * plan.faultyMs * draws.unit() ** 2)
       faults.push({ number: faults.length + 1, fromMs, toMs: fromMs + ms + draws.between(1, 1000), fault: { _tag } })
     }

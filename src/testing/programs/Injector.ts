@@ -9,7 +9,7 @@ import type { Program } from "./Program.ts"
 import type { Servers } from "./Servers.ts"
 import type { Director, Stage } from "./Stage.ts"
 
-/** The longest time for which a fault waits for its cue or its write. */
+/** The longest time that a fault waits for its trigger: a `Stage.cue`, or a program's write. */
 const cueMsMax = 5000
 
 interface Parts {
@@ -18,7 +18,7 @@ interface Parts {
   readonly director?: Director | undefined
   /** Begins a fault that an operator causes. */
   readonly operate: (fault: Operation) => Effect.Effect<Ending>
-  /** Starts the next program on a machine. */
+  /** Starts a new program at `place`, to replace the one that was killed or stopped. */
   readonly succeed: (place: number) => Effect.Effect<void>
 }
 
@@ -202,7 +202,7 @@ export class Injector {
           return {
             end: Effect.sync(() => {
               link.lateRatio = 0
-              // The last late answers arrive after that.
+              // Keep the trouble open until the last delayed answers have arrived.
               this.#stage.simulator.after(2 * fault.delayMsMax, end)
             })
           }

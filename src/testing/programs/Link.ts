@@ -97,7 +97,7 @@ export class Link {
     return draws.happens(this.lateRatio) ? draws.between(1, this.lateMsMax) : draws.between(1, 3)
   }
 
-  /** Sends a call and waits for its answer. Interrupting the wait takes nothing back. */
+  /** Sends a call and waits for its answer. The call still arrives if the wait is interrupted. */
   readonly #through = (cluster: number) =>
   <A, E>(
     call: () => Effect.Effect<A, E>,

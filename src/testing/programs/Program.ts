@@ -14,7 +14,9 @@ import type { Link } from "./Link.ts"
 import type { Troubles } from "./Troubles.ts"
 
 interface Parts {
-  /** The machine that the program runs on. Its successor there has the same one. */
+  /**
+   * The number of the program's simulated host. A program that replaces it gets the same number.
+   */
   readonly place: number
   readonly name: string
   readonly process: Process
@@ -69,7 +71,10 @@ export class Program {
     })
   }
 
-  /** Pauses the program or cuts it off, until the result is called. A dead program stays so. */
+  /**
+   * Pauses the program or cuts it off, until the returned function is called. A program that has
+   * died meanwhile stays paused or cut off.
+   */
   disturb(kind: "Pause" | "Cut"): () => void {
     const end = this.troubles.begin(kind === "Pause" ? "Paused" : "Unreachable")
     if (kind === "Pause") this.process.pause()

@@ -2,10 +2,13 @@
 import type { Timetable } from "../../services/time/TestHooks.ts"
 import type { Plan } from "./plan.ts"
 
-/** The part of the time for faults after which the job is due. All aimed faults wait by then. */
+/** The job becomes due after this fraction of `faultyMs`. All aimed faults are waiting by then. */
 const dueRatio = 0.7
 
-/** Returns a start shortly before a rare job is due, if any. Seeds take the jobs in turn. */
+/**
+ * Returns a start time shortly before a rarely scheduled job is due, or `undefined` if there is no
+ * such job. The seed decides which job.
+ */
 export const startBeforeJob = (
   schedules: ReadonlyMap<string, Timetable>,
   { epochMs, faultyMs, seed }: Plan

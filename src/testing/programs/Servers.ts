@@ -28,8 +28,9 @@ import { Process } from "../cluster/Process.ts"
 import type { Simulator } from "../simulation/Simulator.ts"
 
 /**
- * Restored and recovered clusters skip as many revisions as a new one gains in half a day. So there
- * is more time between two clusters than the simulation takes.
+ * The wall-clock gap between a cluster and its replacement. A restored or recovered cluster skips
+ * as many revisions as the clock gives a new cluster in half a day, so the gap must be longer than
+ * the time that the simulation lets pass.
  */
 const betweenMs = 24 * 3_600_000
 
@@ -48,7 +49,10 @@ const watching = (defect: Servers["onDefect"]): Watching => ({
   step
 })
 
-/** Adds the times of a plan, unless the service sets one of them: they must fit each other. */
+/**
+ * Adds the plan's election timeouts and heartbeat interval to the settings. If the service sets any
+ * of them, none is added, because the three must be consistent.
+ */
 const settingsOf = (electionTimeoutMs: number, given: Partial<Settings> = {}): Partial<Settings> => {
   const planned = {
     electionTimeoutMsMin: electionTimeoutMs,
@@ -84,7 +88,7 @@ export class Servers {
   readonly #options: Options
   /** Called when a server stops because of a defect, or its machine breaks `property`. */
   onDefect: (text: string, property?: string) => void = () => {}
-  /** The servers that start with the state machine of a release. */
+  /** The servers that start with the state machine of an earlier release. */
   readonly earlier = new Map<NodeId, Layer.Layer<StateMachine>>()
   /** The state machine of the other servers, from their next start on. */
   stateMachine: Layer.Layer<StateMachine>

@@ -47,7 +47,7 @@ export interface Service<W, S> extends ServerOptions {
 const pauseMsMax = 1000
 
 const textOf = (value: unknown): string => {
-  // Some errors have the name of a lock in `name`.
+  // Prefer `_tag` to `name`, because some errors use `name` for the name of a lock.
   if (value instanceof Error && "_tag" in value) return [value._tag, value.message].filter(Boolean).join(": ")
   if (value instanceof Promise) return "a promise; wrap it in Effect.promise"
   return typeof value === "string" || value instanceof Error ? String(value) : Formatter.format(value)
@@ -142,7 +142,8 @@ export class ServiceSession<W, S> implements Session {
       Effect.onInterrupt(() =>
         Effect.sync(() => {
           program.exit()
-          // Detached fibers end with their process.
+          // Pause the process for good, so that its detached fibers stop as they would in a real
+          // exit.
           program.process.pause()
         })
       ),

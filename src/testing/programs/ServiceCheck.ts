@@ -147,7 +147,10 @@ const validate = <W, S>(service: Service<W, S>, options: ServiceOptions): void =
   if (message !== undefined) throw new SettingsError({ message })
 }
 
-/** A cut lasts longer than a client's deadline, so that the outcome of its write stays unknown. */
+/**
+ * The faults that strike at a write. A cut lasts longer than a client's deadline, so that the
+ * outcome of the write stays unknown.
+ */
 const atWrites: NonNullable<Scale["always"]> = [
   { kind: "KillBeforeWrite", everyMs: 5000, ms: 0 },
   { kind: "KillAfterWrite", everyMs: 2500, ms: 0 },
@@ -257,7 +260,7 @@ export const check = Effect.fnUntraced(function*<W, S>(service: Service<W, S>, o
     }
     succeeded += report.succeeded
     failed += report.failed
-    // Most rules hold for a service that does nothing.
+    // Fail if no request has succeeded, because most rules hold for a service that does nothing.
     if (succeeded === 0 && seed === firstSeed + seeds - 1) {
       const detail = `no request has succeeded, so the rules prove nothing. The last error: ${report.lastError}`
       return yield* fail({ ...report, violation: { property: "some request succeeds", detail } })

@@ -14,7 +14,9 @@ export const numbersOf = ({ plan }: Report): ReadonlyArray<number> => plan.fault
 
 const isAlike = (a: Report, b: Report): boolean => a.violation?.property === b.violation?.property
 
-/** Goes on until no fault can be left out, so that a repetition gives the same report. */
+/**
+ * Removes faults until none can be left out, so that replaying the result gives the same report.
+ */
 const withFewFaults = Effect.fnUntraced(function*(failing: Ran, rerun: Rerun) {
   const tried = new Set<string>()
   let best = failing

@@ -32,7 +32,9 @@ export interface Director {
   readonly isOutlasting: boolean
   /** Sleeps until a time of the plan, which stands still while a fault outlasts a lease. */
   readonly until: (plannedMs: number) => Effect.Effect<void>
-  /** Notes that another fault strikes. Call the result at its end. */
+  /**
+   * Records that a fault other than an aimed one begins. Call the returned function when it ends.
+   */
   readonly struck: (fault: Fault, program?: Program) => () => void
   /** The longest time for which a dead program can keep others waiting. */
   readonly ttlMsLongest: number
@@ -56,7 +58,7 @@ type MakeClient = Effect.Effect<RaftClient.RaftClient["Service"], never, Scope.S
 /** A feature whose programs are simulated. */
 export interface Feature {
   readonly name: string
-  /** Faults that the feature does not promise to stand. */
+  /** Faults that the feature does not promise to tolerate. */
   readonly without?: ReadonlyArray<Fault["_tag"]>
   /** The state machines that the servers have beside the store. */
   readonly machines?: Machines
@@ -120,7 +122,7 @@ export class Stage {
     this.violation ??= new Violation(property, detail)
   }
 
-  /** Tells the faults that a delicate moment has come. */
+  /** Signals a named moment of the feature's work, for which a fault may be waiting. */
   cue(name: string): void {
     this.onCue(name)
   }
@@ -172,7 +174,7 @@ export class Stage {
     return Effect.map(Effect.forkDetach(watched), (fiber) => void (program.main = fiber))
   }
 
-  /** Ends a program without any farewell. Its requests can still arrive. */
+  /** Kills a program without any cleanup. Requests that it has sent can still arrive. */
   kill(program: Program): void {
     if (program.isDead) return
     this.note(`${program.name} dies${program.waitsFor === "nothing" ? "" : ` while it waits for ${program.waitsFor}`}`)

@@ -59,7 +59,7 @@ export class Story {
     this.#events.push({ ms: this.#stage.nowMs, program, text, subject })
   }
 
-  /** Adds a fault. Call the result at its end. */
+  /** Records that a fault begins. Call the returned function when it ends. */
   strike(program: Program | undefined, [begins, ends]: Texts, subject?: string): () => void {
     const strike: Strike = { from: this.#events.length, to: Infinity }
     const sinceMs = this.#stage.nowMs

@@ -25,7 +25,7 @@ export class Troubles {
     this.#nowMs = nowMs
   }
 
-  /** Begins a trouble. Call the result at its end. */
+  /** Records that a trouble begins. Call the returned function when it ends. */
   begin(kind: Kind): () => void {
     const trouble: Trouble = { kind, fromMs: this.#nowMs(), toMs: Infinity }
     this.#all.push(trouble)

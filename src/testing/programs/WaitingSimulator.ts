@@ -14,10 +14,15 @@ import { Simulator } from "../simulation/Simulator.ts"
 /** The longest real time of one wait, in milliseconds. */
 const waitMsMax = 4000
 
-/** The real time after which Node gets a turn, so that a test runner can end a long test. */
+/**
+ * The simulator yields to Node's event loop after this many real milliseconds, so that a test
+ * runner can time out a long test.
+ */
 const sliceMs = 200
 
-/** Shared, so that endless work delays only the first of many runs. */
+/**
+ * Real work that is no longer waited for. All runs share it, so endless work delays only the first.
+ */
 const background: Background = new Map()
 
 const turn = (): Promise<void> => unseen(RealTime.turn)

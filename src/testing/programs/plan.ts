@@ -118,11 +118,14 @@ export interface Scale {
   readonly faults: number
   /** More faults in every run: one for each `everyMs`. Each lasts `ms` and up to a second more. */
   readonly always?: ReadonlyArray<{ readonly kind: Common; readonly everyMs: number; readonly ms: number }>
-  /** The longest duration of a fault. Short ones are as likely as long ones. */
+  /**
+   * Choices for the longest duration of a fault. Each fault picks one, so that short faults are as
+   * likely as long ones.
+   */
   readonly longestMs: ReadonlyArray<number>
   /** The longest delay of a request, and of the start of the cluster. */
   readonly lateMsMax: number
-  /** A small store is quickly filled. */
+  /** The store's size limit. It is small, so that a fault can fill the store quickly. */
   readonly storeBytesMax: number
   /**
    * The share of runs in which all servers are down for minutes. Such an outage waits for one of
@@ -174,7 +177,8 @@ const drawFault = (kind: Common, draws: Draws, programs: number, { lateMsMax }: 
 }
 
 /**
- * Half of the runs have one or two kinds of faults. There, little excuses what programs observe.
+ * Draws the faults of a run. Half of the runs have only one or two kinds, which makes the checks
+ * stricter: fewer faults can excuse a surprising result.
  */
 const drawFaults = (
   draws: Draws,

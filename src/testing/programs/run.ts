@@ -121,7 +121,10 @@ export interface Prepared<T extends Simulator> {
   readonly stage: Stage
   readonly program: Effect.Effect<void>
   readonly isBroken: () => boolean
-  /** Takes the result of `program`, or a defect with the error that the simulator has thrown. */
+  /**
+   * Makes the report from the exit of `program`. If the simulator threw, pass the error as a
+   * defect.
+   */
   readonly report: (exit: Exit.Exit<void> | undefined) => Report
 }
 

@@ -1,4 +1,7 @@
-/** Tells a bug in `apply` from a refusal. Both throw, and both leave the state unchanged. */
+/**
+ * Distinguishes a bug in `apply` from the refusal of a command. Both throw, and both leave the
+ * state unchanged.
+ */
 import type { LogIndex } from "../../domain/Entry.ts"
 import { lineOf } from "../Values.ts"
 import { Violation } from "./Violation.ts"
@@ -13,7 +16,10 @@ export const ifOnPurpose = "If it refuses the command on purpose, give the workl
 export const isBug = (isRefusal: IsRefusal, error: unknown): error is Error =>
   (error instanceof TypeError || error instanceof ReferenceError) && !isRefusal?.(error)
 
-/** Returns a finding if `apply` has thrown `error` by mistake. A timer has no caller to refuse. */
+/**
+ * Returns a violation if `apply` has thrown `error` by mistake. For a timer's command, every error
+ * counts unless `isRefusal` accepts it, because no caller would receive the refusal.
+ */
 export const bugIn = (
   isRefusal: IsRefusal,
   error: unknown,

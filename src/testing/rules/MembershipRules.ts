@@ -120,7 +120,8 @@ export class MembershipRules {
    */
   #explained(id: NodeId, { configuration, index }: Situated): void {
     const committed = this.#figure3.configurationAt(index)
-    // A server that waits to be added may have a list of the others, which it never uses.
+    // A server that waits to be added may be configured with the other members, but never uses that
+    // configuration.
     if (committed === undefined || (index === 0 && !isMember(configuration, id))) return
     demand(
       isSame(configuration, committed),
@@ -202,7 +203,8 @@ export class MembershipRules {
       `${before.id} appends ${votersText(next.configuration)} after ${
         alongText(known)
       }, with ${after.commitIndex} committed`
-    // A commit in this step comes first, because the change may have waited for it.
+    // Use the commit index after the step, because the change may have waited for a commit in this
+    // step.
     const hasOwn = Log.termAt(after.log, after.commitIndex) === after.term
     demand(hasOwn, "no change before an entry of the leader's own term is committed (M1)", detail)
     demand(more.length === 0 && last.index <= after.commitIndex, "one change at a time (M3)", detail)

@@ -69,7 +69,7 @@ const chooseNode = Effect.fnUntraced(function*(cluster: TestCluster, draws: Draw
   return draws.pick(running)
 })
 
-/** A client's access to the cluster: for requests that it waits for, and for a burst. */
+/** How a client sends its requests: `ask` for single ones, and `burst` for many at once. */
 interface Ways {
   readonly ask: Client["ask"]
   readonly burst: Effect.Effect<Client["ask"]>
@@ -130,8 +130,8 @@ const makeWaysOfSession = (cluster: TestCluster, options: Options, draws: Draws)
   return {
     ask: through(() => drawPatience(draws, options.untilAnsweredMs)),
     burst: Effect.succeed(through(() => options.patienceMs)),
-    // Commands in a session are repeated until they are answered, so bursts of them fill logs. Most
-    // of the bursts without a session are refused.
+    // Send fewer bursts in a session. Its commands are retried until they are answered, so they
+    // would fill the logs, whereas most bursts without a session are refused.
     burstRatio: options.burstRatio / 4
   }
 }

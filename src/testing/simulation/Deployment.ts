@@ -16,7 +16,7 @@ import type { TestCluster } from "../TestCluster.ts"
 import { properties, useUpgrade } from "../versions/VersionRules.ts"
 import type { Injector } from "./Faults.ts"
 
-/** The part of the faulty time in which nodes are upgraded. The rest tests the new program. */
+/** The fraction of `faultyMs` in which nodes are upgraded. The rest tests the new program. */
 const deployingRatio = 0.6
 
 interface Parts {

@@ -57,7 +57,7 @@ const programOf = (name: string, given: Previous): Program => {
   throw new SettingsError({ message: `the ${name} machine must be a result of make or upgrade, or a plain object` })
 }
 
-/** Keeps the entries that a machine applies, also one that stops its node. */
+/** Wraps a machine to record the entries that it applies, including one that stops its node. */
 const recording = (
   { machine }: Program,
   log: Map<LogIndex, StateMachine.Committed>
@@ -66,7 +66,8 @@ const recording = (
   return StateMachine.around(machine.layer, {
     apply: (next, commands) => {
       commands.filter(({ command }) => CommandLevels.read(command).level === 0).forEach(keep)
-      // A declared command that comes too early reaches only servers that can't read it.
+      // Record a command that needs a feature level only if this server could read it. If such a
+      // command comes too early, it reaches only servers that can't.
       return Effect.tap(
         next,
         (replies) =>
@@ -81,7 +82,8 @@ const start = (previous: Program, next: Program, programs: Programs, nowNs: () =
   const calls = new Calls()
   const counts: Record<Outcome<unknown>["_tag"], number> = { Done: 0, NotApplied: 0, Unknown: 0 }
   const request = Effect.fnUntraced(function*({ ask, draws, number }: Client, isRead: boolean) {
-    // Client 0 must be answered after the deployment, when older clients may be refused.
+    // Client 0 makes the checks after the deployment and must get answers. It uses the new program,
+    // because older clients may be refused by then.
     const { command, machine, name, query } = number === 0 ? next : draws.pick([previous, next])
     const value = isRead ? query(draws) : command(draws)
     const ended = calls.begin(number, nowNs(), () => ({ text: `${name}: ${isRead ? "read " : ""}${lineOf(value)}` }))
@@ -99,7 +101,8 @@ const start = (previous: Program, next: Program, programs: Programs, nowNs: () =
     earlierStateMachine: recording(previous, log),
     rollsBack: true,
     request,
-    // The servers compare their states themselves, and every result is compared too.
+    // The version is enough here, because the servers compare their states themselves, and every
+    // result is compared too.
     contents: ({ nodeHooks }) => Effect.succeed(`version ${nodeHooks?.versions?.running()}`),
     mistake: () => mistakeIn(programs, [...log.values()].toSorted((a, b) => a.index - b.index)),
     findings: () => [],

@@ -9,14 +9,14 @@ import { definitionsOf } from "../../services/machine/typed/Definition.ts"
 import type { Draws } from "../Draws.ts"
 import { attempted } from "../history/Replay.ts"
 
-/** Random texts would hardly ever name the same key twice. */
+/** The values for most string fields. Random strings would hardly ever name the same key twice. */
 const keys = ["a", "b", "c"]
 const keyProbability = 0.9
 const sizeMax = 10
 
 /**
- * The share of commands that reuse an idempotency key. A key runs only once, so with only the three
- * texts above, its handler would hardly be tested.
+ * The share of commands that reuse an idempotency key. The handler runs only once per key, so it
+ * would hardly be tested if every command used one of the three `keys`.
  */
 const repetitionProbability = 0.3
 

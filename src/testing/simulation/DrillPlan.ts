@@ -5,7 +5,10 @@ import { Draws } from "../Draws.ts"
 import type { Kind } from "./Faults.ts"
 
 export interface Drill {
-  /** The number by which it is kept or left out, like a fault. It is the last of its run. */
+  /**
+   * The drill's number in the option `keep`, like that of a fault. It follows all others of the
+   * run.
+   */
   readonly number: number
   /** Decides its faults and requests, which depend on the voters at the end of the run. */
   readonly seed: number
@@ -15,7 +18,10 @@ const ratio = 0.2
 
 const neededKinds: ReadonlyArray<Kind> = ["SlowDisk", "Crash"]
 
-/** Draws from a stream of its own, so that a run is the same until its drill begins. */
+/**
+ * Decides whether a run has a drill. It uses its own random generator, so that the run is the same
+ * with and without the drill until that begins.
+ */
 export const drawDrill = (
   seed: number,
   number: number,

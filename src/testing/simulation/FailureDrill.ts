@@ -15,7 +15,10 @@ import type { Drill } from "./DrillPlan.ts"
 import type { Fault, Injector } from "./Faults.ts"
 import { becomeWhole, patienceMs, type Running } from "./LivenessCheck.ts"
 
-/** The status may count a hung disk for this long after the first entry that it lacks. */
+/**
+ * How long the status may still count a voter with a hung disk as healthy, from the first entry
+ * that the disk fails to store.
+ */
 const noticeMs = (electionMs: number): number => Math.max(2500, 3 * electionMs)
 
 const electionMsOf = ({ plan }: Running): number =>
@@ -35,8 +38,8 @@ const write = Effect.fnUntraced(function*(running: Running, draws: Draws) {
 })
 
 /**
- * Writes until a new entry is committed. Answers prove less, because a state machine may refuse
- * every command. Returns false if the workload's writes are answered without entries.
+ * Writes until a new entry is committed. An answer alone is no proof, because a state machine may
+ * refuse every command. Returns false if the workload's writes are answered without entries.
  */
 const mustCommit = Effect.fnUntraced(function*(running: Running, draws: Draws, otherwise: Violation) {
   const { plan, simulator } = running

@@ -65,7 +65,8 @@ const nodeTypeIn = ({ schemas }: Definition): string | undefined =>
     .find((name) => /^(URL|TimeZone|TimeZoneNamed|DateTimeZoned)$/.test(name ?? ""))
 
 /**
- * Each command adds so many bytes to the budget for test snapshots, so a large state gets fewer.
+ * Each command adds this many bytes to the budget for trial snapshots of the state. A large state
+ * is therefore checked less often.
  */
 const surveyBytesPerCommand = 2000
 

@@ -97,7 +97,7 @@ type Whole =
 
 const not = (problem: string): Whole => ({ _tag: "Not", problem })
 
-/** Returns true if learners that are to become voters wait as spares. */
+/** Returns true if the cluster has `keepVoters` voters, so that further learners stay spares. */
 const hasAllVoters = (plan: Plan, { voters }: Configuration.Configuration): boolean => {
   const { keepVoters = 0 } = plan.settings
   return keepVoters > 0 && voters.length >= keepVoters
@@ -185,7 +185,7 @@ const mustAnswer = Effect.fnUntraced(function*(running: Running, draws: Draws, i
   if (session.settle !== undefined) yield* session.settle
   const untilMs = simulator.nowMs + patienceMs(plan)
   for (;;) {
-    // For a moment, a deposed leader may have looked like the only one.
+    // Look up the leader for each attempt, because the last one may have been a deposed leader.
     const leader = yield* cluster.leader
     let thrown: string | undefined
     const note = (error: unknown) =>

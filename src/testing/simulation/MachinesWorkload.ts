@@ -79,10 +79,11 @@ const start = (
         ...named.map(({ name, session }) => () => session.request(addressed(client, name), isRead)),
         () => store.request(client, isRead)
       ]
-      // Client 0 asks after the faults. Then every machine must be open, and answer.
+      // Client 0 makes the checks after the faults, when every machine must be open and answer.
       return client.number === 0 ? untilUnanswered(requests) : client.draws.pick(requests)()
     },
-    // A machine that is added later would refuse its subscribers.
+    // Subscribe only to the machines that exist from the start. One that is added later would
+    // refuse.
     subscribe: (client) =>
       Effect.map(
         Effect.all(earlier.flatMap(({ name, session }) => session.subscribe?.(subscriberOf(client, name)) ?? [])),

@@ -1,6 +1,7 @@
 /**
- * Restarts the members with drawn priorities, disturbs them, and checks that leadership comes to
- * rest on a voter with the highest one. It ends a run, so that it changes nothing before it.
+ * Restarts the members with random leader priorities, crashes one, and checks that leadership
+ * settles on a voter with the highest priority. The check comes last in a run, so that it doesn't
+ * affect the other checks.
  */
 import * as Effect from "effect/Effect"
 import { members } from "../../domain/Configuration.ts"
@@ -10,7 +11,7 @@ import { Violation } from "../rules/Figure3.ts"
 import type { Drill } from "./DrillPlan.ts"
 import { becomeWhole, type Running } from "./LivenessCheck.ts"
 
-/** The share of the runs with a drill that have this check too. */
+/** The share of the runs with a failure drill (`FailureDrill.ts`) that have this check too. */
 const ratio = 0.5
 
 /** Allows for the pauses between a server's first three handovers. */
@@ -27,7 +28,7 @@ export const run = Effect.fnUntraced(function*(running: Running, drill: Drill): 
     yield* Effect.orDie(cluster.restartWith(id, { leaderPriority }))
     yield* becomeWhole(running)
   }
-  // The crash falls before, into or after the first handover.
+  // Crash a voter before, during or after the first leadership transfer.
   yield* Effect.sleep(steadyMs + draws.below(4 * electionTimeoutMsMax))
   const victim = draws.pick(configuration.voters)
   yield* cluster.crash(victim)

@@ -80,7 +80,10 @@ const untagged = (bytes: Uint8Array): Uint8Array =>
 
 const decodeId = (bytes: Uint8Array): number => new DataView(bytes.buffer, bytes.byteOffset).getFloat64(0)
 
-/** Calls `saw` for the entries with the leader's time, which skip a wrapper such as `untagging`. */
+/**
+ * Calls `saw` for the entries that carry the leader's time. A wrapper such as `untagging` never
+ * sees those entries.
+ */
 const reportingTimes = (
   machine: Layer.Layer<StateMachine.StateMachine>,
   saw: (applied: LogOrder.Applied) => void
@@ -295,7 +298,8 @@ export const workloadOf = <S, C, R, Q, A>(
   tested: TestedMachine<S, C, R, Q, A>,
   options: WorkloadOptions<C, R, Q, A, S>
 ): Workload => {
-  // A misspelt rule would check nothing. Other properties have always been allowed.
+  // Reject a misspelt `invariant`, which would silently check nothing. Other unknown properties are
+  // allowed.
   const alike = Object.entries(options).filter(([name]) => nearest(name, ["invariant", "rules"]) !== undefined)
   KnownOptions.check<object>(Object.fromEntries(alike), workloadNames, "a workload")
   for (const name of ["command", "query"] as const) {

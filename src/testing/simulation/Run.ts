@@ -205,7 +205,11 @@ const alarmIn = ({ event }: Observed): Violation | undefined => {
   return new Violation("all servers have the same state", detail)
 }
 
-/** Other checks say more than a hash does, but an alarm explains why a server does not serve. */
+/**
+ * Picks the violation to report. `broken` comes from the test's checks, and says more than `alarm`,
+ * a mismatch of the servers' state hashes. A liveness failure also mentions the alarm, which
+ * explains why a server does not serve.
+ */
 const withAlarm = (broken: Violation | undefined, alarm: Violation | undefined): Violation | undefined => {
   if (broken?.property === "Liveness" && alarm !== undefined) broken.message += `. Before that, ${alarm.message}`
   return broken ?? alarm

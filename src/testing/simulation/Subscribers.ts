@@ -11,7 +11,7 @@ import { SubscriptionFailed } from "../../services/errors/RaftErrors.ts"
 import { type Machine, Malformed, type Target } from "../../services/StateMachine.ts"
 import { attempted, type Replayed } from "../history/Replay.ts"
 
-/** After the faults, subscribers get so many seconds to catch up. */
+/** After the faults, subscribers get this many seconds to catch up. */
 const patienceSeconds = 60
 
 const listed = ({ events, index }: Pick<Replayed<unknown, unknown>, "events" | "index">): ReadonlyArray<unknown> =>

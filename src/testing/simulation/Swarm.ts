@@ -419,8 +419,8 @@ const drawLimits = (draws: Draws, electionMs: number): Partial<Settings.Settings
 })
 
 /**
- * Draws a limit at which the log is full now and then, in half of the runs whose tail fits into it
- * twice.
+ * Draws a `logEntriesMax` at which the log is full now and then. Half of the runs get one, provided
+ * that it is at least twice `logTailEntriesMax`.
  */
 const drawLogEntriesMax = (seed: number, settings: Partial<Settings.Settings>): number | undefined => {
   const drawn = new Draws(Math.imul(seed, 0x27d4eb2f) ^ 0x165667b1).pick([50, 200, 0, 0])
@@ -464,8 +464,8 @@ const drawOperator = (
 })
 
 /**
- * Returns the numbering of the cluster. One cluster in four takes its first numbers from a clock,
- * as all clusters do outside of tests. Here that clock has only just begun.
+ * Returns the numbering of the cluster. One cluster in four derives its first term and index from a
+ * clock, as all clusters do outside of tests. Here the clock's values are small.
  */
 const drawNumbering = (seed: number): Pick<Plan, "numbering"> => {
   if (seed % 8 !== 4 && seed % 8 !== 6) return {}

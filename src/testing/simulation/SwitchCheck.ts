@@ -6,10 +6,16 @@ import { properties } from "../versions/VersionRules.ts"
 import { askNode } from "./Clients.ts"
 import { becomeWhole, patienceMs, type Running } from "./LivenessCheck.ts"
 
-/** Faults may have delayed the switch until the clients had ended. */
+/**
+ * The number of requests after the switch. Faults may have delayed it until the clients had ended,
+ * which would leave the new version untested.
+ */
 const requests = 60
 
-/** A leader waits before it repeats a trial that a fault has interrupted. */
+/**
+ * Extra time for the switch, because a leader waits before it repeats a trial conversion that a
+ * fault has interrupted.
+ */
 const trialMsMax = 10_000
 
 export const check = Effect.fnUntraced(function*(running: Running, draws: Draws) {

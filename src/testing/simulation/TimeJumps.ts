@@ -1,6 +1,6 @@
 /**
- * Lets the timers of state machines fire, although a run lasts only seconds: it sets the date of
- * all nodes forward to the earliest timer. A run without timers takes no further step.
+ * Makes the timers of state machines fire although a run lasts only seconds, by moving the date of
+ * all nodes forward to the earliest timer. A run without timers is not affected.
  */
 import * as Effect from "effect/Effect"
 import { hostedBy } from "../../services/machine/interface/HostedMachines.ts"
@@ -9,13 +9,16 @@ import { becomeWhole, type Running } from "./LivenessCheck.ts"
 
 const jumpsDuringFaults = 8
 
-/** A timer may set itself again for ever. */
+/** Limits the jumps at the end of a run, because a timer may set itself again forever. */
 const jumpsAtEndMax = 20
 
 /** A timer that is more than ten years away stands for "never". */
 const jumpMsMax = 10 * 366 * 86_400_000
 
-/** Longer than a heartbeat of most runs, at which the leader notices the new date. */
+/**
+ * The wait after a jump. The leader notices the new date at its next heartbeat, which in most runs
+ * comes sooner than this.
+ */
 const firingMs = 100
 
 export class TimeJumps {

@@ -34,16 +34,23 @@ export interface Session {
    */
   readonly rollsBack?: boolean
   /**
-   * Returns a mistake of the tested program. It replaces the violation that it has caused.
+   * Returns a mistake found in the tested program. It is reported in place of the violation that it
+   * has caused.
    *
    * @internal
    */
   readonly mistake?: () => Violation | undefined
   /** Returns true for a command that the leader may answer without an entry, as a database does. */
   readonly needsNoEntry?: (command: Uint8Array) => boolean
-  /** Waits until earlier requests can delay no other. The check of liveness begins then. */
+  /**
+   * Waits until earlier requests can no longer delay new ones. The liveness check begins after
+   * that.
+   */
   readonly settle?: Effect.Effect<void>
-  /** Subscribes during the whole run. The result waits until the subscribers have caught up. */
+  /**
+   * Subscribes for the whole run. Returns an effect that waits until the subscribers have caught
+   * up.
+   */
   readonly subscribe?:
     | ((client: Target<unknown, unknown>) => Effect.Effect<Effect.Effect<void>, never, Scope.Scope>)
     | undefined

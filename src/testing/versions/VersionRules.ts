@@ -1,4 +1,7 @@
-/** The rules that two programs must keep to share a log. Each check throws a `Violation`. */
+/**
+ * The rules that the previous and the next program of a deployment must keep in order to share a
+ * log. Each check throws a `Violation`.
+ */
 import * as Equal from "effect/Equal"
 import { identity } from "effect/Function"
 import * as Result from "effect/Result"
@@ -82,7 +85,10 @@ const readsAll = ({ codecs: reader }: Definition, { codecs: writer }: Definition
   return whole === undefined || whole === part
 }
 
-/** Returns true for a command that a leader takes only once no member has the previous program. */
+/**
+ * Returns true for a command with parts that the previous program doesn't know. A leader accepts it
+ * only once no member runs that program.
+ */
 export const isAddition = ({ next, previous }: Twins, bytes: Uint8Array): boolean => {
   if (readsAll(previous, next, bytes) || !readsAll(next, previous, bytes)) return false
   const own = SchemaLayout.describe(next.schemas.command)
@@ -106,8 +112,9 @@ export const checkCommand = ({ next, previous }: Twins, bytes: Uint8Array): void
 }
 
 /**
- * Compares the checks of two programs directly. Random commands could miss an edited bound, if none
- * of them lies between the old and the new value.
+ * Compares the schema checks of both programs directly, such as a minimum or a maximum length.
+ * Random commands would miss a changed bound if none of them lies between the old and the new
+ * value.
  */
 export const editIn = ({ next, previous }: Twins): Violation | undefined => {
   const furtherLevels = (next.schemas.levels?.length ?? 0) - (previous.schemas.levels?.length ?? 0)
@@ -121,7 +128,10 @@ export const editIn = ({ next, previous }: Twins): Violation | undefined => {
 
 const stateText = ({ content }: Definition, state: unknown): string => hexadecimal(content.encode(state, unordered))
 
-/** Returns equal texts for outcomes that are equal to the next program. */
+/**
+ * Returns an outcome as text for comparison. Two outcomes have the same text if the next program
+ * sees no difference between them.
+ */
 const textOf = (twins: Twins, side: keyof Twins, outcome: Outcome): string => {
   const { codecs, schemas } = twins[side]
   const { event } = twins.previous.schemas
@@ -166,7 +176,10 @@ export const checkSameRules = (twins: Twins, state: unknown, bytes: Uint8Array, 
     ].join("\n"))
 }
 
-/** Runs a conversion with the clocks and the luck of several servers. */
+/**
+ * Checks that a conversion is pure, by running it with the clocks and random numbers of several
+ * different servers.
+ */
 const checkPure = (name: string, to: Definition, old: unknown, convert: () => string): void => {
   const servers = [undefined, ...elsewheres(0)].map((elsewhere) => new AmbientValues(elsewhere))
   const outcomes = new Set(servers.map((ambient) => ambient.during(() => attempted(convert))))
@@ -202,7 +215,10 @@ export const converted = (from: Definition, to: Definition, state: unknown): unk
   }
 }
 
-/** The conversion may throw, which refuses the command of an older client. */
+/**
+ * Checks that the conversion of a command is pure, and throws only on purpose. Throwing refuses the
+ * command of an older client.
+ */
 export const checkCommandConversion = (
   from: Definition,
   to: Definition,

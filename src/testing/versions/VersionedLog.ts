@@ -1,7 +1,7 @@
 /**
- * Applies the log of a deployment once more, each entry by the version of its time, and checks
- * `VersionRules.ts` on the way. So a mistake is found even if no fault has made it visible, and the
- * report names the cause instead of a symptom.
+ * Replays the log of a deployment, each entry with the version that was in force for it, and runs
+ * the checks of `VersionRules.ts`. This finds a mistake even if no fault has made it visible, and
+ * the report names the cause instead of a symptom.
  */
 import * as Arr from "effect/Array"
 import * as Result from "effect/Result"
@@ -42,7 +42,10 @@ interface Command {
   readonly version?: number
 }
 
-/** The switch could have come after any command, so conversions are tried after this many. */
+/**
+ * The switch of versions could have come after any command. So the conversions are tried after each
+ * command, up to this many times.
+ */
 const trialsMax = 100
 
 const find = (chain: Chain, wanted: number): Definition | undefined => chain.find(({ version }) => version === wanted)
@@ -92,7 +95,8 @@ class Fold {
     const { invariant, isRefusal, next } = this.#programs
     const { codecs, version } = definition
     const command = codecs.command.decode(bytes)
-    // The deployment may be the fix for a bug of an earlier version.
+    // Report bugs only in the newest version, because the deployment may be the fix for an older
+    // one.
     const isNewest = definition === Arr.lastNonEmpty(next)
     const { events = [], result, state, timers = {} } = Result.getOrThrowWith(
       Result.try(() => Rules.applied(definition, before, bytes, at)),

@@ -1,11 +1,17 @@
-/** Keeps account of the fibers whose last operation has begun a promise or something real. */
+/**
+ * Tracks the fibers that may be waiting for a promise or for real input or output, so that the
+ * simulated clock can wait for them.
+ */
 import { executionAsyncId } from "node:async_hooks"
 import * as RealTime from "../../../services/time/RealTime.ts"
 import { type AnyFiber, realWaitMsMax, warnOfLongWait } from "./RealWork.ts"
 
 interface Wait {
   readonly asyncId: number
-  /** The fibers that the promise may have started. While one runs, it waits for the cluster. */
+  /**
+   * The fibers that the promise may have started. While one of them runs, the promise is assumed to
+   * wait for the cluster, so the clock may move.
+   */
   readonly later: Array<AnyFiber>
   /** The fibers that other fibers have forked meanwhile, such as the timer of `Effect.timeout`. */
   readonly siblings: Array<AnyFiber>
@@ -17,13 +23,16 @@ const isRunning = (fiber: AnyFiber): boolean => fiber.pollUnsafe() === undefined
 
 export class PromiseWaits {
   readonly #waits = new Map<AnyFiber, Wait>()
-  /** The callback that has last resumed a fiber. Fibers that start in it are forks. */
+  /** The async id of the last callback that resumed a fiber. Fibers that start in it are forks. */
   #resumingId: number | undefined
-  /** The callback that has last started a fiber that is no fork. */
+  /** The async id of the last callback that started a fiber other than by a fork. */
   #startingId: number | undefined
   readonly #isFollowed: (fiber: AnyFiber) => boolean
 
-  /** `isFollowed` returns false once a fiber has left the cluster's layer, where no wait ends. */
+  /**
+   * `isFollowed` returns false once a fiber has left the cluster's layer. The scheduler no longer
+   * sees that fiber, so nothing would call `end` for it.
+   */
   constructor(isFollowed: (fiber: AnyFiber) => boolean) {
     this.#isFollowed = isFollowed
   }
@@ -51,13 +60,19 @@ export class PromiseWaits {
     }
   }
 
-  /** `Effect.timeout` forks its timer right after its work. */
+  /**
+   * Notes that a fiber sleeps. If it is the first fiber forked after a wait began, it is taken for
+   * the timer of `Effect.timeout`, which forks its timer right after its work.
+   */
   onSleep(fiber: AnyFiber | undefined): void {
     if (this.#waits.size === 0 || fiber === undefined) return
     for (const wait of this.#waits.values()) if (wait.siblings[0] === fiber) wait.hasTimeout = true
   }
 
-  /** A promise that races with `adjust` is a time limit of the test, unless it has a timeout. */
+  /**
+   * Notes a call of `adjust`. A promise that races with `adjust` is taken for a real time limit of
+   * the test and doesn't hold the clock, unless the promise has a timeout itself.
+   */
   onAdjust(fiber: AnyFiber | undefined): void {
     for (const { hasTimeout, later, siblings } of this.#waits.values()) {
       if (fiber && !hasTimeout && siblings.includes(fiber)) later.push(fiber)

@@ -1,4 +1,4 @@
-/** Tells for each kind of Node's asynchronous resources when it is at work. */
+/** Decides for each kind of Node's asynchronous resources whether it is doing real work. */
 
 /** The fields that Node's resources have, depending on their kind. */
 export interface Resource {
@@ -14,7 +14,10 @@ export interface Resource {
 export interface Operation {
   /** Such as "a file". */
   readonly name: string
-  /** Operations with the same source become background work together. Default: the name. */
+  /**
+   * When the clock stops waiting for an operation, it ignores all with the same source. Default:
+   * the name.
+   */
   readonly source?: object
   readonly endsWithCallback?: boolean
   /** The further turns of the event loop that Node needs after that callback. */
@@ -26,14 +29,14 @@ export interface Operation {
 /** Tells whether the program waits for a timer of this length now. */
 export type Claim = (ms: number, isInterval: boolean) => boolean
 
-/** Timers of this length are taken for time limits or heartbeats, in milliseconds. */
+/** Timers at least this long are taken for time limits or heartbeats, in milliseconds. */
 export const limitMsMin = 1000
 
 /** Claims short timers for as long as their owner waits. */
 export const claimWhile = (isWaiting: () => boolean): Claim => (ms, isInterval) =>
   !isInterval && ms < limitMsMin && isWaiting()
 
-/** A longer timer is no reason to keep silent about a test that hangs. */
+/** A real timer longer than this doesn't suppress the warning about a test that hangs. */
 const pauseMsMax = 4000
 
 const testRunner = /node:internal\/test_runner|node_modules[\\/]@?(?:vitest|jest|mocha|ava)\b/
@@ -48,11 +51,12 @@ const isStreamFrame = (frame: NodeJS.CallSite): boolean =>
   /^node:internal\/streams\/(?:from|writable)$/.test(frame.getFileName() ?? "")
   || frame.getFunctionName() === "Readable.read"
 
-/** Returns the code that has called Node, which has called `hook`. */
+/** Returns the place in the program that made the Node call which triggered `hook`. */
 export const callerOf = (hook: (...given: Array<never>) => void): Caller => {
   const site: { stack?: unknown } = {}
   const { prepareStackTrace } = Error
-  // The source maps of a test runner take milliseconds.
+  // Take the raw frames, because formatting them with a test runner's source maps takes
+  // milliseconds.
   Error.prepareStackTrace = (_, frames) => frames
   Error.captureStackTrace(site, hook)
   const frames: ReadonlyArray<NodeJS.CallSite> = Array.isArray(site.stack) ? site.stack : []
@@ -63,7 +67,10 @@ export const callerOf = (hook: (...given: Array<never>) => void): Caller => {
   return { place: place ?? "an unknown place", isStream: frames.some(isStreamFrame) }
 }
 
-/** A timer without a claim belongs to the test, which may use it to limit or poll the clock. */
+/**
+ * Returns the operation for a real timer. A timer without a claim doesn't hold the clock: it
+ * belongs to the test, which may use it as a time limit or to poll the simulated clock.
+ */
 export const ofTimer = (timer: Resource, place: string, claim: Claim | undefined): Operation | undefined => {
   if (testRunner.test(place)) return undefined
   const state: Operation["state"] = () => {

@@ -15,10 +15,13 @@ export interface Handler {
   silence?: { readonly written: number | undefined; readonly timers: number }
 }
 
-/** A longer delay of a response would outlast the clock's wait, in milliseconds. */
+/** The clock doesn't wait for a longer timer before a response, because it would give up first. */
 const delayMsMax = 2000
 
-/** A handler that sends nothing after this many timers polls, perhaps for the clock. */
+/**
+ * A handler that has sent nothing after this many timers is assumed to be polling, perhaps for the
+ * simulated clock, so the clock stops waiting for it.
+ */
 const silentTimersMax = 3
 
 const silentTimers = ({ silence, socket }: Handler): number =>

@@ -12,7 +12,7 @@ const streamGapMs = 100
 /** A socket of an unknown protocol that has no answer after this time may only write. */
 const answerMsMax = 250
 
-/** Such a response may have no end to wait for. */
+/** Returns true for server-sent events. Such a response may never end. */
 export const isEventStream = (contentType: unknown): boolean => /^text\/event-stream/i.test(String(contentType))
 
 /** A request of `fetch` or undici. */
@@ -37,7 +37,10 @@ interface Traffic {
   askedAtMs?: number | undefined
 }
 
-/** Pools of connections unreference their idle sockets, so that this leaves them out. */
+/**
+ * Returns the handles that keep Node alive. That leaves out the idle sockets of connection pools,
+ * because pools unreference them.
+ */
 const referencedHandles = (): ReadonlyArray<object> => Reflect.get(process, "_getActiveHandles")?.() ?? []
 
 const isOpenSocket = (handle: object): handle is NodeSocket =>
@@ -141,7 +144,8 @@ export class RealSockets {
       const peer = socket.connecting ? undefined : sockets.find((other) => other.server && arePeers(socket, other))
       const expectsData = this.#expectsData(socket, peer !== undefined)
       if (peer === undefined) return expectsData
-      // A server of this process may need the clock, and its own real work is seen anyway.
+      // The peer is a server in this process. Wait only for data in transit, because the server may
+      // need the simulated clock to answer, and its own real work is detected separately.
       if (expectsData) this.owing.add(peer)
       if (expectsData && peer.writableEnded && !socket.readableEnded) return true
       return (socket.bytesWritten > peer.bytesRead && !this.#isBlocked(peer)) || peer.bytesWritten > socket.bytesRead

@@ -1,6 +1,7 @@
 /**
- * Knows the real work of a program, for which every simulated clock waits. Released tests rely on
- * its detection, but that gains no more cases: a test names other work with `realWork`.
+ * Detects a program's real work, such as files, sockets and child processes, so that a simulated
+ * clock can wait for it. Existing tests rely on this detection, but don't add cases to it: a test
+ * marks other work with `realWork`.
  */
 import * as Clock from "effect/Clock"
 import * as Fiber from "effect/Fiber"
@@ -17,7 +18,10 @@ import { type HttpRequest, isEventStream, RealSockets } from "./RealSockets.ts"
 
 export type AnyFiber = Fiber.Fiber<unknown, unknown>
 
-/** The real time for which work stops the clock, in milliseconds. It may need the clock. */
+/**
+ * The longest real time for which detected work stops the clock, in milliseconds. There is a limit
+ * because the work may itself be waiting for the clock.
+ */
 export const realWaitMsMax = 2000
 
 export const warnOfLongWait = (name: string): void =>
@@ -32,12 +36,15 @@ interface Shared {
   readonly manualClocks: WeakSet<Clock.Clock>
 }
 
-/** `titan-raft/promise` bundles a copy of this module. Clocks must not wait for each other. */
+/**
+ * `titan-raft/promise` bundles a copy of this module. Both copies share their state through
+ * `globalThis`, so that one clock doesn't take the other's timers for real work.
+ */
 const key = Symbol.for("titan/testing/RealWork")
 const shared: Shared = Reflect.get(globalThis, key) ?? { isUnseen: false, manualClocks: new WeakSet() }
 Object.defineProperty(globalThis, key, { value: shared, configurable: true })
 
-/** Hides the promises and timers that the test kit itself makes in `begin`. */
+/** Runs `begin`, and keeps the promises and timers that it creates from counting as real work. */
 export const unseen = <A>(begin: () => A): A => {
   const before = shared.isUnseen
   shared.isUnseen = true
@@ -51,20 +58,26 @@ export const unseen = <A>(begin: () => A): A => {
 /** Effect's own test clocks on which clusters run. */
 export const manualClocks: Shared["manualClocks"] = shared.manualClocks
 
-/** A cluster of `make` has Effect's default scheduler, which calls `setImmediate` all the time. */
+/**
+ * Returns true for a `setImmediate` of a cluster from `TestCluster.make`. Such a cluster runs on
+ * Effect's default scheduler, which calls `setImmediate` all the time.
+ */
 const isClusterTask = (type: string): boolean => {
   const clock = type === "Immediate" ? Fiber.getCurrent()?.getRef(Clock.Clock) : undefined
   return clock !== undefined && manualClocks.has(baseOf(clock))
 }
 
-/** Such a resource only carries an async context. */
+/** Returns true for a resource that only carries an async context, and does no work. */
 const isContext = (type: string): boolean => type === "effect/Fiber" || type === Handoffs.resourceType
 
-/** No stream claims such a timer, so its place in the code doesn't matter. */
+/**
+ * Returns true for a long timer that a fiber sets, which is taken for a time limit. Streams claim
+ * only short timers, so there is no need to look up where it was set.
+ */
 const isLimitOfFiber = ({ _idleTimeout: ms = 0 }: RealOperations.Resource): boolean =>
   ms >= RealOperations.limitMsMin && Fiber.getCurrent() !== undefined
 
-/** Returns an operation that goes on for so many turns of the event loop. */
+/** Returns an operation that counts as working for `turns` turns of the event loop. */
 const forTurns = ({ name }: RealOperations.Operation, turns: number): RealOperations.Operation => {
   let left = turns
   const wait = (): void => void unseen(() => RealTime.turn().then(() => --left === 0 || wait()))
@@ -72,7 +85,7 @@ const forTurns = ({ name }: RealOperations.Operation, turns: number): RealOperat
   return { name, state: () => left > 0 ? "working" : "ended" }
 }
 
-/** A longer chain of `setImmediate` without other work is a loop that polls. */
+/** More `setImmediate` calls than this in a row, without other work, count as a polling loop. */
 const immediatesMax = 100
 
 /** The sources of work that has lasted too long, with the real time at which each was last seen. */
@@ -81,7 +94,7 @@ export type Background = Map<unknown, number>
 interface Options {
   /** Hears of each new resource and promise. Returns false if the clock must not wait for it. */
   readonly onBegun?: (type: string) => boolean
-  /** Hears of work that the test names. */
+  /** Called when work begins that the test has wrapped in `realWork`. */
   readonly onNamed?: () => void
   readonly onResolved?: () => void
   /** Claims a timer that the running code begins, unless that code is the test itself. */
@@ -109,10 +122,15 @@ export class RealWork {
     () => this.#options.isReading?.() === true || (this.#options.isAdjusting?.() !== true && this.#readers.isReading())
   )
   readonly servers: RealServers = new RealServers(this.#sockets)
-  /** A stream may tick for ever, so it must not delay a test that moves the clock. */
+  /**
+   * Claims the short timers of streams, except during `adjust`: a stream may set timers forever.
+   */
   readonly #streamClaim = RealOperations.claimWhile(() => this.#options.isAdjusting?.() !== true)
   readonly #background: Background
-  /** The present wait. It has all sources, because a loop may alternate between several. */
+  /**
+   * The current wait for real work. It collects every source seen during the wait, because a loop
+   * may alternate between several.
+   */
   #wait: { readonly sinceMs: number; readonly sources: Background } | undefined
   #hasBegun = false
   #immediates = 0
@@ -188,7 +206,7 @@ export class RealWork {
     return this.#isEnabled && this.#named.size > 0
   }
 
-  /** Lets a cluster close although its test has left named work behind. */
+  /** Stops waiting for unfinished `realWork`, so that the cluster can close. */
   abandonNamed(): void {
     this.#named.clear()
   }
@@ -210,7 +228,8 @@ export class RealWork {
   #ofTimer(timer: RealOperations.Resource): RealOperations.Operation | undefined {
     const ofProgram = this.#options.claim?.()
     const ofServer = this.servers.claim(timer)
-    // A stack trace takes longer than a step of a node, and `TestClock` sets a limit for each step.
+    // Skip the stack trace here. It takes longer than a step of a node, and `TestClock` sets such a
+    // time limit for each step.
     if ((ofProgram ?? ofServer) === undefined && isLimitOfFiber(timer)) {
       return RealOperations.ofTimer(timer, "a fiber", undefined)
     }
@@ -274,7 +293,10 @@ export class RealWork {
     this.#wait = undefined
   }
 
-  /** Returns whether the clock must wait. Work that makes it wait too long becomes background. */
+  /**
+   * Returns true if the clock must wait. Work that keeps it waiting too long becomes background
+   * work, which the clock ignores.
+   */
   holdsClock(): boolean {
     if (this.hasNamed) return true
     const found = this.#foreground()
