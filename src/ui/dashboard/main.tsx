@@ -36,7 +36,10 @@ const Dashboard = (): VNode => {
   const { page } = useRoute()
   const [attempt, setAttempt] = useState(0)
   const cluster = useConnection(attempt)
-  /** The refusal from before the latest token. */
+  /**
+   * The 401 error from before the user entered a new token. While it is still the current problem,
+   * the new token is being checked.
+   */
   const [earlier, setEarlier] = useState<RequestFailed>()
   const [isEnabled, enable] = useState(false)
   const [shown, title, Page] = pages.find(([path]) => path === page) ?? pages[0]
@@ -61,7 +64,8 @@ const Dashboard = (): VNode => {
     (path === "databases" && databasesOf(view).length === 0) || (path === "machines" && machinesOf(view).length === 0)
   const linked = pages.filter(([path]) => seesPage(limits, path) && (path === page || !isEmpty(path)))
   const isRefused = role === "read" || !writesSomewhere(limits)
-  // The requests of a page depend on the rights, which the server sends first.
+  // With a token, wait until the server has sent its rights, because a page's requests depend on
+  // them.
   const isWaiting = shown !== "" && token.get() !== "" && role === undefined && view === undefined
   return (
     <ClusterProvider value={cluster}>

@@ -56,7 +56,10 @@ const parse = (text: string, field: Field): Values =>
     ? undefined
     : [...new Set(text.split(",").flatMap((part) => parsePart(part, field)))].toSorted((a, b) => a - b)
 
-/** Returns `undefined` if a field has all values, as 0-23 does. Days differ: see `dayText`. */
+/**
+ * Returns `undefined` if a field lists all its values, as 0-23 does. It is not used for days of the
+ * month or week, where setting both has its own meaning (see `dayText`).
+ */
 const unlessAll = (values: Values, count: number): Values => values?.length === count ? undefined : values
 
 const padded = (value: number): string => String(value).padStart(2, "0")
@@ -108,7 +111,7 @@ const weekdayText = (days: ReadonlyArray<number>): string => {
 }
 
 const dayText = (days: Values, inMonths: Values, onWeekdays: Values): string | undefined => {
-  // With both, a schedule runs on days that match one of them.
+  // If both are set, the schedule runs on days that match either. That case gets no description.
   if (days !== undefined && onWeekdays !== undefined) return undefined
   const monthNames = inMonths === undefined ? undefined : listed(inMonths.map((month) => months[month - 1] ?? ""))
   if (onWeekdays !== undefined) {

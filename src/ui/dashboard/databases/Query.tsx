@@ -83,7 +83,7 @@ export const Query = ({ database, given, onChange }: {
     void read(given.sql)
     panel.current?.scrollIntoView({ block: "nearest" })
   }, [given])
-  // The page is drawn again for every status of the cluster.
+  // Memoized, because the page renders again with every status of the cluster.
   const rows = useMemo(() => result !== undefined && result.columns.length > 0 && <Rows result={result} />, [result])
   const onInput = (text: string) => {
     setSql(text)

@@ -4,7 +4,7 @@ import { VisibleText } from "../keys/KeyText.tsx"
 import { count } from "../overview/Numbers.ts"
 import { type Result, shorten, type Value } from "./Statements.ts"
 
-/** More would make the page slow. */
+/** Limits on how much of a result is shown, because more would make the page slow. */
 const rowsMax = 200
 const cellsMax = 10_000
 

@@ -77,7 +77,10 @@ export interface Size {
   readonly isPartial: boolean
 }
 
-/** A table without a rowid has rows in its inner pages too. */
+/**
+ * Measures a table and its indexes. It counts the cells of leaf pages as rows, and for a table
+ * without a rowid also those of inner pages, which hold rows too.
+ */
 const sizeSql = `select s.type, (
     select json_array(count(*), total(pgsize), total(iif(pagetype = 'leaf' or not :hasRowid, ncell, 0)))
     from (select pgsize, pagetype, ncell from dbstat where name = s.name limit :pages))
@@ -100,7 +103,10 @@ export const firstRowsOf = (table: string): string => `select * from "${table.re
 const charactersMax = 300
 const blobBytesMax = 24
 
-/** Returns the beginning of a value, and a note that is no part of it. */
+/**
+ * Returns the text to show for a value, shortened if it is long. `note` is shown in another style,
+ * and has a size, `NULL` or the bytes of a blob.
+ */
 export const shorten = (value: Value): { readonly text: string; readonly note?: string } => {
   if (value === null) return { text: "", note: "NULL" }
   if (typeof value === "number") return { text: String(value) }

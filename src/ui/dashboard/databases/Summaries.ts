@@ -1,4 +1,4 @@
-/** The databases of a cluster, from the statuses that the page gets anyway. */
+/** Lists a cluster's databases from the servers' statuses, so that no request is needed. */
 import { databaseLimitedBy } from "../../../server/health/LimitAdvice.ts"
 import type { ClusterView } from "../../../server/ui/Protocol.ts"
 import type { Limit } from "../../../services/status/Limit.ts"
@@ -8,7 +8,7 @@ export interface Summary {
   readonly limit: Limit
 }
 
-/** Prefers the figures of the leader, because its limits count. */
+/** Returns the databases, with the leader's figures where possible, because its limits apply. */
 export const databasesOf = (view: ClusterView | undefined): ReadonlyArray<Summary> => {
   const servers = view?.servers ?? []
   const limits = [...servers, ...servers.filter(({ id }) => id === view?.leader)]

@@ -7,7 +7,7 @@ import { count } from "../overview/Numbers.ts"
 import { toFailure } from "../state/Requests.ts"
 import { listTables, measure, pagesMax, type Size, type Table } from "./Statements.ts"
 
-/** The page measures only so many tables by itself. */
+/** Only this many tables are measured automatically. The others have a button for it. */
 const quickTablesMax = 100
 
 interface Measured {
@@ -39,7 +39,7 @@ const useTables = (database: string, version: number) => {
       if (stop.signal.aborted) return
       setTables(found)
       setSizes(new Map())
-      // One at a time, so that the other readers of the server stay free for programs.
+      // Measure one table at a time, so that the server's other SQL readers stay free for programs.
       for (const table of found.filter(isStored).slice(0, quickTablesMax)) {
         if (!stop.signal.aborted) await update(table, pagesMax.quick)
       }

@@ -53,7 +53,7 @@ interface KeyProps {
 }
 
 export const KeyDeletion = ({ keyName, onClose, stored }: KeyProps): VNode => {
-  // The user decides about the version that was shown when the dialog was opened.
+  // Delete only the version that was shown when the dialog opened, not one that arrives later.
   const [seen, setSeen] = useState(stored)
   const [problem, setProblem] = useState<string>()
   const [isBusy, setBusy] = useState(false)

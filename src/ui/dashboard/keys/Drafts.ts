@@ -23,7 +23,7 @@ export interface Draft {
   /** False until the text differs from what is stored. */
   readonly isChanged: boolean
   readonly state: State
-  /** Replaces the text. */
+  /** A file that is stored instead of `text`. */
   readonly file?: { readonly name: string; readonly bytes: Uint8Array<ArrayBuffer> }
 }
 

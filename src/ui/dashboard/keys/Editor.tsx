@@ -110,7 +110,8 @@ const Content = ({ draft, onDraft }: Pick<Props, "draft" | "onDraft">): VNode =>
 export const Editor = ({ draft, isAllowed, keyName, onDraft, stored }: Props): VNode => {
   const { state } = draft
   const isSaving = isBusy(draft)
-  // The watch can be slower than the answer.
+  // A save can report a conflict before the watch delivers that change. Then use the version from
+  // the save's answer, which is newer than `stored`.
   const isBehind = state._tag === "Conflict" && stored?.revision === draft.seen?.revision
   const now = isBehind ? state.stored : stored
   const isConflict = !isSaving && now?.revision !== draft.seen?.revision

@@ -1,7 +1,7 @@
 /**
- * The changes of one key, latest first. Each earlier version is read at the revision before the
- * next one, without its value. This costs little even if the values are large, but doesn't show
- * when the key was deleted. A watch of deletions shows that.
+ * Reads the changes of one key, latest first. It finds each earlier version by reading the key,
+ * without its value, at the revision just before the version after it. That costs little even for
+ * large values, but doesn't show when the key was deleted, so a watch supplies the deletions.
  */
 import { type Key, toBase64 } from "../state/KeyNames.ts"
 import { RequestFailed, subscribe } from "../state/Requests.ts"
@@ -41,7 +41,7 @@ export async function* changesOf(revision: number, { deletions, versionAt }: Sou
   }
 }
 
-/** A watch has delivered all past events when it is silent for this time. */
+/** A watch that is silent for this long is assumed to have delivered all past events. */
 const silenceMs = 700
 
 /** Returns the revisions at which the key was deleted, as far as history reaches. */
@@ -68,7 +68,7 @@ const readDeletions = async (key: Key): Promise<ReadonlyArray<number>> => {
 
 export const historyOf = (key: Key, revision: number): AsyncGenerator<PastChange> => {
   const deletions = readDeletions(key)
-  // The error is thrown where the deletions are needed.
+  // Avoid an unhandled rejection. `changesOf` gets the error when it awaits the deletions.
   deletions.catch(() => undefined)
   return changesOf(revision, { versionAt: (at) => readVersion(key, at), deletions })
 }

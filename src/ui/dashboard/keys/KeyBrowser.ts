@@ -17,7 +17,7 @@ const entriesPerPage = 200
 const updateMs = 100
 const reconnectMs = 500
 
-/** A key with more prefixes is opened without showing it in the tree. */
+/** A key that is nested more deeply than this is opened without expanding the tree down to it. */
 const revealedLevelsMax = 16
 
 export class KeyBrowser {
@@ -87,7 +87,8 @@ export class KeyBrowser {
         if (recent === undefined) continue
         const page = Listing.apply(listing, recent, 0)
         const before = this.listings.get(prefix)
-        // The prefix has been read from its beginning in the meantime.
+        // Drop this page if the prefix was reloaded meanwhile, because it no longer continues the
+        // listing.
         if (start !== prefix && before?.next !== start) break
         if (this.open.has(prefix)) {
           this.listings.set(prefix, start === prefix || before === undefined ? page : Listing.append(before, page))
@@ -99,7 +100,7 @@ export class KeyBrowser {
     }
     this.loading.delete(prefix)
     this.#onUpdate()
-    // The earlier pages are outdated.
+    // If the watch restarted during this load, the earlier pages are outdated, so reload them.
     if (restarts !== this.#restarts && start !== prefix) await this.#load(prefix)
   }
 
@@ -117,7 +118,10 @@ export class KeyBrowser {
     this.#onUpdate()
   }
 
-  /** Reads everything again, because the watch begins only now. */
+  /**
+   * Reloads all open prefixes when a new watch begins, because earlier changes may have been
+   * missed.
+   */
   #restart(revision: number): void {
     this.#apply()
     this.#recent.restart(revision)
@@ -139,7 +143,7 @@ export class KeyBrowser {
     this.watchProblem = problem
     this.#onUpdate()
     if (problem !== undefined) return
-    // Reads have probably failed for the same reason as the watch.
+    // The watch works again. Retry the failed reads, which probably failed for the same reason.
     for (const prefix of this.problems.keys()) void this.#load(prefix)
     for (const listener of this.#listeners) listener(undefined)
   }
@@ -160,7 +164,7 @@ export class KeyBrowser {
         signal,
         position.id
       ).then(() => "the server has ended the watch", (error: unknown) => {
-        // The position is lost.
+        // The server no longer has the changes after this position, so start a new watch.
         if (error instanceof RequestFailed && error.status === 410) position = WatchEvents.beginning
         return messageOf(error)
       })

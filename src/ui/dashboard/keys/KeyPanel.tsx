@@ -58,7 +58,7 @@ interface ValueProps {
 
 /** The value with the buttons that change it. */
 const ShownValue = ({ at, hasFocus, keyName, onEdit }: ValueProps & {
-  /** Whether the editor has just been closed, which had the focus. */
+  /** True if the editor has just closed. The "Edit" button then takes over its focus. */
   readonly hasFocus: boolean
   readonly onEdit: () => void
 }): VNode => {

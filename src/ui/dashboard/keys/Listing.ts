@@ -100,7 +100,7 @@ export const apply = (listing: Listing, changes: ReadonlyArray<Change>, nowMs: n
   return { ...listing, count, entries: isSorted ? values : values.toSorted(compare) }
 }
 
-/** Adds the next page to a listing. The page has the later number of keys. */
+/** Adds the next page to a listing. The total count is taken from the page, which is newer. */
 export const append = (listing: Listing, page: Listing): Listing => ({
   ...page,
   start: listing.start,

@@ -1,6 +1,6 @@
 /**
- * The latest changes from the watch. A response to a read can arrive after changes that it doesn't
- * contain, and those are applied to it.
+ * Keeps the latest changes from the watch. The answer to a read can arrive after changes that it
+ * doesn't contain yet, and the page then applies those changes to the answer.
  */
 import type { Change } from "./Listing.ts"
 

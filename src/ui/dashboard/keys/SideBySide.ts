@@ -8,7 +8,8 @@ export const comparable = (before: Uint8Array, after: Uint8Array): readonly [str
   const right = decode(after)
   const formats = [formatsOf(left)[0], formatsOf(right)[0]]
   if (left === undefined || right === undefined || formats.includes("hex")) return [hexRows(before), hexRows(after)]
-  // Otherwise, values that differ only in their spaces would look equal.
+  // Compare JSON with indentation. If that makes both texts equal, they differ only in whitespace,
+  // so show the originals.
   const [a, b] = formats.every((format) => format === "json") ? [indentJson(left), indentJson(right)] : [left, right]
   return a === b ? [left, right] : [a, b]
 }
@@ -19,7 +20,10 @@ export interface Pair {
   readonly after: Line | undefined
 }
 
-/** Puts removed lines beside the added ones at the same place. Numbers are omitted lines. */
+/**
+ * Puts removed lines beside the lines that replace them. A number in the result stands for that
+ * many omitted lines.
+ */
 export const pairsOf = (parts: ReadonlyArray<Part>): ReadonlyArray<Pair | number> => {
   const pairs: Array<Pair | number> = []
   let removed: Array<Line> = []

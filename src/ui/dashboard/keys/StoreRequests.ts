@@ -105,8 +105,9 @@ const rangeOf = ({ end, start }: RangeRead) => ({
 })
 
 /**
- * Reads ranges at one revision, which is 0 if the token may see none of them. A transaction needs a
- * right for all keys of a range. So a limited token asks for lists, which leave out other keys.
+ * Reads ranges of keys at one revision, which is 0 if the token may see none of them. A token
+ * without limits uses one transaction. A limited token can't, because a transaction needs a right
+ * for every key of a range. It uses list requests, which leave out the keys that it may not see.
  */
 const readRanges = async (reads: ReadonlyArray<RangeRead>, revision?: number): Promise<Omit<Answer, "succeeded">> => {
   const limits = tokenLimits.get()

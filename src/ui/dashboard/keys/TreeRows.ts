@@ -34,7 +34,9 @@ const ownLast = (entries: ReadonlyArray<Entry>): ReadonlyArray<Entry> => {
   return own.length === 0 ? entries : [...entries.filter(({ path }) => path !== ownPrefix), ...own]
 }
 
-/** A key can have the same name as the prefix that contains it. */
+/**
+ * Returns the id of a row. It includes the kind, because a key can have the same name as a prefix.
+ */
 export const idOf = ({ isPrefix, path }: Entry): string => `${isPrefix ? "prefix" : "key"} ${path}`
 
 export const rowsOf = (tree: Tree, prefix: Key = "", level = 1): ReadonlyArray<Row> => {

@@ -2,7 +2,7 @@
 
 export interface Part {
   readonly text: string
-  /** The name of a character that is shown as a symbol. */
+  /** True if `text` is a symbol that stands for an invisible character. */
   readonly isSymbol: boolean
 }
 
@@ -10,7 +10,7 @@ const symbols: Readonly<Record<string, string>> = { "\n": "\\n", "\r": "\\r", "\
 
 const special = /[\p{Cc}\p{Zl}\p{Zp}\u00AD\u061C\u200B\u200E\u200F\u202A-\u202E\u2060-\u2069\uFEFF]|^ +| +$| {2,}/gu
 
-/** Values often have tabs and indentation. */
+/** Like `special`, but leaves tabs, line feeds and spaces alone, which values often have. */
 const specialInValue = /[^\P{Cc}\t\n]|[\p{Zl}\p{Zp}\u00AD\u061C\u200B\u200E\u200F\u202A-\u202E\u2060-\u2069\uFEFF]/gu
 
 const symbolOf = (found: string): string =>

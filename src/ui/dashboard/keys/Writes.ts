@@ -17,9 +17,9 @@ export type Outcome =
   | { readonly _tag: "Missing" }
 
 /**
- * Finds the outcome of a write whose answer was lost from the key as it is now. The write names the
- * revision that it replaces. So sending it again can't overwrite anything, even if the first one
- * still arrives.
+ * Infers the outcome of a write whose answer was lost, by looking at the key as it is now. Sending
+ * the write again is safe even if the first one still arrives, because each applies only to the
+ * revision that the user saw.
  */
 export const outcomeOf = (seen: StoredKey | undefined, wanted: Wanted, now: StoredKey | undefined): Outcome => {
   const isWritten = wanted === undefined ? now === undefined : now !== undefined && isSame(now.value, wanted)

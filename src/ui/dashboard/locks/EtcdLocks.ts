@@ -6,7 +6,7 @@ import { json } from "../state/Requests.ts"
 import type { LockIndex } from "./LockIndex.ts"
 import { etcdOwnerOf, type Item, type KeyFields, keyText, type Owner, toContender } from "./LockKeys.ts"
 
-/** The number of keys in one transaction, which has room for 128 operations. */
+/** The number of keys that one transaction reads. A transaction allows up to 128 operations. */
 const readMax = 100
 
 interface Found {

@@ -10,13 +10,13 @@ import type { Lease, Snapshot } from "./LockReader.ts"
 import { Remaining } from "./Remaining.tsx"
 import { ShowMore } from "./ShowMore.tsx"
 
-/** The part of the store that a lease keeps: a lock, or a key. */
+/** A lock or a key that ends with a lease. */
 export interface Use {
   readonly text: string
   readonly prefix: string
 }
 
-/** Returns for each lease what ends with it. */
+/** Returns the locks and keys of each lease. */
 export const usesOf = ({ locks, otherKeys }: Snapshot): ReadonlyMap<string, ReadonlyArray<Use>> => {
   const uses = new Map<string, Map<string, Use>>()
   const add = (lease: string, use: Use) => {

@@ -5,9 +5,9 @@ import type { Owner } from "./LockKeys.ts"
 
 export interface Lock extends Owner {
   readonly holders: ReadonlyArray<Contender>
-  /** In the order of their turns. */
+  /** In the order in which they will get the lock. */
   readonly waiters: ReadonlyArray<Contender>
-  /** When the holders got the lock, by their tokens, if this page has seen it. */
+  /** When each holder got the lock, by fencing token, if this page saw it happen. */
   readonly heldSinceMs: ReadonlyMap<number, number>
   /** The permits that the holders of a semaphore have. */
   readonly taken: number
@@ -16,7 +16,7 @@ export interface Lock extends Owner {
 interface Group {
   owner: Owner
   readonly contenders: Map<string, Contender>
-  /** Up to this token, programs have passed a barrier. */
+  /** For a barrier: the programs with a token up to this one have passed it. */
   opened: number
 }
 
@@ -91,7 +91,8 @@ export class LockIndex {
     if (standing.holders.length + standing.waiters.length === 0) return undefined
     const before = this.#locks.get(prefix)
     const heldBefore = new Set(before?.holders.map(({ token }) => token))
-    // The locks of etcd's clients are found late.
+    // The locks of etcd's clients are found by polling, so the time at which a new one was taken is
+    // unknown.
     const takenMs = before === undefined && group.owner.kind === "etcd" ? undefined : nowMs
     const heldSinceMs = new Map(standing.holders.flatMap(({ token }) => {
       const sinceMs = heldBefore.has(token) ? before?.heldSinceMs.get(token) : takenMs

@@ -2,8 +2,8 @@
  * Keeps the locks and leases of the page up to date.
  *
  * A browser opens only six connections to a server for all its tabs. So there is one watch, for
- * locks and elections. Everything else is asked for again and again, like the leases, whose
- * remaining time no watch tells.
+ * locks and elections. Barriers and semaphores are polled. So are leases, because no watch reports
+ * their remaining time.
  */
 import { json, RequestFailed, subscribe } from "../state/Requests.ts"
 import { serverNow } from "../state/ServerClock.ts"
@@ -42,7 +42,10 @@ interface Changes {
 
 const polled = ["_titan/barriers/", "_titan/semaphores/"] as const
 
-/** The range also has the keys of rate limiters, which are short. */
+/**
+ * The prefixes that the watch follows. Its range also covers the keys of rate limiters, which are
+ * short.
+ */
 const watched = ["_titan/elections/", "_titan/locks/"] as const
 const watchedRange = { start: "_titan/elections/", end: "_titan/locks0" }
 
@@ -76,10 +79,10 @@ const readAll = async (prefix: string) => {
 /** The pause before a failed request is repeated, and the shortest one between two polls. */
 const pauseMs = 1000
 
-/** The pause of a token that may watch no lock. */
+/** The pause between two attempts to watch, if the token may see neither locks nor elections. */
 const idleMs = 60_000
 
-/** Several changes are shown together. */
+/** Changes within this time are shown in one update. */
 const publishMs = 100
 
 const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms))
@@ -91,7 +94,10 @@ export class LockReader {
   readonly #signal: AbortSignal
   readonly #publish: (snapshot: Snapshot) => void
   #leases: ReadonlyArray<Lease> = []
-  /** True once the locks of Titan are known, whose leases can't belong to locks of etcd. */
+  /**
+   * True once Titan's own locks have been read. The search for etcd locks waits for that, so that
+   * it can skip their leases.
+   */
   #hasRead = false
   #timer: ReturnType<typeof setTimeout> | undefined
 
@@ -124,7 +130,8 @@ export class LockReader {
         if (document.hidden) return pauseMs
         await this.#poll()
         succeeded()
-        // A long list costs the leader more time.
+        // Wait a millisecond per lease, and at least `pauseMs`, because a long list is costly for
+        // the leader.
         return Math.max(pauseMs, this.#leases.length)
       })
     ])
@@ -132,7 +139,8 @@ export class LockReader {
 
   /** Reads locks and elections, and then follows their changes until the watch ends. */
   async #follow(succeeded: () => void): Promise<number> {
-    // The watch repeats what has changed between the first reading and the last one.
+    // The prefixes are read at different revisions. Start the watch after the lowest one, so that
+    // no change is missed.
     let revision = Infinity
     const visible = watched.filter(isVisible)
     for (const prefix of visible) {
@@ -162,7 +170,10 @@ export class LockReader {
     else this.#index.put(owner, toContender(change))
   }
 
-  /** Replaces the keys below a prefix. `nowMs` is `undefined` if their changes may be older. */
+  /**
+   * Replaces the keys below a prefix. `nowMs` is the time of the changes, or `undefined` if they
+   * may have happened earlier.
+   */
   #replace(prefix: string, items: ReadonlyArray<Item>, nowMs: number | undefined): void {
     this.#index.list(serverNow())
     this.#index.keepOnly(prefix, new Set(items.map(keyText)))
@@ -177,10 +188,10 @@ export class LockReader {
       lease,
       ttlMs,
       askedMs,
-      // The leader has counted the time after the request was sent.
+      // The leader measured `remainingMs` after the request was sent, so this is the earliest end.
       endsAtMs: remainingMs === undefined ? undefined : askedMs + remainingMs
     }))
-    // The times are outdated soon, so they don't wait for the other requests.
+    // Show the remaining times before the other requests finish, because they go stale quickly.
     if (this.#hasRead) this.#show()
     await Promise.all(polled.filter(isVisible).map((prefix) => this.#pollPrefix(prefix)))
     if (!this.#hasRead) return

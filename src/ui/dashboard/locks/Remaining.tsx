@@ -34,7 +34,10 @@ const useNow = (): number => {
 /** A lease may have been renewed since an answer that is older than this. */
 const freshMs = 3000
 
-/** Returns the time that is left, or `undefined` if it has run out only by an outdated answer. */
+/**
+ * Returns the remaining time of a lease. Returns `undefined` if it seems to be ending but the last
+ * answer is old, because the lease may have been renewed since.
+ */
 export const findRemainingMs = ({ askedMs, endsAtMs }: Lease, nowMs: number): number | undefined =>
   endsAtMs === undefined || (endsAtMs - nowMs < 1000 && nowMs - askedMs > freshMs)
     ? undefined

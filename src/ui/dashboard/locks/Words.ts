@@ -14,7 +14,10 @@ export const kindWords: Readonly<Record<Kind, readonly [one: string, many: strin
   etcd: ["lock or election of etcd", "etcd"]
 }
 
-/** Clients before 0.4.0 have no default label. Clients of etcd have a label only in elections. */
+/**
+ * Returns a program's label, or names its lease if it has none. Clients before 0.4.0 have no
+ * default label, and clients of etcd have a label only in elections.
+ */
 export const programName = ({ label, lease }: Contender): string =>
   label === "" ? `unnamed program (lease ${lease})` : label
 
@@ -29,7 +32,10 @@ export const labelsByLease = (locks: ReadonlyArray<Lock>): ReadonlyMap<string, R
 
 const formatClock = (ms: number): string => absolute(ms, serverNow())
 
-/** Returns since when a program holds a lock, or the earliest time if the page hasn't seen it. */
+/**
+ * Returns the time since which a program holds a lock. If the page didn't see it take the lock,
+ * returns the earliest possible time.
+ */
 export const heldSince = (lock: Lock, holder: Contender): string => {
   const seenMs = lock.heldSinceMs.get(holder.token)
   if (seenMs !== undefined) return formatClock(seenMs)

@@ -59,6 +59,7 @@ export const runQuery = async (machine: string, query: string, payload: string):
 /** Returns the line for a shell that calls a procedure of the cluster with these servers. */
 export const callLine = (machine: string, { name, payload }: Procedure, urls: ReadonlyArray<string>): string => {
   const words = [machine, name, ...(payload === null ? [] : [example(payload)])]
-  // Append the flags apart, since `withEndpoint` would take a " -- " in the payload for their end.
+  // Append the flags separately, because `withEndpoint` would take a " -- " in the payload for the
+  // end of the flags.
   return `titan machine call ${words.map(shellWord).join(" ")}${withEndpoint("", urls)}`
 }

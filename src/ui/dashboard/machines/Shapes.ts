@@ -20,7 +20,10 @@ export interface Shape {
   readonly examples?: ReadonlyArray<unknown>
 }
 
-/** The definitions that a walk may still enter. It enters none twice, because types can recur. */
+/**
+ * The definitions that may still be expanded. Each is removed on entry, so that a recursive type
+ * doesn't loop.
+ */
 type Definitions = Readonly<Record<string, Shape>>
 
 const nameOf = (reference: string): string => {

@@ -21,7 +21,7 @@ export const ChangeDialog = ({ change, children, close, done, situation, title }
   const [failed, setFailed] = useState<{ readonly change: MemberChange; readonly error: RequestFailed }>()
   const [isBusy, setBusy] = useState(false)
   const { enable, isEnabled } = useChanges()
-  // The checkbox stays, because it has the focus.
+  // Keep showing the checkbox "Allow changes" after the user ticks it, because it has the focus.
   const [wasEnabled] = useState(isEnabled)
   const heading = useId()
   const asked = usePreview(change, situation.members, isBusy)

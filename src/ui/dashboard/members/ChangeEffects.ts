@@ -50,7 +50,10 @@ export interface Verdict {
   readonly text: string
 }
 
-/** Judges how many servers may still fail after a change, without those that are down already. */
+/**
+ * Judges whether a change is safe, by how many more servers may fail afterwards. Servers that are
+ * already down count as failed.
+ */
 export const judge = ({ after, before }: Preview, { notStoring, refusing = [], silent }: Situation): Verdict => {
   const isDown = (id: string): boolean => silent.has(id) || notStoring.has(id)
   const down = after.voters.filter((id) => isDown(id) && before.voters.includes(id))

@@ -62,7 +62,9 @@ export const possibleChanges = (
 export const currentMembers = (statuses: ReadonlyArray<ServerStatus>, leader: string | null): ReadonlyArray<Member> =>
   decidingStatus(statuses, statuses.find(({ id }) => id === leader))?.members ?? []
 
-/** Returns true if the members are as the change wants them, for a change without an answer. */
+/**
+ * Returns true if the members already show the change. This settles a request that got no answer.
+ */
 export const isInForce = ({ id, kind }: MemberChange, { leader, members }: {
   readonly leader: string | null
   readonly members: ReadonlyArray<Member>

@@ -70,7 +70,8 @@ export const startCommand = (
     "serve",
     "--id",
     id,
-    // Others can know a server by a name that its own machine doesn't listen on.
+    // For a host name, listen on all interfaces: the name by which others reach a server may not be
+    // an address of its own machine.
     ...(isAddress(hostname)
       ? ["--listen", `${hostname}:${ownPort}`]
       : ["--listen", `0.0.0.0:${ownPort}`, "--peer", `${id}=${origin}`]),

@@ -1,4 +1,4 @@
-/** Says how far a member has the data of the cluster. */
+/** Describes how much of the cluster's data a member has. */
 import * as ClusterHealth from "../../../server/health/ClusterHealth.ts"
 import { describeFate } from "../../../server/health/SilentMembers.ts"
 import type { Member, ServerStatus } from "../../../services/status/ServerStatus.ts"

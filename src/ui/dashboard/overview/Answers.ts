@@ -1,4 +1,7 @@
-/** Converts the view that a server sends into the form that `titan status` judges. */
+/**
+ * Converts the server's view of the cluster into the input of the health checks that `titan status`
+ * uses.
+ */
 import type { ClusterAnswers, Found } from "../../../server/health/ClusterHealth.ts"
 import type { ClusterView, ServerView } from "../../../server/ui/Protocol.ts"
 import { explanation } from "../../../services/errors/Obstacle.ts"

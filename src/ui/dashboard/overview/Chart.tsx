@@ -1,4 +1,4 @@
-/** A figure and its course over the last minutes. */
+/** A key figure, with a chart of its last minutes. */
 import type { VNode } from "preact"
 import { figure } from "./Numbers.ts"
 

@@ -49,7 +49,10 @@ const explainFirst = ({ server }: Reign, isAlone: boolean): string =>
     ? `${server} decides the order of all writes. No other server could take over.`
     : `The servers chose ${server} to decide the order of all writes. The others keep copies, and one of them takes over if it fails.`
 
-/** Several servers notice the same within this time, and elections follow each other. */
+/**
+ * Reports of the same event within this time become one line. Several servers report one event, and
+ * elections often come in a row.
+ */
 const sameMs = 5000
 
 interface Reports {
@@ -62,7 +65,10 @@ interface Reports {
 const isOwnJoin = ({ kind, server, text }: ClusterEvent): boolean =>
   kind === "Members" && text.startsWith(`${server} joined`)
 
-/** One server reports several changes of the members, so their text tells them apart. */
+/**
+ * Returns the key by which reports are combined. Membership changes use their text, because one
+ * server can report several different ones.
+ */
 const keyOf = (event: ClusterEvent): string =>
   event.kind === "Members"
     ? `Members ${event.text}`

@@ -6,7 +6,7 @@ export type Topic = Finding["topic"] | "page-lost"
 export interface Explanation {
   readonly title: string
   readonly meaning: string
-  /** These follow the advice of the problem itself. */
+  /** Things to do. The page lists them after the advice that comes with the problem. */
   readonly steps: ReadonlyArray<string>
   /** The page of the documentation with more, in the repository and in the package. */
   readonly page: string

@@ -56,8 +56,9 @@ export const presentTopic = (view: ClusterView, topic: Topic): Topic =>
     : topic
 
 /**
- * The age from which on a view is old. Servers send several views a second, but may be busy while
- * the connection lasts.
+ * The age at which the last view of the cluster counts as outdated. Servers send several views a
+ * second, but the limit is higher while the connection is open, because the server may only be
+ * busy.
  */
 const ageMsMax = { connected: 3000, lost: 1000 }
 

@@ -16,8 +16,8 @@ const historyMs = 5 * 60_000
 const intervalMs = 1000
 
 /**
- * Returns the limit of the store as the leader reports it. History that gives way to keys counts as
- * free.
+ * Returns the limit of the store as the leader reports it. Key history counts as free space if it
+ * would be dropped to make room for keys.
  */
 export const findStoreLimit = ({ leader, servers }: ClusterView): Limit | undefined =>
   servers.find(({ id }) => id === leader)?.status?.limits?.find(({ name }) => name === "store-bytes")
@@ -27,14 +27,15 @@ export const addSample = (samples: ReadonlyArray<Sample>, view: ClusterView): Re
   const last = samples.at(-1)
   if (last !== undefined && view.timeMs >= last.timeMs && view.timeMs - last.timeMs < intervalMs) return samples
   const { commitMs, timeMs, writesPerSecond } = view
-  // The clock of another server, or a corrected one, may be behind.
+  // Also drop samples from the future. They appear if the time now comes from another server, or
+  // the clock was set back.
   const kept = samples.filter((sample) => sample.timeMs <= timeMs && sample.timeMs >= timeMs - historyMs)
   return [...kept, { timeMs, writesPerSecond, commitMs, storeBytes: findStoreLimit(view)?.used ?? null }]
 }
 
 let recorded: ReadonlyArray<Sample> = []
 
-/** Records while the header is shown, which is on every page. */
+/** Records a sample for each new view. The header calls it, so it runs on every page. */
 export const useRecorder = (): void => {
   const { view } = useCluster()
   useEffect(() => {

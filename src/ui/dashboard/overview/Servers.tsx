@@ -70,7 +70,8 @@ const describeLag = (view: ClusterView, server: ServerView): string => {
     return receivedShare(status)
   }
   const answers = toAnswers(view)
-  // A new leader doesn't know how much a server has that was down before.
+  // The fallback compares the logs directly, because a new leader doesn't know the progress of a
+  // server that was already down.
   const missing = status === null || answers.leader === undefined
     ? undefined
     : Math.max(0, answers.leader.lastLogIndex - status.lastLogIndex)

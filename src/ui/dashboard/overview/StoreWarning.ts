@@ -5,7 +5,10 @@ import { isReached, type Limit, usedShare } from "../../../services/status/Limit
 import { byteSize, wholeDuration } from "../../../services/text/Wording.ts"
 import { type Sample, timeUntilFull } from "./Samples.ts"
 
-/** Returns the limit as it follows the size. Earlier versions don't report whether there is one. */
+/**
+ * Returns the text that follows the store's size, such as " of 2 GiB". It is empty for servers of
+ * earlier versions, which don't report whether there is a limit.
+ */
 export const describeLimit = ({ leader, servers, store }: ClusterView): string => {
   if (typeof store?.bytesMax === "number") return ` of ${byteSize(store.bytesMax)}`
   const { status } = servers.find(({ id }) => id === leader) ?? {}

@@ -1,4 +1,6 @@
-/** Measures how old the view of a page is that has lost its server. */
+/**
+ * Measures the age of the last view of the cluster, to notice that the page has lost its server.
+ */
 import { useEffect, useState } from "preact/hooks"
 import { useCluster } from "../state/Cluster.ts"
 import { findLostServer, type Problem } from "./Problems.ts"

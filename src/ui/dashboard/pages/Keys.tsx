@@ -34,7 +34,7 @@ const Status = ({ browser }: { readonly browser: KeyBrowser }): VNode => {
   return (
     <p class="muted">
       {count === undefined ? "Loading…" : counted(count, "key")}
-      {/* The number may change all the time, and would then be read aloud each time. */}
+      {/* The count is outside the status, or a screen reader would announce every change. */}
       <span role="status">
         {browser.watchProblem === undefined ? ", live" : `, not live: ${browser.watchProblem}`}
       </span>
@@ -117,7 +117,7 @@ export const Keys = (): VNode => {
   const isKey = selected !== "" && !selected.endsWith("/")
   useEffect(() => {
     void browser.reveal(selected)
-    // The tree, which had the focus, is hidden.
+    // On a narrow screen the key hides the tree, which had the focus, so move the focus to the key.
     if (isKey && matchMedia(narrow).matches) panel.current?.focus()
   }, [selected])
   // On a narrow screen, a key takes the place of the tree, but a prefix is shown below it.

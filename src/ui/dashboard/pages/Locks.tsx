@@ -55,7 +55,8 @@ const Found = ({ snapshot }: { readonly snapshot: Snapshot }): VNode => {
   const locks = search(snapshot.locks, text).filter((lock) => kind === undefined || lock.kind === kind)
   const end = isEnabled ? setEnding : undefined
   const { limits } = useCluster()
-  // The list leaves out a lease that also has keys of other teams.
+  // A limited token may end only a listed lease. The list leaves out leases that also have keys of
+  // other teams.
   const mayEnd = (lease: string): boolean =>
     limits === undefined || (byId.has(lease) && mayDelete(limits, (uses.get(lease) ?? []).map(({ prefix }) => prefix)))
   return (

@@ -4,7 +4,7 @@ import { useState } from "preact/hooks"
 
 export const Command = ({ text }: { readonly text: string }): VNode => {
   const [isCopied, setCopied] = useState(false)
-  // Browsers offer the clipboard only to pages from this machine or with TLS.
+  // Browsers offer the clipboard only to pages from localhost or over HTTPS.
   const clipboard: Clipboard | undefined = navigator.clipboard
   const copy = () => void clipboard.writeText(text).then(() => setCopied(true), () => undefined)
   return (

@@ -3,7 +3,7 @@ import type { VNode } from "preact"
 
 interface Props {
   readonly titles: ReadonlyArray<string>
-  /** The title of a last column with buttons, which only screen readers tell. */
+  /** The title of an extra last column with buttons. Only screen readers announce it. */
   readonly buttons?: string | undefined
 }
 

@@ -3,7 +3,7 @@ import type { VNode } from "preact"
 import { wholeDuration } from "../../../services/text/Wording.ts"
 
 const full = new Intl.DateTimeFormat(undefined, { dateStyle: "full", timeStyle: "long" })
-/** All pages show 24 hours, so that times can be compared with logs. */
+/** Uses the 24-hour format, so that times can be compared with logs. */
 const clock = new Intl.DateTimeFormat(undefined, { timeStyle: "medium", hourCycle: "h23" })
 const date = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyle: "short", hourCycle: "h23" })
 

@@ -1,4 +1,4 @@
-/** Buttons that change all jobs of a queue in one state, step by step. */
+/** Buttons that change all jobs of a queue in one state. Each request changes one batch of jobs. */
 import type { VNode } from "preact"
 import type { JobState } from "../../../features/queue/JobQueue.ts"
 import { refusalsInWords } from "../../../features/queue/model/JobStepWords.ts"
@@ -9,7 +9,10 @@ import { count } from "../overview/Numbers.ts"
 import { ActionButton, type Actions, ConfirmedButton } from "../parts/Actions.tsx"
 import { json, RequestFailed, toFailure } from "../state/Requests.ts"
 
-/** Adds what earlier steps have changed, so that the page does not say that nothing has. */
+/**
+ * Adds to an error what earlier batches have changed, so that the page doesn't claim that nothing
+ * was changed.
+ */
 const afterSteps = (error: unknown, changed: string): RequestFailed => {
   const { message, outcome, status, tag } = toFailure(error)
   return new RequestFailed(status, {

@@ -20,7 +20,7 @@ export const FindJob = (
   const { actions, queue } = page
   const [id, setId] = useState(linked ?? "")
   const [found, set] = useState<Search>({})
-  /** The latest search. Answers to others are late. */
+  /** Identifies the latest search, so that late answers to earlier ones are ignored. */
   const latest = useRef({})
   const show = (search: Search) => {
     latest.current = search
@@ -38,7 +38,7 @@ export const FindJob = (
     if (linked !== undefined) find(linked)
   }, [])
   const shownId = found.job?.id
-  // A change can have given the job another state.
+  // Look the job up again after an action, which may have changed its state.
   useEffect(() => {
     if (!actions.isBusy && shownId !== undefined) find(shownId)
   }, [actions.isBusy])

@@ -29,7 +29,7 @@ export const requestJob = (queue: string, id: string): Promise<QueuedJobView> =>
 
 const Buttons = ({ actions, job, onCopy, queue }: JobProps): VNode | null => {
   const { id, state } = job
-  // The hint above the list says how to get them.
+  // Hide the buttons while changes are not allowed. The hint above the list says how to allow them.
   if (!useChanges().isEnabled) return null
   const change = (action: "retry" | "restart" | "remove", text: string) => async () => {
     await json(`queues/${action}`, "POST", { queue, id })
@@ -98,7 +98,7 @@ export const Job = (props: JobProps): VNode => {
   const { children = 0, suspended } = job.terms ?? {}
   const [whole, setWhole] = useState<QueuedJobView>()
   const [problem, setProblem] = useState<string>()
-  // Long payloads are not part of the list.
+  // The list leaves out long payloads, so load the whole job when it is first opened.
   const loadOnce = () => {
     if (!job.isCut || whole !== undefined) return
     void requestJob(queue, job.id).then(setWhole, (error) => setProblem(toFailure(error).message))

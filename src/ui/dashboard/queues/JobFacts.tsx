@@ -25,7 +25,9 @@ export const Text = ({ name, text }: { readonly name: string; readonly text: str
   </div>
 )
 
-/** A number is taken for a percentage, or from 0 to 1 for a share. */
+/**
+ * Shows a job's progress. A number from 0 to 1 is a fraction, and one up to 100 is a percentage.
+ */
 const Progress = ({ value }: { readonly value: unknown }): VNode => {
   if (typeof value !== "number" || value < 0 || value > 100) return <code>{JSON.stringify(value)}</code>
   const percent = Math.round(value <= 1 ? value * 100 : value)

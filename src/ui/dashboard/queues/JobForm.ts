@@ -5,7 +5,7 @@ import type { NewJob, QueuedJobView } from "../../../server/ui/jobs/Messages.ts"
 
 /** The names are those of the options in programs, because the server's errors use them. */
 export type Form = { readonly [Name in Row["name"] | "payload"]?: string | undefined } & {
-  /** The growth of the pauses of a copied job, which has no field. */
+  /** The backoff factor of a copied job. The form has no field for it. */
   readonly factor?: number | undefined
 }
 
@@ -38,7 +38,8 @@ const toValue = ({ name, type }: Row, { factor, [name]: text }: Form): unknown =
   if (type === "integer") return /^\s*-?\d+\s*$/.test(text) ? Number(text) : text
   const [, first, longest] = /^(.*?)\.\.(.*)$/.exec(text) ?? []
   if (type === "backoff" && first !== undefined) return { first, longest, factor }
-  // Any other duration needs a unit, because people would not expect milliseconds.
+  // Only 0 is sent as a number. Any other duration stays text and needs a unit, because people
+  // would not expect a bare number to mean milliseconds.
   return text.trim() === "0" ? 0 : text
 }
 

@@ -5,7 +5,10 @@ import { counted } from "../../../services/text/Wording.ts"
 import { type Actions, ConfirmedButton } from "../parts/Actions.tsx"
 import { json, RequestFailed, toFailure } from "../state/Requests.ts"
 
-/** The server removes jobs in steps, so only a refusal at the start has changed nothing. */
+/**
+ * Returns the action that empties or deletes a queue. The server removes jobs in batches, so after
+ * an error some may be gone, unless the request was refused at the start.
+ */
 const remove = (route: "drain" | "delete", body: object) => async (show: (text: string) => void) => {
   show("Deleting jobs…")
   const { count } = await json<{ readonly count: number }>(`queues/${route}`, "POST", body).catch((error: unknown) => {

@@ -13,7 +13,10 @@ export const states: ReadonlyArray<{ readonly state: JobState; readonly title: s
   { state: "completed", title: "Done", color: "" }
 ]
 
-/** The store counts only the done jobs that it keeps, so a bare number would pass for a total. */
+/**
+ * Returns the number of jobs in a state. Done jobs are labelled "kept", because the store counts
+ * only those that it still has, and a bare number would look like a total.
+ */
 export const countText = (queue: QueueView, state: JobState): string => {
   if (state !== "completed") return count(queue[state])
   return `${queue.completed === 0 ? "none" : count(queue.completed)} kept`

@@ -4,7 +4,7 @@ import { ChangesProvider, useChanges, whyDisabled } from "../state/AllowChanges.
 import { useCluster } from "../state/Cluster.ts"
 import { permits, type Target } from "../state/TokenRights.ts"
 
-/** More rights are shown on request, because the header stays on the screen. */
+/** More rights than this are collapsed, because the header always stays on the screen. */
 const shownMax = 6
 
 const List = ({ rights }: { readonly rights: ReadonlyArray<string> }): VNode => (
@@ -70,7 +70,9 @@ export const Changing = ({ children, target }: Props): VNode => {
   )
 }
 
-/** Shows something with a name if the token may read it, with buttons if it may change it. */
+/**
+ * Shows its children if the token may read `target`. Their buttons work only if it may change it.
+ */
 export const Permitted = ({ children, kind, target }: Props & { readonly kind: string }): VNode =>
   permits(useCluster().limits, "read", target)
     ? <Changing target={target}>{children}</Changing>

@@ -29,7 +29,7 @@ export const useConnection = (attempt: number): Cluster => {
           )
         if (stop.signal.aborted) return
         set((before) => ({ ...before, problem }))
-        // Only the user can help, with another token.
+        // Don't reconnect after a 401, because that needs another token from the user.
         if (problem.status === 401) return
         await new Promise((resolve) => setTimeout(resolve, reconnectMs))
       }
@@ -40,7 +40,8 @@ export const useConnection = (attempt: number): Cluster => {
   useEffect(() => {
     if (cluster.view !== undefined) setServerTime(cluster.view.timeMs)
   }, [cluster.view])
-  // An effect would run after those of the components, which send requests.
+  // Set this while rendering. An effect would run after the effects of the child components, which
+  // already need the limits for their requests.
   tokenLimits.set(cluster.limits)
   return cluster
 }

@@ -19,7 +19,10 @@ export const nothing: Cluster = { view: undefined, events: [], problem: undefine
 
 const historyMs = 15 * 60_000
 
-/** The clock of the server that sends the view decides, because another clock may be wrong. */
+/**
+ * Adds events, and drops those older than 15 minutes. The age is measured by the clock of the
+ * server that sends the view, because other clocks may be wrong.
+ */
 const merge = ({ events, view }: Cluster, more: ReadonlyArray<ClusterEvent>): ReadonlyArray<ClusterEvent> => {
   const all = new Map([...events, ...more].map((event) => [event.id, event]))
   const sinceMs = (view?.timeMs ?? 0) - historyMs
@@ -30,14 +33,16 @@ export const receive = (before: Cluster, { data, event }: ServerSentEvent): Clus
   const parsed = JSON.parse(data)
   switch (event) {
     case "access": {
-      // The page connects again every few seconds, and starts over only if the rights have changed.
+      // This message arrives with every reconnect, every few seconds. Keep the same `limits` object
+      // unless the rights have changed, so that the page doesn't start over.
       const isSame = JSON.stringify(parsed.limits) === JSON.stringify(before.limits)
       return isSame ? { ...before, role: parsed.role } : { ...before, role: parsed.role, limits: parsed.limits }
     }
     case "view":
       return { ...before, view: parsed, problem: undefined }
     case "timeline":
-      // The servers may have begun again with other data since the last connection.
+      // Replace all events, because the servers may have restarted with other data since the last
+      // connection.
       return { ...before, events: merge({ ...before, events: [] }, parsed) }
     case "events":
       return { ...before, events: merge(before, parsed) }

@@ -1,12 +1,16 @@
 /**
- * Long connections of a page. A browser opens at most six HTTP/1.1 connections to a server for all
- * of its tabs and windows. So a page that nobody sees keeps none, and the others take turns.
+ * Manages the long-lived connections of a page. A browser opens at most six HTTP/1.1 connections to
+ * a server for all of its tabs and windows. So a hidden page closes its connections, and a visible
+ * page reconnects regularly to let waiting pages in.
  */
 
 /** Why a connection has been closed. */
 export type Closed = "hidden" | "renewed" | "silent"
 
-/** The time after which other pages have their turn, in milliseconds. */
+/**
+ * The time after which a page gives up a connection so that other pages can connect, in
+ * milliseconds.
+ */
 const turnMs = 10_000
 
 /** Waits until the user sees the page. Throws if `signal` aborts. */
@@ -27,20 +31,23 @@ export const untilVisible = (signal: AbortSignal): Promise<void> =>
 export interface Connection {
   /** Aborts when the connection has to be closed. */
   readonly signal: AbortSignal
-  /** Why, or `undefined` if the caller's signal has aborted, or none. */
+  /**
+   * Returns why the connection was closed. It is `undefined` while the connection is open, and if
+   * the caller's signal has aborted.
+   */
   readonly closed: () => Closed | undefined
   /** Must be called whenever something arrives. */
   readonly heard: () => void
-  /** Closes the connection if others may wait for their turn. */
+  /** Closes the connection if it has been open for `turnMs`, so that other pages can connect. */
   readonly renew: () => void
   /** Must be called at the end. Closes the connection. */
   readonly release: () => void
 }
 
 /**
- * Closes a connection when the page is hidden, when `signal` aborts, or after `silentMsMax` without
- * a sign of life. After a computer has slept, or a server has lost its power, a browser could wait
- * for minutes.
+ * Returns a handle that closes a connection when the page is hidden, when `signal` aborts, or after
+ * `silentMsMax` without data. Without that limit, a browser could wait for minutes after the
+ * computer has slept or the server has lost power.
  */
 export const open = (signal: AbortSignal, silentMsMax: number): Connection => {
   const stop = new AbortController()

@@ -1,4 +1,4 @@
-/** The user's state machines, from the statuses that the page gets anyway. */
+/** Lists the user's state machines from the servers' statuses, so that no request is needed. */
 import type { ClusterView } from "../../../server/ui/Protocol.ts"
 import type { OwnMachine } from "../../../services/status/OwnMachine.ts"
 

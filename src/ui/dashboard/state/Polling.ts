@@ -23,7 +23,7 @@ export interface Polled<A> {
 
 const pauseMs = 1000
 
-/** A busy server gets a pause of so many times as long as its answer took. */
+/** The pause is at least this multiple of the last request's duration, to spare a busy server. */
 const restFactor = 5
 
 const whenVisible = (signal: AbortSignal): Promise<void> =>

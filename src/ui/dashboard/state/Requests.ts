@@ -41,7 +41,7 @@ export const toFailure = (error: unknown): RequestFailed =>
 
 const tokenItem = "titan-token"
 
-/** Used where the browser's settings forbid pages to store anything. Reading then throws too. */
+/** Holds the token if the browser's settings forbid `sessionStorage`, where even reading throws. */
 let unstored = ""
 
 /** The token is kept until the tab is closed. */
@@ -54,7 +54,8 @@ export const token = {
     }
   },
   set: (value: string): void => {
-    // A browser sends no request with other characters, so no server could refuse the token.
+    // Replace all but printable ASCII. The browser would refuse to send such a header, and the user
+    // would never see the server reject the token.
     unstored = value.trim().replaceAll(/[^!-~]/g, "?")
     try {
       sessionStorage.setItem(tokenItem, unstored)
@@ -190,7 +191,8 @@ export const subscribe = async (
   lastEventId?: string
 ): Promise<void> => {
   let position = lastEventId
-  // A change in several events has its id in the last one, and the server repeats all of them.
+  // True in the middle of a change that spans several events. Only the last of them has the id, so
+  // after a reconnect the server sends all of them again.
   let isPartial = false
   const onEvent = (event: ServerSentEvent) => {
     isPartial = event.id === undefined && position !== undefined
@@ -208,9 +210,11 @@ export const subscribe = async (
     } catch (error) {
       if (connection.closed() === "silent") throw unreachable("GET")
       if (connection.closed() === undefined) throw error
-      // The caller has to drop the part that it has.
+      // End the subscription, because the caller must discard the partial change that it has
+      // received.
       if (isPartial) return
-      // Without a pause, this page would take the free connection itself.
+      // Wait before reconnecting. Otherwise this page would take the freed connection before a
+      // waiting page can.
       if (connection.closed() === "renewed") await new Promise((resolve) => setTimeout(resolve, yieldMs))
     } finally {
       connection.release()

@@ -60,7 +60,10 @@ export const seesPage = (limits: Limits | undefined, page: string): boolean => {
   }
 }
 
-/** Returns true if the token may end a lease with these keys. Marks belong to their lease. */
+/**
+ * Returns true if the token may end a lease with these keys. Keys in the area "abandoned" belong to
+ * their lease, and need no right of their own.
+ */
 export const mayDelete = (limits: Limits | undefined, keys: ReadonlyArray<string>): boolean =>
   keys.every((key) => key.startsWith(prefixOf("abandoned")) || permits(limits, "write", { prefix: ofText(key) }))
 

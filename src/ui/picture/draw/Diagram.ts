@@ -1,4 +1,6 @@
-/** Draws the part of a run between two heights: lanes, faults, messages, events and calls. */
+/**
+ * Draws the part of a run between two vertical positions: lanes, faults, messages, events, calls.
+ */
 import { findFrom } from "../model/Layout.ts"
 import { eventAt, has, type Run, termAt } from "../model/Run.ts"
 import type { Scene } from "../model/Scene.ts"
@@ -13,7 +15,7 @@ export interface View {
   /** The events that explain something. All others are dimmed. */
   readonly highlighted: ReadonlySet<number> | undefined
   readonly selected: number | undefined
-  /** The labels of a picture for a document. By default, important events have labels. */
+  /** Fixed labels by event, for a picture in the docs. By default, important events have labels. */
   readonly labels?: ReadonlyMap<number, string>
   /** The moment from which times are counted. Default 0. */
   readonly originMs?: number
@@ -152,7 +154,7 @@ const drawLabel = (
   const text = fitText(whole, geometry.lane - (end - geometry.laneX(eventAt(run, event).node)) - 30)
   if (text === "" || (text !== whole && text.length < 8)) return
   const top = y + shiftLabel(scene, event, y)
-  // The ground covers the lines of messages behind the text.
+  // A rectangle in the background color hides the message lines behind the text.
   pen.path(rectangle(end + 12, top - 6, textWidth(text) + 4, 12), { fill: "surface", opacity: .85 })
   pen.text(text, end + 14, top + 4, { color: "text", isBold: view.selected === event || isImportant(run, event) })
 }
@@ -161,7 +163,8 @@ const drawEvent = (pen: Pen, scene: Scene, geometry: Geometry, view: View, event
   const { run } = scene
   const { node } = eventAt(run, event)
   const x = geometry.laneX(node)
-  // A document explains few symbols, so an event has one of them at most, and a label with it.
+  // A picture for the docs (`view.labels`) explains few symbols. So only labelled events get one,
+  // the most important.
   const marks = view.labels === undefined
     ? rankedMarks(run, event)
     : rankedMarks(run, event).slice(0, view.labels.has(event) ? 1 : 0)
@@ -204,7 +207,7 @@ const drawTimes = (pen: Pen, { layout, run }: Scene, { left }: Geometry, view: V
   }
 }
 
-/** Marks the moment of a violation that no single event caused. */
+/** Draws a line across the diagram at the violation, if there is one. */
 const drawViolation = (pen: Pen, { layout, run }: Scene, { left, width }: Geometry): void => {
   const { violation } = run.recording
   if (violation === null) return

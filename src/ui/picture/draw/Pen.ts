@@ -39,7 +39,7 @@ export interface Lettering {
 export interface Pen {
   /** Draws SVG path data, moved by (x, y). */
   readonly path: (data: string, paint: Paint, x?: number, y?: number) => void
-  /** Writes a line of text with a border in the color of the ground, so that it covers lines. */
+  /** Writes a line of text with an outline in the background color, so that it covers lines. */
   readonly text: (text: string, x: number, y: number, lettering: Lettering) => void
 }
 

@@ -3,7 +3,7 @@ import type { Mark } from "../../../testing/picture/Recording.ts"
 import type { Color, Pen } from "./Pen.ts"
 
 interface Symbol {
-  /** A closed shape, filled with the color of the symbol, or with the ground if it is `hollow`. */
+  /** A closed shape, filled with the symbol's color, or with the background color if `isHollow`. */
   readonly shape: string
   readonly isHollow?: boolean
   /** Lines on top of the shape. */

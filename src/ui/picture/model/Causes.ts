@@ -74,7 +74,8 @@ const directCauses = (run: Run, event: number): ReadonlyArray<number> => {
   if (message === undefined && roleName(changes["role"]) === "PreCandidate") return presentOf(findFailure(run, event))
   const found: Array<number | null | undefined> = [message?.sentBy]
   for (const mark of marks) {
-    // A follower appends what a message holds. Only a leader appends by its own right.
+    // A follower's append is caused by the message alone. Only a leader's has an earlier local
+    // cause.
     if (mark !== "Append" || message === undefined) found.push(findBefore(run, event, needs[mark] ?? []))
   }
   if (marks.includes("Apply") || marks.includes("Commit")) found.push(findEntry(run, event))

@@ -76,7 +76,9 @@ export interface Folded {
 /** The number of unchanged lines that stay visible around a change. */
 const contextLines = 3
 
-/** Replaces long runs of unchanged lines by their number, unless nothing has changed at all. */
+/**
+ * Replaces long runs of unchanged lines by their count. If nothing has changed, keeps the first 30.
+ */
 export const foldUnchanged = (lines: ReadonlyArray<JsonLine>): ReadonlyArray<JsonLine | Folded> => {
   if (lines.length <= 30) return lines
   const isNear = new Uint8Array(lines.length)

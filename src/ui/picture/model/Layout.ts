@@ -47,7 +47,7 @@ const pixelsPerMs = 2
 const stepMax = 26
 /** The least distance between two events of one server. */
 const stepOfNode = 25
-/** The least slant of a message. */
+/** The least vertical distance between sending and receiving a message, in pixels. */
 const slantMin = 20
 const margin = 40
 
@@ -126,7 +126,7 @@ export const listStretches = (run: Run, layout: Layout, node: number): ReadonlyA
     run.values.changes(node, path).map(({ event, value }) => ({ event, path, value }))
   ).toSorted((a, b) => a.event - b.event)
   const stretches: Array<Stretch> = []
-  // A server that joins a run on real processes doesn't exist before its start.
+  // In a run on real processes, a server that joins later is drawn as down until it starts.
   const first = changes.find(({ path }) => path === "role")
   const isLate = first !== undefined && has(eventAt(run, first.event), "Start")
   let term = 0
@@ -148,7 +148,7 @@ export const listStretches = (run: Run, layout: Layout, node: number): ReadonlyA
 /** Finds the spans that reach into a part of the diagram, however long they are. */
 export class Spans {
   readonly #spans: ReadonlyArray<Span>
-  /** The lowest end of each span and all before it. */
+  /** For each span, the greatest `bottom` of it and all spans before it. */
   readonly #reach: Float64Array
 
   constructor(spans: ReadonlyArray<Span>) {

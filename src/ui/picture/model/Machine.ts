@@ -20,7 +20,7 @@ const isTree = (value: Json | Tree | undefined): value is Tree =>
 
 /** Returns the state machine, or nothing if the state doesn't contain it. */
 export const machineOf = (state: ReadonlyMap<string, Json>): Json | undefined => {
-  // Without a prototype, a user's field may have any name.
+  // The tree has no prototype, so that a user's field may have any name, even `__proto__`.
   const root: Tree = Object.create(null)
   let isKnown = false
   for (const [path, value] of state) {

@@ -41,7 +41,7 @@ export const parsePosition = (hash: string, { calls, events, nodes }: Recording,
   }
 }
 
-/** Returns the hash of a position. Values as at the start are left out. */
+/** Returns the URL hash for a position. It leaves out the values that are defaults. */
 export const formatPosition = (position: Position, { nodes }: Recording, start: Position): string => {
   const { call, event, explained, hasHeartbeats, hiddenKinds, hiddenNodes, isBrief, key } = position
   const query = new URLSearchParams({ event: String(event) })

@@ -44,7 +44,7 @@ const linkEvents = ({ events, nodes }: Recording): Pick<Run, "before" | "after">
   return { before, after }
 }
 
-/** True for an event without a mark, or a write of nothing that an answer waited for. */
+/** True for an event without a mark, or one that only reports a sync and changes no value. */
 const isNothing = ({ changes, marks }: RecordedEvent): boolean =>
   marks.length === 0 || (marks.every((mark) => mark === "Sync") && Object.keys(changes).length === 0)
 

@@ -23,7 +23,7 @@ export interface Window {
   readonly height: number
 }
 
-/** More calls at the same time share the last column. */
+/** The most columns for concurrent calls. Further calls share the last one. */
 const columnsMax = 10
 
 const placeMessages = ({ recording }: Run, { heightAt, heightOf, shown }: Layout, filter: Filter): Spans => {

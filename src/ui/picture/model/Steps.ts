@@ -12,7 +12,7 @@ export type Along = "All" | "Server" | "Cause"
 export const stepIn = (events: ReadonlyArray<number>, from: number, direction: Direction): number | undefined =>
   direction === 1 ? events[countUpTo(events, from)] : events[countUpTo(events, from - 1) - 1]
 
-/** Does the same among the events of the server on which `from` happened. */
+/** Like `stepIn`, but only among the events of the server on which `from` happened. */
 export const stepOfServer = (
   run: Run,
   events: ReadonlyArray<number>,

@@ -5,7 +5,7 @@ import { formatPosition, parsePosition, type Position } from "../model/Position.
 import type { Run } from "../model/Run.ts"
 import { listTargets, violationEvent } from "../model/Steps.ts"
 
-/** Returns the position at which the page opens: the violation, or else the first leader. */
+/** Returns the position at which the page opens: the violation, or else the first election. */
 const findStart = (run: Run, divergence: Divergence | undefined): Position => {
   const { violation } = run.recording
   const broken = violation === null ? undefined : violation.event ?? divergence?.event ?? violationEvent(run)
