@@ -13,7 +13,10 @@ import * as Stream from "effect/Stream"
 import type { MachineError } from "./procedures/MachineError.ts"
 import * as Backoff from "./time/Backoff.ts"
 
-/** `SubscriptionFailed` arrives without its own reason, which may be `TooMany`. */
+/**
+ * The reasons of temporary errors. `SubscriptionFailed` is one of them, because it arrives without
+ * its own, finer reason, and that may be the temporary `TooMany`.
+ */
 const passingReasons: ReadonlySet<unknown> = new Set<MachineError["reason"]>([
   "DeadlineExceeded",
   "NoLeader",
@@ -26,7 +29,10 @@ const isPassing = (error: unknown): boolean =>
   (Predicate.isTagged(error, "MachineError") && Predicate.hasProperty(error, "reason") &&
     passingReasons.has(error.reason))
 
-/** A server that stops interrupts its streams, which `Stream.retry` takes for the caller's wish. */
+/**
+ * A server that stops interrupts its streams. Resume after that too: `Stream.retry` alone would
+ * treat the interruption as the caller's own, and end the stream.
+ */
 const canResume = (cause: Cause.Cause<unknown>): boolean =>
   cause.reasons.every((reason) =>
     Cause.isInterruptReason(reason) || (Cause.isFailReason(reason) && isPassing(reason.error))
@@ -42,14 +48,15 @@ const pauses = Schedule.jittered(Backoff.growing({ firstMs: 250, longestMs: 2000
 
 /**
  * Calls a streaming procedure again whenever its connection is lost, its server interrupts it, or
- * it fails with a passing `MachineError`. It never gives up. Its pauses grow to two seconds.
+ * it fails with a temporary `MachineError`. It never gives up. The pauses between the attempts grow
+ * to two seconds.
  *
  * **Details**
  *
  * Use it for a procedure whose handler returns a machine's `watch`. Each call begins with the
  * present answer, so the page may get an answer twice, but never an older one.
  *
- * The passing reasons are `DeadlineExceeded`, `NoLeader`, `Overloaded` and `SubscriptionFailed`.
+ * The temporary reasons are `DeadlineExceeded`, `NoLeader`, `Overloaded` and `SubscriptionFailed`.
  * Each logs a warning. Any other error or a defect fails the stream. If the handler's stream ends,
  * so does this one.
  *
@@ -80,6 +87,6 @@ export const follow = <A, E, R>(stream: Stream.Stream<A, E, R>): Stream.Stream<A
         Schedule.tap(({ input }) => logResumption(input))
       )
     ),
-    // A cause that gets here has ended for another reason than its connection.
+    // Lost connections were retried above, so this cause contains no `RpcClientError`.
     Stream.catch((cause) => Stream.failCause(cause as Cause.Cause<Exclude<E, RpcClientError>>))
   )

@@ -83,13 +83,17 @@ export interface Machine<Id, C extends Procedure, Q extends Procedure, E = never
   /** The handlers of `protocol`, which pass each call to `client`. */
   readonly layerRpc: Layer.Layer<Rpc.ToHandler<C | Q>, never, Id>
   /**
-   * Adds the state, and then the handlers, which must be pure and leave the old state unchanged.
-   * They come in a second call, so that their literals need no `as const`.
+   * Implements the machine in two calls: `implement(options)(handlers)`. The options describe the
+   * state. The handlers must be pure and leave the old state unchanged. They have a call of their
+   * own so that their literals need no `as const`.
    */
   readonly implement: <S, const UsesTime extends boolean = false>(
     options: ImplementOptions<S, C, Q, UsesTime>
   ) => TakesHandlers<S, C, Q, E, UsesTime, Implementation<Id, S, C, Q, E>>
-  /** Holds the schemas of all versions for later ones. Programs don't use it. */
+  /**
+   * Holds the schemas of this and all earlier versions, for a later version that names this one as
+   * `previous`. Programs don't use it.
+   */
   readonly "~versions": {
     /** Carries the type of the commands. A definition of Titan 0.5 has its versions here. */
     readonly chain: Previous<Request<C>>
@@ -148,7 +152,10 @@ export interface Options<Version, C extends Procedure, Q extends Procedure, E, O
   readonly queries: ReadonlyArray<Q>
   /** The schema of the `events` that commands return. */
   readonly event?: Schema.Codec<E, unknown>
-  /** The least time for which the reply to a `primaryKey` answers repetitions. Default 24 hours. */
+  /**
+   * How long the cluster remembers the reply to a command with a `primaryKey`, at least. A
+   * repetition within that time gets the same reply, and doesn't run again. Default 24 hours.
+   */
   readonly keepKeys?: Durations.Input
   /**
    * Lets a procedure use the keys of the one that it replaces, as in `{ Charge: "Pay" }`. A call
@@ -160,7 +167,10 @@ export interface Options<Version, C extends Procedure, Q extends Procedure, E, O
    * removes or edits their `primaryKey`. A repetition of an earlier call then runs again.
    */
   readonly dropKeys?: ReadonlyArray<string>
-  /** The version before this one. Clients can then send the commands that it knows. */
+  /**
+   * The version before this one. While the cluster still runs it, clients of the new version can
+   * send the commands that it knows.
+   */
   readonly previous?: Previous<Old>
   /** Converts the commands of older clients and waiting timers, if their form has changed. */
   readonly convert?: (old: NoInfer<Old>) => Request<NoInfer<C>> & { readonly _tag: Tag }
@@ -202,7 +212,7 @@ const sharedOf = (name: string, options: UntypedOptions): Shared & { readonly co
   KnownOptions.check(options, optionNames, "a machine")
   const problem = problemOf(name, options)
   if (problem !== undefined) throw new TypeError(`the machine ${JSON.stringify(name)}: ${problem}`)
-  // A spread would lose inherited options.
+  // Read each option by its name, because a spread would lose inherited options.
   const { commands, convert, event, isKnown, keepKeys, levels, previous, queries, version = 1 } = options
   const convertedAt: number | undefined = convert === undefined ? Object(previous).convertedAt : version
   const client: Untyped["client"] = Context.Service(`titan/Machine/${name}/${version}`)
@@ -214,7 +224,7 @@ const sharedOf = (name: string, options: UntypedOptions): Shared & { readonly co
     ...Clients.overRpc(name, [...commands.map((one) => Procedures.marked(one, convertedAt)), ...queries], client),
     "~versions": {
       chain: {},
-      // A program may extend the same lists for its next version.
+      // Copy the lists, because a program may push to the same arrays for its next version.
       options: {
         commands: [...commands],
         queries: [...queries],
@@ -308,8 +318,9 @@ const define = (shared: Shared): Untyped => {
  *
  * **Gotchas**
  *
- * The log stores the names of the machine, its procedures and their fields. A running cluster
- * needs {@link upgrade} for a changed handler, and `levels` or an upgrade for a wider check.
+ * The log stores the names of the machine, its procedures and their fields. Once a cluster runs,
+ * changing a handler needs {@link upgrade}. Making a schema's check accept more values needs the
+ * option `levels`, or an upgrade too.
  *
  * **Example** (A replicated counter)
  *
@@ -345,7 +356,7 @@ export const make: <
   const Version extends number = 1,
   E = never,
   Old = never,
-  // Keeps the tag that `convert` returns a literal.
+  // Keeps the compiler from widening the `_tag` that `convert` returns to `string`.
   Tag extends string = string
 >(name: Name, options: Options<Version, C, Q, E, Old, Tag>) => Machine<Service<Name, Version>, C, Q, E> =
   ((name: string, options: UntypedOptions): Untyped => define(sharedOf(name, options))) as never
@@ -374,7 +385,7 @@ export const contract: <
   const Version extends number = 1,
   E = never,
   Old = never,
-  // Keeps the tag that `convert` returns a literal.
+  // Keeps the compiler from widening the `_tag` that `convert` returns to `string`.
   Tag extends string = string
 >(name: Name, options: Options<Version, C, Q, E, Old, Tag>) => Contract<Service<Name, Version>, C, Q, E> =
   sharedOf as never
@@ -507,7 +518,10 @@ export const serve = <M extends AnyImplementation, A, E, R>(
   return Layer.provideMerge(clients, host(machines)) as never
 }
 
-/** A node that has its `StateMachine` would run that one, and ignore the implementation. */
+/**
+ * Refuses a node layer that already has a `StateMachine`, because the node would run that one and
+ * ignore the implementation given to `serveAlone`.
+ */
 type WithoutMachine<R> = StateMachine.StateMachine extends R ? unknown
   : "This node already has a StateMachine. Pass RaftNode.layer(options) without providing one"
 
@@ -543,7 +557,8 @@ export const serveAlone = <Id, S, C extends Procedure, Q extends Procedure, Even
     Layer.provideMerge(layerNode()),
     Layer.provideMerge(Layer.provide(node, implementation.layer))
   )
-  // Effect builds a Layer once in a graph, so two uses of `node` would share the first's machine.
-  // `suspend` lets the users of one storage share its node again.
+  // Effect builds each Layer only once per program. Without `fresh`, two calls with the same `node`
+  // would both run the machine of the first. `suspend` wraps the fresh layer in an ordinary one, so
+  // that all users of one storage still share one node.
   return layerPer(Storage, () => Layer.suspend(() => Layer.fresh(served))) as never
 }

@@ -115,7 +115,8 @@ export const get: {
   <K>(key: K): <V>(self: SortedMap<K, V>) => Option.Option<V>
   <K, V>(self: SortedMap<K, V>, key: NoInfer<K>): Option.Option<V>
 } = dual(2, <K>(self: SortedMap<K, unknown>, key: K) => {
-  // A default value can't mark a missing key, because the tree ignores it above its highest key.
+  // Ask `has` to tell a missing key from an `undefined` value. Passing a default to `get` wouldn't
+  // work, because the tree ignores it for keys above its highest one.
   const value = treeOf(self).get(checked(key))
   return value !== undefined || treeOf(self).has(key) ? Option.some(value) : Option.none()
 })
@@ -185,7 +186,10 @@ export interface Range<K> {
     | undefined
   /** The lowest key, inclusive. */
   readonly min?: K | FirstParts<K> | undefined
-  /** The highest key, inclusive. The first parts of a tuple include all keys that begin so. */
+  /**
+   * The highest key, inclusive. If it is only the first parts of a tuple, the range includes all
+   * keys that begin with these parts.
+   */
   readonly max?: K | FirstParts<K> | undefined
   /** The last key of the previous page, in either direction. The map needn't have it any more. */
   readonly after?: K | undefined

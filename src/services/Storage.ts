@@ -59,7 +59,10 @@ export class StorageError extends Schema.TaggedError<StorageError>()("StorageErr
   reason: Schema.Literals(["Locked", "Foreign", "Corrupt", "Unsupported", "DiskFull", "Failed"]),
   path: Schema.String,
   message: Schema.String,
-  /** The problem without the advice, for an unreadable log or a program that doesn't fit it. */
+  /**
+   * The part of `message` that says what is wrong, without the part that says what to do. It is
+   * present if the log is unreadable, or if this program is incompatible with it.
+   */
   problem: Schema.optionalKey(Schema.String)
 }) {}
 
@@ -119,9 +122,10 @@ export interface KnownDisks {
   /** The first disk that was seen for each other member. */
   readonly disks: ReadonlyMap<NodeId, DiskId>
   /**
-   * For each id that was added to the cluster, possibly this server's: a log index. A disk that had
-   * the id before that index belongs to a former member, and is no longer accepted. If a storage
-   * drops this field, its server learns it again from the others.
+   * For each id that was added to the cluster, the log index since which it belongs to its present
+   * member. This server's own id may be among them. A disk that had the id before that index
+   * belongs to a former member, and is no longer accepted. If a storage drops this field, its
+   * server learns it again from the others.
    *
    * @since 0.7.0
    */
@@ -177,8 +181,9 @@ export interface Recovered {
 export interface SnapshotReader {
   readonly snapshot: Snapshot
   /**
-   * The content that `saveSnapshot` received. Each byte is verified before it is returned. Fails
-   * with "Corrupt" if it is damaged: before the first byte, unless the server has SQL databases.
+   * The content that `saveSnapshot` received. Each byte is verified before it is returned, and the
+   * stream fails with "Corrupt" if the snapshot is damaged. That happens before the first byte,
+   * except on a server with SQL databases, where it can happen later.
    */
   readonly content: Stream.Stream<Uint8Array, StorageError>
   /**
@@ -217,7 +222,7 @@ export interface Space {
   readonly oldLogBytes: number
   /** The log grows and shrinks in steps of this size. */
   readonly segmentBytes: number
-  /** True if the log has taken the space of its next step already. */
+  /** True if the file for the log's next segment is already allocated. */
   readonly hasNextSegment: boolean
 }
 
@@ -279,12 +284,13 @@ export class Storage extends Context.Service<Storage, {
     readonly write: (notes: Uint8Array) => Effect.Effect<void, StorageError>
   }
   /**
-   * Notes with the rules of `machineNotes`, by which a start checks its replay.
+   * Stores checksums, with which a restarted server checks that replaying its log gives the same
+   * results as before. The rules of `machineNotes` apply.
    *
    * @internal
    */
   readonly checksumNotes?: {
-    /** The file that an operator deletes to accept a difference. */
+    /** The file with the checksums. An operator deletes it to accept that a replay differs. */
     readonly path: string
     readonly read: Effect.Effect<Uint8Array | undefined, StorageError>
     readonly write: (notes: Uint8Array) => Effect.Effect<void, StorageError>

@@ -127,13 +127,14 @@ export interface Contact {
   /** The median of recent round trips in milliseconds; `undefined` if it was not measured. */
   readonly roundTripMs: number | undefined
   /**
-   * The least offset of its wall clock from this server's, in milliseconds; positive if it is
-   * ahead. Missing if it isn't connected or doesn't tell its time.
+   * How far that server's wall clock is at least ahead of this server's, in milliseconds. It is
+   * negative if that clock is behind. Missing if the server isn't connected or doesn't tell its
+   * time.
    */
   readonly clockAheadMs?: number | undefined
   /** The version of the server's program, if it is connected and has told it. */
   readonly version?: string | undefined
-  /** The disk with which this server knows it. */
+  /** The id of the disk that this server has on record for that member. */
   readonly diskId?: string | undefined
   /** The URL at which the server serves clients of etcd, if it has told one. */
   readonly etcdUrl?: string | undefined
@@ -192,8 +193,9 @@ export class Transport extends Context.Service<Transport, {
    */
   readonly configure?: (settings: Settings) => void
   /**
-   * Called after every turn, with the milliseconds that the node adds to its timeouts because it
-   * observes delays. The transport must wait as much longer before it gives up a connection.
+   * Called after every turn of the node's main loop. `graceMs` is the time that the node adds to
+   * its timeouts because it observes delays. The transport must add the same time before it gives
+   * up a connection.
    */
   readonly useGrace?: (graceMs: number) => void
   /**
@@ -241,7 +243,10 @@ export class Transport extends Context.Service<Transport, {
    * server that has reported the removal.
    */
   readonly removedBy?: () => NodeId | undefined
-  /** Returns whether `Begins` is still to come. Absent if it never comes. */
+  /**
+   * Returns true if the transport has yet to deliver the event `Begins`. A transport that never
+   * delivers it leaves this method out.
+   */
   readonly isNew?: () => boolean
   /** Returns whether this server has found a cluster, and waits until a member adds it. */
   readonly isWaiting?: () => boolean
@@ -259,7 +264,10 @@ export class Transport extends Context.Service<Transport, {
   readonly useLevels?: (levels: {
     readonly supported: number
     readonly inForce: number
-    /** The named state machines of this server, for `supportedMachines` of the others. */
+    /**
+     * The feature level of each named state machine of this server. The other servers see it in
+     * their `supportedMachines`.
+     */
     readonly machines?: Readonly<Record<string, number>>
   }) => void
   /**

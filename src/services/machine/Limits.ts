@@ -1,4 +1,6 @@
-/** The limits of users' machines. They decide what servers compute from the log. */
+/**
+ * The limits of users' machines. Changing one can change what servers compute from the same log.
+ */
 import { defaultOf } from "../options/MemoryLimits.ts"
 
 /** The most timers of a machine. */
@@ -13,13 +15,13 @@ export const firedTimersMax = 200
 /** The most bytes of the events of one command. */
 export const commandEventBytesMax = 1 << 20
 
-/** A machine keeps so many bytes of events for subscribers that resume. */
+/** The most bytes of past events that a machine keeps for subscribers that resume. */
 export const historyBytesMax = 8 << 20
 
-/** A server keeps so many bytes of older events that a connected subscriber has not read. */
+/** The most bytes of older events that a server keeps for a connected subscriber that is behind. */
 export const unreadBytesMax: number = defaultOf("unreadEventBytes")
 
-/** Each event counts for so many further bytes, because it takes memory besides its own. */
+/** The bytes that each event counts for on top of its encoded size, for its overhead in memory. */
 export const eventOverheadBytes = 100
 
 /**

@@ -1,10 +1,10 @@
 /**
  * Combines the key-value store with further state machines. They share one log and one snapshot.
  *
- * A machine begins with a command of the leader (`NamedRequests.ts`), which follows once every
- * member has the machine (`services/node/own-entries/MachineOpenings.ts`). A server that has to
- * apply such a command, or to restore such a snapshot, without having the machine, stops: it can't
- * skip what the other servers apply.
+ * The leader *opens* a machine by a log entry (`NamedRequests.ts`) once every member has the
+ * machine (`services/node/own-entries/MachineOpenings.ts`). A server whose program lacks the
+ * machine stops when it reaches that entry, or a snapshot with the machine. It can't skip what the
+ * other servers apply.
  */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
@@ -46,7 +46,8 @@ const openingProblem = (
   const advice = "Start this server with the program that the other servers run"
   const { builtIn, kind, name: known } = parts.wordsFor(name)
   if (part === undefined && builtIn !== undefined) {
-    // Has no `problem`, because this advice also holds for a replay.
+    // Leave out the field `problem`, so that a replay shows this whole message: what it tells the
+    // operator to do is right there too.
     const message =
       `the cluster has the ${kind} ${known} since entry ${index}, and this server does not have it. Start it with `
       + `${builtIn.setting}. A ${kind} can't be removed or renamed, because its ${builtIn.commands} are in the log`
@@ -81,8 +82,8 @@ interface Share {
 class Shares {
   readonly results: Array<Uint8Array>
   /**
-   * The machine whose share also sends commands to the store. It is applied last, so that these
-   * follow the store's own commands.
+   * The machine whose commands contain commands for the store. Its share is applied last, so that
+   * those come after the store's own commands, as they do in the log.
    */
   joined: string | undefined
   readonly #all = new Map<string | undefined, Share>()
@@ -100,7 +101,7 @@ class Shares {
 
   /**
    * Applies each machine's share in one call. The order between machines doesn't matter, except for
-   * `joined`. It may begin its work before the returned effect runs (`Eager.ts`).
+   * `joined`. This method may begin applying before the returned effect runs (`Eager.ts`).
    */
   apply(store: Machine, parts: Parts): Effect.Effect<void> {
     const { joined, results } = this
@@ -232,13 +233,16 @@ const limitsOf = (store: Machine, parts: Parts): ReadonlyArray<Limit> => [
   ...[...parts.values()].flatMap(({ machine, name }) => (machine.limits?.() ?? []).map((limit) => named(limit, name)))
 ]
 
-/** Returns what the store gets of a command: all of it, or a part of another machine's command. */
+/**
+ * Returns the command that the store will apply: `command` itself, or the store command that a
+ * named machine's command contains. Returns `undefined` if there is none.
+ */
 const storeCommandIn = (parts: Parts, command: Uint8Array): Uint8Array | undefined =>
   NamedRequests.isNamed(command)
     ? NamedRequests.find(parts, command)?.machine.storeCommandOf?.(NamedRequests.requestIn(command))
     : command
 
-/** Returns the levels of the store, which also tell the other machines when the level rises. */
+/** Extends the store's `Levels`, so that the named machines also learn when the level rises. */
 const tellingAll = (levels: Levels, parts: Parts): Levels => ({
   ...levels,
   neededFor: (command) => {
@@ -254,7 +258,7 @@ const tellingAll = (levels: Levels, parts: Parts): Levels => ({
   }
 })
 
-/** Returns the members for machines with files of their own. */
+/** Combines the hooks of the machines that keep their state in their own files. */
 const filesOf = (all: ReadonlyArray<Machine>): Pick<Machine, "reopen" | "onSnapshotFailed" | "halted"> => ({
   reopen: (isInLog) =>
     Effect.map(
@@ -265,7 +269,7 @@ const filesOf = (all: ReadonlyArray<Machine>): Pick<Machine, "reopen" | "onSnaps
   halted: Effect.raceAllFirst([Effect.never, ...all.flatMap(({ halted }) => halted ?? [])])
 })
 
-/** Applies the quotas of the store also to its commands within those of other machines. */
+/** Applies the store's quotas also to store commands that a named machine's command contains. */
 const reserving = (reserve: NodeHooks["reserveRoom"], parts: Parts): NodeHooks =>
   reserve === undefined ? {} : {
     reserveRoom: (command) => {
@@ -274,7 +278,10 @@ const reserving = (reserve: NodeHooks["reserveRoom"], parts: Parts): NodeHooks =
     }
   }
 
-/** Only commands of the store have a known demand, also within those of other machines. */
+/**
+ * Combines the disk use of all machines. Only store commands say how much room they need, including
+ * those that a named machine's command contains.
+ */
 const diskUseOf = (store: Machine, parts: Parts, all: ReadonlyArray<Machine>): DiskUse => ({
   users: all.flatMap(({ nodeHooks }) => nodeHooks?.disk?.users ?? []),
   demandOf: (command) => {
@@ -320,7 +327,7 @@ export const combine = (
   machines: Readonly<Record<string, Machine>>,
   wordsFor: WordsFor = plainWords
 ): Machine => {
-  // In this order, snapshots of the same state have the same bytes.
+  // Sort by name, so that snapshots of the same state have the same bytes on all servers.
   const sorted = Object.entries(machines).toSorted(([a], [b]) => a < b ? -1 : 1)
   const byName = new Map(sorted.map(([name, machine]) => [name, new NamedMachine(name, machine)]))
   const all = [store, ...[...byName.values()].map(({ machine }) => machine)]

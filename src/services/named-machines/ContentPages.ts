@@ -1,6 +1,7 @@
 /**
- * Finds the pages that snapshots can share. It needs only the bytes of the content, because a
- * restore or a recovery stores a snapshot without any state machine.
+ * Finds the database pages in a snapshot's content, so that the storage can share them between
+ * snapshots. It works on the bytes alone, because a restore or a recovery stores a snapshot without
+ * running any state machine.
  */
 import type { Plan } from "../../support/CuttingPlan.ts"
 import { firstLevel } from "../../support/Features.ts"

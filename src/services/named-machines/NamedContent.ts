@@ -8,8 +8,8 @@
  * sizes   = size of a machine u48 × machines · "tsms", or nothing if no machine has pages
  * ```
  *
- * The sizes let a reader jump over pages. Earlier versions neither write nor read
- * them.
+ * The sizes at the end let a reader skip the pages of a database without reading them. Earlier
+ * versions neither write nor read the sizes.
  */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
@@ -48,8 +48,8 @@ const sizesMark = new TextEncoder().encode("tsms")
 const sizeBytes = 6
 
 /**
- * Returns for the store and each machine whether it has pages. The format records this only in the
- * name, so a machine can't declare it.
+ * Returns one flag for the store and one for each machine: true if its content is database pages.
+ * The snapshot format shows that only by the machine's name, so a machine can't declare it.
  */
 const partsWithPages = (machines: ReadonlyArray<Pick<Head, "name">>): ReadonlyArray<boolean> => [
   false,
@@ -58,7 +58,10 @@ const partsWithPages = (machines: ReadonlyArray<Pick<Head, "name">>): ReadonlyAr
 
 const hasMark = (beginning: Uint8Array): boolean => mark.every((byte, i) => beginning[i] === byte)
 
-/** Only pages pass without a copy, because other machines may reuse their memory. */
+/**
+ * Puts a length before each chunk, and ends with an empty frame. Chunks are copied, because a
+ * machine may reuse their memory. Only database pages are passed on without a copy.
+ */
 const framedContent = (content: Stream.Stream<Uint8Array>, hasPages: boolean): Stream.Stream<Uint8Array> =>
   content.pipe(
     Stream.filter(({ length }) => length > 0),
@@ -122,7 +125,10 @@ export function* findPages({ bytesMax, bytesMin }: FrameSizes): Plan<"Plain" | "
 
 const noBytes = Effect.succeed(new Uint8Array())
 
-/** Passes one framed content to `receive`. Returns what it has left, unless it has read the end. */
+/**
+ * Passes one machine's content to `receive`. Returns the rest that `receive` has not read, or
+ * `undefined` if it has read to the end.
+ */
 const readContent = <E>(
   incoming: Incoming<E>,
   receive: (content: Stream.Stream<Uint8Array, E>) => Effect.Effect<void, E>
@@ -139,8 +145,8 @@ const readContent = <E>(
 }
 
 /**
- * Returns the content from the machine at `position` on, which is one of `count`. Returns
- * `undefined` if the snapshot has no sizes.
+ * Skips ahead: returns a reader that begins at machine number `position`, of `count` machines.
+ * Returns `undefined` if the snapshot doesn't end with the sizes of its machines.
  */
 const jump = Effect.fnUntraced(function*<E>(end: SnapshotSeek.ContentEnd<E>, position: number, count: number) {
   const sizesBytes = sizeBytes * count + sizesMark.length

@@ -29,7 +29,10 @@ import type { ApplyToStore, Committed } from "../machine/interface/Requests.ts"
 import { type OwnMachine, ownMachine } from "../status/OwnMachine.ts"
 import type { Head } from "./NamedContent.ts"
 
-/** The level of a machine, and the schema of the commands that follow. */
+/**
+ * The facts that the log has stated about an open machine: its feature level, the entry that set
+ * this level, and the schema with which later commands are written.
+ */
 export interface Opened {
   readonly level: number
   readonly index: LogIndex
@@ -83,7 +86,7 @@ export class NamedMachine implements Hosted {
   readonly machine: StateMachine["Service"]
   readonly declarations: Declarations | undefined
   readonly #memory: MemoryUser | undefined
-  /** Opens with the machine. */
+  /** This latch opens when the log has opened the machine. */
   readonly ready = Latch.makeUnsafe()
   readonly #format: Format | undefined
   readonly #reader: CommandGuard.Reader | undefined
@@ -95,9 +98,10 @@ export class NamedMachine implements Hosted {
    */
   #declaredVersion: number | undefined
   /**
-   * Up to this index, a command without a declared schema must decode, or the server stops. If a
-   * wrapper keeps leaders from checking commands, it is only the end of the log at the start.
-   * Otherwise a client's malformed command could stop the server.
+   * Up to this index, the server stops if it can't decode a command whose schema the log doesn't
+   * declare. Usually there is no limit, because leaders append only commands that decode. But a
+   * leader can't check commands if the program wraps `apply`. The index is then the end of the log
+   * when the server started, so that a client's malformed command can't stop the server.
    */
   #assumedIndex: LogIndex
   #snapshotBytes = 0
@@ -193,8 +197,8 @@ export class NamedMachine implements Hosted {
   }
 
   /**
-   * True if this program has the schema of the present commands. After a switch, the leader must
-   * declare the new one before it takes a command.
+   * True if the log has declared this program's schema for the running version. After a switch of
+   * versions it is false, and the leader must declare the new schema before it takes a command.
    */
   get #isCurrent(): boolean {
     return this.#declaredVersion === this.#version
@@ -235,8 +239,10 @@ export class NamedMachine implements Hosted {
   }
 
   /**
-   * Throws a `StorageError` if handlers would replay the log with a collection in another order.
-   * Only a snapshot has the latest schema of the state, so until then the opening stands in for it.
+   * Throws a `StorageError` if a collection of the state has another order in this program than
+   * when the log was written, as when a `SortedMap` replaces a `HashMap`. Handlers could then give
+   * other results in a replay. Snapshots record the state's schema; before the first one, this
+   * compares with the schema in the machine's opening.
    */
   requireSameOrder(before: Opened | undefined, { state, version = 1 }: NamedRequests.Opening): void {
     const own = isFirstOpening(before, version) ? this.#reader?.formatOf(version)?.state : undefined
@@ -253,7 +259,10 @@ export class NamedMachine implements Hosted {
     )
   }
 
-  /** Returns the opening that is due, given the members' levels and the one that commands need. */
+  /**
+   * Returns the opening that the leader should append now, if any. `levels` returns the level that
+   * each member supports, and `demanded` is the level that commands have asked for.
+   */
   due(levels: () => ReadonlyArray<number | undefined>, demanded = 0): NamedRequests.Opening | undefined {
     const opened = this.#opened
     const wanted = opened !== undefined && this.machine.levels?.risesOnDemand === true ? demanded : this.supported
@@ -314,7 +323,10 @@ export class NamedMachine implements Hosted {
     return this.isReadyFor(this.levelFor(command)) || failsChecks() ? Reply.unreadable : undefined
   }
 
-  /** Commands before the opening, and those of a later level, change nothing on any server. */
+  /**
+   * Applies commands. If the machine isn't open yet, or a command needs a higher level than the one
+   * in force, that command gets the reply "unreadable" and changes nothing on any server.
+   */
   apply(commands: ReadonlyArray<Committed>, store: ApplyToStore): Effect.Effect<ReadonlyArray<Uint8Array>> {
     return Effect.suspend(() => {
       const opened = this.#opened
@@ -349,7 +361,7 @@ export class NamedMachine implements Hosted {
     }
   }
 
-  /** Notes the size of a snapshot. */
+  /** Passes a snapshot's content through, and records its size. */
   #counted<E>(content: Stream.Stream<Uint8Array, E>): Stream.Stream<Uint8Array, E> {
     if (this.#memory === undefined) return content
     this.#hasChanged = false

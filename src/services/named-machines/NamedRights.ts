@@ -7,7 +7,10 @@ import * as Rights from "../machine/interface/Rights.ts"
 
 type Machine = StateMachine["Service"]
 
-/** A right covers a whole machine. The store decides about its own command within a request. */
+/**
+ * Checks a request against a token's rights. A right covers a named machine as a whole. If the
+ * request contains a store command, the store must also permit that one.
+ */
 export const permitting =
   (store: Machine, machines: ReadonlyMap<string, { readonly machine: Machine }>): NonNullable<NodeHooks["permit"]> =>
   (kind, bytes, caller, needed) => {

@@ -1,4 +1,7 @@
-/** Combines the early work and the hashes of the machines beside the store. */
+/**
+ * Combines two things for the machines beside the store: the work that their leader does before it
+ * appends a command (`EarlyWork.ts`), and the hashes by which servers compare their states.
+ */
 import * as Effect from "effect/Effect"
 import * as NamedRequests from "../machine/encoding/NamedRequests.ts"
 import { type EarlyWork, type NodeAccess, together } from "../machine/interface/EarlyWork.ts"

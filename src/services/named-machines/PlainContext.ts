@@ -3,7 +3,8 @@ import type { Applied, TimerChanges } from "../machine/encoding/TypedForms.ts"
 import * as JsonDraft from "../machine/json/JsonDraft.ts"
 
 /**
- * Describes a command, and lets it set timers and emit events. They count only if `apply` returns.
+ * Describes a command, and lets `apply` set timers and emit events. If `apply` throws, its timers
+ * and events are discarded.
  *
  * @category models
  * @since 0.3.0

@@ -29,8 +29,8 @@ import * as PlainContext from "./PlainContext.ts"
  *
  * `query` answers a question, and changes nothing.
  *
- * A command copies each object and array that it changes, without their parts. That takes
- * milliseconds if one of them has tens of thousands of properties, so group large collections.
+ * A command makes a shallow copy of each object and array that it changes. That takes milliseconds
+ * if one of them has tens of thousands of properties, so split large collections into groups.
  *
  * State, commands, results, questions and answers are JSON: text, numbers, `true`, `false`, `null`,
  * arrays and plain objects. Properties that are `undefined` are left out. Other values, such as
@@ -88,7 +88,10 @@ export interface PlainMachine<
   query?(state: Readonly<S>, question: Q): A
   /** Marks commands that make the state no larger. They work even when the memory is full. */
   shrinks?(command: C): boolean
-  /** Lets the leader refuse a command with `DiskFull`. `state` lacks the commands under way. */
+  /**
+   * Lets the leader refuse a command with `DiskFull`. `state` doesn't yet reflect the commands that
+   * are accepted but not applied.
+   */
   isFullFor?(command: C, state: Readonly<S>): boolean
 }
 
@@ -153,8 +156,9 @@ const oneVersionOf = (given: PlainMachine, version: number | undefined, mode: Mo
   StateMachine.make({
     ...schemas,
     version,
-    // Below the strict level, a state with a draft in it has no snapshot, as in earlier versions.
-    // A server that started from one would answer later commands differently than the others.
+    // Below the feature level `strictDrafts`, writing a state that still contains a draft
+    // (`JsonDraft.ts`) fails, as in earlier releases. A server that started from such a snapshot
+    // would answer later commands differently than the others.
     state: jsonBy((state) => DeepJson.stringify(state, !mode.isLegacy)).annotate(asJsonText) as Schema.Codec<
       object,
       string
@@ -163,7 +167,7 @@ const oneVersionOf = (given: PlainMachine, version: number | undefined, mode: Mo
     event: given.usesEvents === true ? Json : undefined,
     usesTime: given.usesTime === true,
     shrinks: given.shrinks?.bind(given),
-    // The draft drops what the function changes by mistake.
+    // Pass a draft, so that the real state stays unchanged if the function writes to it.
     isFullFor: given.isFullFor &&
       ((command, state) => given.isFullFor?.(command, JsonDraft.make(state, mode.isLegacy)) as boolean),
     apply: wrapping(
@@ -178,13 +182,13 @@ const oneVersionOf = (given: PlainMachine, version: number | undefined, mode: Mo
     ),
     respond: (state, question) => {
       if (given.query === undefined) throw new TypeError("this state machine has no query")
-      // Drops what the query changes by mistake.
+      // Pass a draft, so that the real state stays unchanged if the query writes to it.
       const draft = JsonDraft.make(state, mode.isLegacy)
       return JsonDraft.finish(guard(() => given.query?.(draft, question)), "answer")
     }
   })
 
-/** Registered, because a program may load two copies of this module. */
+/** The symbol is in the global registry, because a program may load two copies of this module. */
 const origin = Symbol.for("titan/PlainUpgrade")
 
 interface Origin {
@@ -194,7 +198,7 @@ interface Origin {
   readonly conversions: Contract.Conversions
 }
 
-/** Refuses results that JSON would change. */
+/** Makes each conversion throw if its result would not survive a round trip through JSON. */
 const inJson = (
   { command, event, isKnown, state }: Contract.Conversions
 ): Contract.Conversions<object, object> => ({
@@ -233,12 +237,12 @@ type State<M extends PlainMachine> = Parameters<M["apply"]> extends [infer S, ..
  * **Details**
  *
  * Servers run `previous` until all members have `next`, and then convert their states at the same
- * entry of the log. Leave `previous` unchanged until `titan status` says that it can leave the
- * program. Give `next` its number, such as `version: 2`.
+ * entry of the log. Leave `previous` unchanged until `titan status` says that you can remove it
+ * from the program. Give `next` its number, such as `version: 2`.
  *
  * Until the switch, the commands of new clients fail as not applied, because `previous` might
- * ignore them. `isKnown` names those that it may apply. Without it, a server refuses to start
- * beside one that lacks `next`.
+ * ignore them. Pass `isKnown` to select the commands that `previous` may apply. Without `isKnown`,
+ * a server refuses to start while another server lacks `next`.
  *
  * **Example** (A field with a new name)
  *
@@ -278,8 +282,9 @@ const makeLayer = (given: PlainMachine): Layer.Layer<StateMachine.StateMachine> 
   const onStoreLevel = ({ format }: StateMachine.StateMachine["Service"], level: number): void => {
     if (!mode.isLegacy || level < firstLevel.strictDrafts) return
     mode.isLegacy = false
-    // Legacy drafts may have left values that a snapshot changes, such as NaN. Every server goes on
-    // with the state that a snapshot has, whether it has started from one or not.
+    // Below this level, handlers may have left values in the state that a snapshot changes, such as
+    // NaN. Encode and decode the state once, so that all servers go on with the same state, whether
+    // or not they have started from a snapshot.
     const encoded = mode.hasApplied ? format?.initial?.encoded() : undefined
     if (encoded !== undefined) format?.initial?.replace(encoded)
   }

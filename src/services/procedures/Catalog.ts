@@ -10,7 +10,7 @@ export interface Catalog {
   readonly roles: { readonly [tag: string]: Role | undefined } | undefined
 }
 
-/** Registered, because a program may load two copies of Titan. */
+/** The symbol is in the global registry, because a program may load two copies of Titan. */
 const key = Symbol.for("titan/Catalog")
 
 /** Returns the part of the options of `StateMachine.make` that carries the catalog. */

@@ -1,4 +1,4 @@
-/** Gives typed access to a machine one method for each procedure. */
+/** Builds the client of a `Machine`, which has one method for each procedure. */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import type * as Layer from "effect/Layer"
@@ -41,15 +41,24 @@ export type Client<C extends Procedure, Q extends Procedure, E = never> =
         payload: P["payloadSchema"]["~type.make.in"]
       ) => Stream.Stream<P["successSchema"]["Type"], P["errorSchema"]["Type"] | MachineError>
     }
-    /** Returns an answer with its position. As `after`, that gives the events that follow. */
+    /**
+     * Returns a query's answer with its position in the log. Pass that position to `events` as
+     * `after` to get the events that happened since the answer.
+     */
     readonly withPosition: {
       readonly [P in Q as P["_tag"]]: (
         payload: P["payloadSchema"]["~type.make.in"]
       ) => Effect.Effect<Positioned<P["successSchema"]["Type"]>, P["errorSchema"]["Type"] | MachineError>
     }
-    /** Emits events in the order of the log. Fails with the reason `Compacted` rather than skip. */
+    /**
+     * Emits events in the order of the log. If the server no longer has the next event, the stream
+     * fails with the reason `Compacted`; it never skips one.
+     */
     readonly events: (options?: EventOptions) => Stream.Stream<Emitted<E>, MachineError>
-    /** Returns the present position. As `after`, it gives the events of all later commands. */
+    /**
+     * Returns the present position in the log. Pass it to `events` as `after` to get the events of
+     * all later commands.
+     */
     readonly position: Effect.Effect<LogIndex, MachineError>
   }
 
@@ -70,7 +79,10 @@ const outcomesOf = ({ errorSchema }: Procedure): Outcomes => {
   }
 }
 
-/** Marks a payload from `RpcServer`. Its sender has constructed it, so it gets no more defaults. */
+/**
+ * Marks a payload that `RpcServer` has received. The sender has already filled in its defaults, so
+ * this client must not fill in any more.
+ */
 const received = Symbol.for("titan/Machine/received")
 
 const methods = <A>(

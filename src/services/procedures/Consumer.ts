@@ -41,7 +41,7 @@ export type EventHandler<E, R> = (
 
 type Node = RaftNode["Service"]
 
-/** A machine, as the process of its client reaches it. */
+/** Connects a machine's client to the nodes in its process, on which consumers run. */
 export interface Host {
   /** Is `undefined` for a machine that runs alone. */
   readonly machine: string | undefined

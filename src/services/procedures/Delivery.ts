@@ -1,6 +1,7 @@
 /**
- * Gives the events of a machine to one consumer, during one term of a leader. It talks to the node
- * itself, so it needs no token, and a deposed leader can store no position.
+ * Gives the events of a machine to one consumer, during one term of a leader. It calls the local
+ * node directly instead of using a client. So it needs no token, and once this server has lost the
+ * leadership, it can no longer store the consumer's position.
  */
 import * as Cause from "effect/Cause"
 import type * as Clock from "effect/Clock"
@@ -47,7 +48,10 @@ const sliceMs = 5
 /** How often a waiting consumer checks whether it can go on, such as after a switch of versions. */
 const lookEveryMs = 1000
 
-/** The checks before a waiting consumer is logged. A new cluster needs this long to get ready. */
+/**
+ * The number of checks before a waiting consumer is logged, so that the normal start of a new
+ * cluster causes no warning.
+ */
 const quietLooks = 5
 
 const causesMax = 4
@@ -256,7 +260,7 @@ export class Delivery<R> {
     yield* Effect.yieldNow
   })
 
-  /** Ends if an operator drops the consumer. */
+  /** Registers the consumer and delivers its events. Returns only if an operator drops it. */
   readonly run: Effect.Effect<void, never, R> = Effect.gen({ self: this }, function*() {
     const { consumer, hooks: { consumers } } = this.#parts
     // `ConsumerOpenings.ts` registers the consumer, or notes why it can't.

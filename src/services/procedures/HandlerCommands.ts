@@ -6,7 +6,7 @@ import type { RaftClient } from "../RaftClient.ts"
 
 export const IsInHandler = Context.Reference<boolean>("titan/Machine/IsInHandler", { defaultValue: () => false })
 
-/** Returns a client whose commands say that they come from a handler. */
+/** Returns a client that flags each command as sent by a consumer's handler. */
 export const marking = (raft: RaftClient["Service"]): RaftClient["Service"] => ({
   ...raft,
   propose: Marks.copy(raft.propose, (command) => raft.propose(Envelope.ofHandler(command)))

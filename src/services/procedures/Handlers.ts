@@ -8,10 +8,16 @@ import type { Applied, NeededRoles, Reducer } from "../StateMachine.ts"
 import { type AnyReply, type AnyRequest, failedTag, type Procedure, type Request } from "./Procedures.ts"
 import { withFrames } from "./ShortTraces.ts"
 
-/** The place of a command in the log. The compiler prints `_Note` if a handler asks for more. */
+/**
+ * The place of a command in the log. `_Note` is a hint that appears in the compiler's error if a
+ * handler reads a field that it doesn't get, such as `timeMs`.
+ */
 type Position<_Note> = { readonly index: LogIndex; readonly term: Term }
 
-/** No value has this type. Unlike `never`, it keeps the tags of the timers' commands literal. */
+/**
+ * The type of `timers` without `usesTime`, which no value has. With `never` instead, the compiler
+ * would widen the `_tag` of each timer's command to `string`.
+ */
 type WithoutTimers = { readonly "timers need the option usesTime: true of implement": never }
 
 /**
@@ -28,7 +34,7 @@ export type Transition<S, A, C, E, UsesTime> =
     readonly events?: ReadonlyArray<E> | undefined
     /** Needs `usesTime: true`. */
     readonly timers?: Applied<S, C, A>["timers"]
-    /** Write `events` and `timers`. */
+    /** These two fields catch misspellings. Write `events` and `timers`. */
     readonly event?: never
     readonly timer?: never
   }
@@ -85,9 +91,9 @@ const callOf = (procedure: Procedure, handler: Handler | undefined): Call => {
   if (typeof handler !== "function") throw new TypeError(`implement needs the function ${procedure._tag}`)
   const encode = Schema.encodeSync(procedure.errorSchema)
   const failed = (error: unknown): AnyReply => ({ _tag: failedTag(procedure), error: encode(error) })
-  // The log names only the first frame of an exception.
+  // One stack frame is enough, because the log shows only the first frame of an exception.
   const handle = procedure.errorSchema.ast._tag === "Never" ? handler : withFrames(1, handler)
-  // A handler may keep its payload in the state, whose schema has no such tag.
+  // Remove `_tag`, because a handler may put its payload into the state, whose schema lacks it.
   return (state, { _tag, ...payload }, at) => {
     const outcome = handle(state, payload, at)
     if (Result.isResult(outcome)) return Result.mapError(outcome, failed)
@@ -129,7 +135,7 @@ export const rulesOf = <S>(
 ): Rules<S> => {
   KnownOptions.check<object>(options, optionNames, "implement")
   const { roles, shrinks, ...others } = options
-  // A misspelt name would leave its procedure without protection.
+  // Check the names. With a misspelt one in `roles`, the procedure would need only the usual role.
   const tags = byTag(procedures.map(({ _tag }) => _tag))
   KnownOptions.check<object>(roles ?? {}, tags, "roles")
   KnownOptions.check<object>(byTag(shrinks ?? []), tags, "shrinks")

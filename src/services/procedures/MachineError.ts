@@ -17,8 +17,8 @@ const adviceByReason: Readonly<Record<string, string>> = {
 }
 
 /**
- * The cluster has not given the procedure's reply. With the `outcome` "unknown", the command may
- * have been applied.
+ * A call has failed without a reply from its procedure, for example because there is no leader. If
+ * `outcome` is "unknown", the command may have been applied all the same.
  *
  * **Details**
  *

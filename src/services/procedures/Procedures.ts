@@ -85,7 +85,8 @@ export const requestOf = ({ _tag, payloadSchema }: Procedure): Schema.Codec<AnyR
 
 const repliesOf = (procedure: Procedure): ReadonlyArray<Schema.Codec<AnyReply, unknown>> => {
   const { _tag, errorSchema, successSchema } = procedure
-  // A lone literal would count as a part of the tag, so that no second one could join it.
+  // Wrap a single literal in a union. SchemaBinary would otherwise treat it as a part of the
+  // reply's tag, and a later release could add no second literal.
   const value = successSchema.ast._tag === "Literal" ? Schema.Union([successSchema]) : successSchema
   const success = Schema.TaggedStruct(_tag, { value })
   if (errorSchema.ast._tag === "Never") return [success]
@@ -154,7 +155,10 @@ const keyChecksIn = (check: SchemaAST.Check<object>): ReadonlyArray<SchemaAST.Fi
     : []
 }
 
-/** True if Effect's checks of the keys refuse every valid payload because of its tag. */
+/**
+ * Returns true if a check such as `isMaxProperties` would refuse every valid payload once Titan
+ * adds the field `_tag`.
+ */
 const refusesAll = ({ ast, fields }: Schema.Struct<{}>): boolean => {
   const checks = ast.checks?.flatMap(keyChecksIn) ?? []
   const passes = (keys: ReadonlyArray<string>): boolean =>

@@ -5,10 +5,13 @@
  * and the call of a `primaryKey` function on a sample command.
  */
 
-/** The clocks and the luck of another server. */
+/** Simulates another server, whose clock and random numbers differ from the real ones. */
 export interface Elsewhere {
   readonly aheadMs: number
-  /** Later numbers are real, so that a loop which waits for a certain one ends. */
+  /**
+   * The first result of `Math.random`. Later results are real, so that a loop which draws numbers
+   * until one suits it still ends.
+   */
   readonly firstRandom: number
 }
 
@@ -32,7 +35,10 @@ const later: NonNullable<Source["moved"]> = (ms, { aheadMs }) => ms + aheadMs
 /** A monotonic clock never goes back, and metrics may refuse a negative duration. */
 const onward: NonNullable<Source["moved"]> = (ms, { aheadMs }) => ms + Math.abs(aheadMs)
 
-/** A repetition prints nothing, because its lines would be duplicates with false times. */
+/**
+ * The console methods that are muted while a function runs again with a simulated clock. Their
+ * lines would be duplicates with false times.
+ */
 const printers = ["debug", "error", "info", "log", "warn"] as const
 
 /** Sources without `moved` give another value with each call anyway. */
@@ -51,7 +57,10 @@ const sources: ReadonlyArray<Source> = [
   { source: "crypto.getRandomValues", kind: "random", holder: () => crypto, key: "getRandomValues" }
 ]
 
-/** Simulations turn stack traces off. */
+/**
+ * Returns the place from which `called` was called. It sets `stackTraceLimit` itself, because
+ * simulations turn stack traces off.
+ */
 const callerOf = (called: Function): string | undefined => {
   const { stackTraceLimit } = Error
   const holder: { stack?: string } = {}
@@ -78,7 +87,7 @@ export class AmbientValues {
     try {
       return work()
     } finally {
-      // The work may have kept a replaced function.
+      // `work` may have kept a reference to a replaced function. Make that return real values now.
       this.#elsewhere = undefined
       for (const undo of this.#undo.splice(0)) undo()
     }

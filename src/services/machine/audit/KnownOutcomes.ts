@@ -8,7 +8,10 @@ const callsMax = 2000
 
 const origins = new WeakMap<object, object>()
 
-/** Declares that each server wraps the user's `origin` in a function of its own. */
+/**
+ * Records that `apply` wraps the user's function `origin`. Each server makes its own wrapper, and
+ * their outcomes must still be compared with each other.
+ */
 export const wrapping = <F extends object>(origin: object, apply: F): F => {
   origins.set(apply, origin)
   return apply

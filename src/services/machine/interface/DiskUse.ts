@@ -2,21 +2,22 @@
 import type * as Effect from "effect/Effect"
 
 /**
- * The room that a command needs. `Growth` adds data. `Reserve` adds a little on the way to less,
- * as the result of a job does. `None` adds nothing, or its machine checks the room itself.
+ * The disk space that a command needs. `Growth` adds data. `Reserve` adds a little data in order to
+ * free more later, as the result of a job does. `None` adds nothing, or the command's machine
+ * checks the space itself.
  */
 export type Demand = "Growth" | "Reserve" | "None"
 
 export interface Footprint {
   /** The size of the machine's part of a snapshot that is taken now. */
   readonly snapshotBytes: number
-  /** The part of that which needs no new room if the storage shares pages. */
+  /** The part of `snapshotBytes` that needs no new space if snapshots share database pages. */
   readonly sharedBytes?: number
   /** The size of the files that `vacate` deletes, once they are complete. */
   readonly replaceableBytes?: number
   /** True while these files are incomplete, so that they will take more room. */
   readonly isRebuilding?: boolean
-  /** The room that deleting its data takes. */
+  /** The free space that the machine needs in order to delete its data. */
   readonly reserveBytes: number
   /** The room that `release` would make. */
   readonly looseBytes: number
@@ -32,14 +33,20 @@ export interface LogUse {
   readonly entriesMax: number
 }
 
-/** `historyBytes` is the history for watches that a machine may keep when room is short. */
+/**
+ * A machine that uses disk space. In its methods, `historyBytes` is the size of the history for
+ * watches that it may keep when space is short.
+ */
 export interface DiskUser {
   readonly footprint: (historyBytes: number) => Footprint
   /** Shortens the history, and empties working files. */
   readonly release: (historyBytes: number) => Effect.Effect<void>
   /** Deletes files that a snapshot can replace, and makes them again after `until`. */
   readonly vacate?: (until: Effect.Effect<void>) => Effect.Effect<void>
-  /** Returns a wait if a due snapshot would cost less afterwards. The node may end it early. */
+  /**
+   * Returns an effect to wait for if the snapshot that is due would be cheaper afterwards. The node
+   * may stop waiting early.
+   */
   readonly delaySnapshot?: (log: () => LogUse) => Effect.Effect<void> | undefined
 }
 
@@ -51,11 +58,11 @@ export interface DiskUse {
 export interface Budget {
   /** The free space that every write must leave, for snapshots and the log. */
   readonly heldBytes: number
-  /** The further space that growth must leave, for deletes. */
+  /** The free space that commands which add data must leave in addition, so that deletes work. */
   readonly reserveBytes: number
   /** True if no growth is allowed. */
   readonly isFull: boolean
-  /** True if the held space is gone for good, so that only deletes can bring it back. */
+  /** True if a part of `heldBytes` is in use, and only deleting data can free that space. */
   readonly isOverdrawn: boolean
 }
 

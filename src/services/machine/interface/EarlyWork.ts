@@ -1,6 +1,6 @@
 /**
- * The interfaces of a state machine whose leader runs commands before the log, as a database does.
- * The log then gets the effect of each command instead of the command itself.
+ * The interfaces for *early work*: a leader runs a command before it appends anything to the log,
+ * as it does for a database. The log then gets the effect of the command instead of the command.
  */
 import * as Effect from "effect/Effect"
 import type * as Exit from "effect/Exit"
@@ -42,11 +42,16 @@ export interface EarlyWork {
   readonly sizesOf?: (command: Uint8Array) => { readonly bytesMax: number; readonly loggedBytes: number } | undefined
   /** Returns true if a command continues work for which other commands may be waiting. */
   readonly isContinuation?: (command: Uint8Array) => boolean
-  /** Runs a command that no session has an answer for. */
+  /**
+   * Runs a command. The node doesn't call this for a repetition whose answer a session has kept.
+   */
   readonly run: (command: EarlyCommand) => void
   /** Returns the work that prepares the followers for a planned transfer, if they need any. */
   readonly beforeTransfer: () => Effect.Effect<unknown> | undefined
-  /** Begins no transaction until `resume`. Returns the wait for the open ones, if there are any. */
+  /**
+   * Stops new transactions until `resume`. Returns an effect that waits for the open transactions
+   * to end, or `undefined` if there are none.
+   */
   readonly drain: () => Effect.Effect<unknown> | undefined
   readonly resume: (afterMs: number) => void
 }
@@ -64,7 +69,7 @@ export const together = (
  */
 export const preparationMsMax = 3000
 
-/** The parts of its node that such a machine uses. */
+/** The functions of a node that a machine with early work uses. */
 export interface NodeAccess {
   readonly disk?: DiskAccess | undefined
   readonly term: () => Term

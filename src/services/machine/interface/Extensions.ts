@@ -82,9 +82,10 @@ export interface Admission {
  */
 export interface OwnFiles {
   /**
-   * For a machine that keeps its state in files of its own. The node calls it once, before anything
-   * else. It returns the last entry that the files contain, and the node takes no snapshot before
-   * that entry. If the log lacks the entry, the files may be of another cluster, and it returns 0.
+   * Opens the files of a machine that keeps its state on disk. The node calls it once, before
+   * anything else. It returns the index of the last entry that the files contain, and the node
+   * takes no snapshot before that entry. If `isInLog` is false for that entry, the files may belong
+   * to another cluster, so it returns 0.
    */
   readonly reopen?: (isInLog: (entry: EntryId) => boolean) => Effect.Effect<LogIndex>
   /** Runs after a snapshot has failed, whose stream may never have begun. */
@@ -108,9 +109,9 @@ export interface SharedLog {
   /** Describes the machines that share the log with this one. Only the key-value store has it. */
   readonly machines?: NamedMachines
   /**
-   * Returns the command of the key-value store that a command of this machine contains, if any.
-   * `apply` may pass it to `store` once, with the index and term of its own command. So both change
-   * together.
+   * Returns the store command that a command of this machine contains, if any. `apply` may pass it
+   * once to its argument `store`, with the index and term of the outer command. The machine and the
+   * key-value store then change atomically.
    */
   readonly storeCommandOf?: (command: Uint8Array) => Uint8Array | undefined
   /**
@@ -134,12 +135,15 @@ export interface Upgrades {
    * log. `make` and `protocol` provide it.
    */
   readonly format?: Format
-  /** Tells a cluster from those whose numbers or id it repeats. */
+  /**
+   * Distinguishes this cluster from an earlier one with the same id or the same log indices, as
+   * after a restore.
+   */
   readonly timelines?: Timelines
   /**
-   * Gives entries other numbers in the state. A machine needs this if it stores the indices of
-   * commands, and clients use them later, as they use the revisions of the key-value store.
-   * Machines of `make` renumber only their events, but you can decorate their service.
+   * Changes the log indices that the state contains. A machine needs this if it stores the indices
+   * of commands, and clients use them later, as they use the revisions of the key-value store. A
+   * machine from `StateMachine.make` renumbers only its events, but you can decorate its service.
    *
    * The node of a server that `titan recover` has made the only member of a new cluster calls it
    * once: after its old log is applied, and before the first request. The lost servers may have had
@@ -189,7 +193,7 @@ export interface Diagnostics {
 export interface SubscriptionContext {
   /** The `query` of this machine with all its decorators. Nodes always provide it. */
   readonly query?: ((query: Uint8Array) => Effect.Effect<Uint8Array>) | undefined
-  /** The id of this server's cluster, in which alone a position in the stream has a meaning. */
+  /** The id of this server's cluster. A position in the stream is valid only in this cluster. */
   readonly clusterId: string
   /**
    * Returns a stream that ends when the timeline of this cluster has begun in the state of this
@@ -225,7 +229,7 @@ export interface Leader {
  *
  * A server can't skip the commands of a machine that it doesn't have. So each server tells the
  * others which machines it has, and the leader opens a machine by an entry of the log once every
- * member has it. A machine takes no commands before, and stays open.
+ * member has it. A machine takes no commands before that entry, and is never closed.
  *
  * @category models
  * @since 0.2.0
@@ -259,16 +263,17 @@ export interface NamedMachines {
     demanded?: ReadonlyMap<string, number>
   ) => Uint8Array | undefined
   /**
-   * Returns the reason why this program would lose or misread one of these commands after the
-   * present state. Throws a `StorageError` if it lacks a machine. From `trustedFrom` on, a command
-   * needs to pass only the checks of its leader.
+   * Checks the commands that the log holds after the present state. Returns the reason why this
+   * program would lose or misread one of them, if any. Throws a `StorageError` if the program lacks
+   * a machine. After the index `trustedFrom`, a command may fail this program's schema checks,
+   * because the leader that appended it has checked it.
    */
   readonly problemWith: (
     commands: ReadonlyArray<Pick<Committed, "index" | "command">>,
     trustedFrom?: LogIndex
   ) => string | undefined
   /**
-   * Does the same for machines whose `apply` is wrapped.
+   * Like `problemWith`, for machines whose `apply` the program has wrapped.
    *
    * @internal
    */
@@ -331,8 +336,9 @@ export interface Levels {
  */
 export interface Format {
   /**
-   * The `apply` that reads these commands. If a wrapper replaces it in a machine of `make` or
-   * `protocol`, nodes check the commands that it passes on. They ignore other wrapped formats.
+   * The `apply` that reads these commands. Nodes compare it with the machine's `apply` to detect a
+   * wrapper. If the wrapped machine comes from `make` or `protocol`, they check the commands that
+   * the wrapper passes on. For any other wrapped machine, they ignore this format.
    */
   readonly apply: (commands: ReadonlyArray<Committed>, store?: ApplyToStore) => Effect.Effect<ReadonlyArray<Uint8Array>>
   /** @internal */
@@ -419,8 +425,8 @@ export interface Inspection {
   readonly command: (command: Uint8Array) => unknown
   readonly result?: (result: Uint8Array) => unknown
   /**
-   * Captures the present state, which should take no time. The result returns it, and may be called
-   * after later commands.
+   * Captures the present state, and must be quick. The returned function gives that state, even if
+   * it is called after later commands.
    */
   readonly state: () => () => unknown
 }

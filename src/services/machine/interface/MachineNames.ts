@@ -8,7 +8,10 @@ export interface Words {
   readonly builtIn?: { readonly setting: string; readonly commands: string }
 }
 
-/** Takes only a name, because most messages are about a machine that this server lacks. */
+/**
+ * Returns the words for a machine. It takes only the machine's name, because most messages are
+ * about a machine that this server lacks.
+ */
 export type WordsFor = (machine: string) => Words
 
 export const plainWords: WordsFor = (name) => ({ kind: "state machine", name })

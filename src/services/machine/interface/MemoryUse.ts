@@ -34,8 +34,9 @@ interface Machine {
 }
 
 /**
- * Returns the state of a machine. A hand-written one can't drop its state, and is left alone if it
- * has its own limit or its own files.
+ * Describes how a machine's state uses the heap. A machine that implements `StateMachine` by hand
+ * gets no `drop`. If it also has its own limit (`isFullFor`) or its own files (`reopen`), this
+ * returns `undefined`, and the node keeps no room for it.
  */
 export const userOf = (
   { isFullFor, nodeHooks: { stateInHeap } = {}, reopen }: Machine,

@@ -1,9 +1,10 @@
 /**
- * Queries that a state machine begins to answer as soon as they are asked. `query` of a machine
- * returns an effect that runs in a fiber, and a fiber costs more than a short answer.
+ * Defines *prompt queries*: functions that begin to answer as soon as they are called. A machine's
+ * ordinary `query` returns an effect that must run in a fiber, and starting a fiber costs more than
+ * computing a short answer.
  *
- * A prompt query belongs to the function `query` that it replaces. A program that wraps a machine
- * and replaces that function is therefore asked itself.
+ * A prompt query is attached to the function `query`, and not to the machine. So if a program wraps
+ * a machine and replaces `query`, the node calls the replacement and doesn't bypass it.
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"

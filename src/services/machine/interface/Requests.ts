@@ -54,14 +54,14 @@ export interface ReadContext {
    * queries have ended. Afterwards the query must not use the state, but only what `copy` has taken
    * from it. If the caller gives up, the query is interrupted. Call it from the fiber of the query.
    *
-   * Only a few queries go on at the same time. Those that say `isBrief` don't wait for the others,
-   * and should take at most about 100 ms. One that turns out to take longer calls `detach` again
-   * without it, and must then give up its first copy.
+   * Only a few detached queries run at the same time. A query that passes `isBrief` doesn't wait
+   * for the others, and should take at most about 100 ms. If it turns out to take longer, it calls
+   * `detach` again without `isBrief`, and must then give up its first copy.
    */
   readonly detach?: (copy: () => void, isBrief?: boolean) => Effect.Effect<void>
   /**
-   * Does the same for a query that needs no copy, because it may see a later state. Any number of
-   * them go on at the same time.
+   * Like `detach`, for a query that needs no copy because it may see a later state. Any number of
+   * such queries can run at the same time.
    */
   readonly leave?: Effect.Effect<void>
 }
@@ -71,8 +71,8 @@ export interface ReadContext {
  *
  * **When to use**
  *
- * Use it for answers that depend on it, such as those that only the leader may give. Most machines
- * don't need it.
+ * Use it if an answer depends on how the read was confirmed, such as an answer that only the leader
+ * may give. Most machines don't need it.
  *
  * **Example** (An answer that tells whether it may be old)
  *

@@ -61,13 +61,13 @@ export interface Caller {
   readonly rights: ReadonlyArray<Right>
 }
 
-/** The most rights of a token, because some of its commands carry them. */
+/** The most rights that one token can have. They are limited because some commands include them. */
 const rightsMax = 64
 
 /** The longest name or prefix of a part, in bytes. */
 export const nameBytesMax = 256
 
-/** Problems quote nothing of the text, because it may contain a token by mistake. */
+/** An error in the text of a right. It never quotes the text, which may hold a token by mistake. */
 export interface Problem {
   readonly problem: string
 }
@@ -176,7 +176,7 @@ export const coverEverything = (rights: ReadonlyArray<Right>, needed: Role): boo
 export const coverSomething = (rights: ReadonlyArray<Right>, needed: Role): boolean =>
   rights.some(({ role }) => includes(role, needed))
 
-/** Returns the part that a state machine beside the store is. Some are databases. */
+/** Returns the `Part` that rights use for a named machine: of the kind `database` or `machine`. */
 export const partOfMachine = (machine: string): Part & { readonly kind: NamedKind } => {
   const database = databaseOf(machine)
   return { kind: database === undefined ? "machine" : "database", name: database ?? machine, isPrefix: false }

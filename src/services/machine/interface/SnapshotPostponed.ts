@@ -1,4 +1,7 @@
 import { SnapshotFailed } from "../../errors/RaftErrors.ts"
 
-/** The defect of a snapshot's content if the machine removes the cause by itself. */
+/**
+ * The defect with which a machine fails a snapshot's content for a cause that the machine will
+ * remove by itself.
+ */
 export class SnapshotPostponed extends SnapshotFailed {}

@@ -14,9 +14,12 @@ export interface PresentValues {
   readonly content: Stream.Stream<Uint8Array>
 }
 
-/** Lets a server compare a replay with its own past, also if the commands have another schema. */
+/**
+ * Lets a restarted server check that replaying its log gives the same results and state as before,
+ * even if the schema of the commands has changed.
+ */
 export interface ReplayHashing {
-  /** Covers the commands that have succeeded, and so no text of an error. */
+  /** A checksum of the results of successful commands. The texts of errors don't affect it. */
   readonly results: { readonly value: number }
   readonly resultLayout: string
   /** Copies the state as a snapshot keeps it, without order and timers. */
@@ -40,7 +43,10 @@ export interface ReplayHashing {
 export interface StateHashing {
   /** Only servers with the same version are compared. Change it when the encoding changes. */
   readonly version: string
-  /** Has the rules of `snapshot`, and may be the same effect. The sizes of chunks don't count. */
+  /**
+   * Returns the bytes to hash. It follows the rules of `snapshot`, and may be the same effect. How
+   * the bytes are split into chunks doesn't affect the hash.
+   */
   readonly capture: Effect.Effect<Stream.Stream<Uint8Array>>
   /**
    * Like `capture`, but ignores the order that snapshots of earlier versions have changed.

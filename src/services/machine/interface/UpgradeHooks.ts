@@ -1,8 +1,14 @@
-/** Shows the node the versions of a machine of `make`. `VersionEntries.ts` switches them. */
+/**
+ * Shows the node the versions of a machine from `StateMachine.make`. `VersionEntries.ts` defines
+ * the log entries that switch between them.
+ */
 import type * as Effect from "effect/Effect"
 import type { Format } from "./Extensions.ts"
 
-/** The outcome of a conversion. Servers with equal states get equal hashes from a pure one. */
+/**
+ * The outcome of a test run of the conversion to the next version. If the conversion is pure,
+ * servers with equal states get equal hashes.
+ */
 export type Trial =
   | { readonly _tag: "Converted"; readonly hash: string }
   | { readonly _tag: "Failed"; readonly problem: string }
@@ -23,8 +29,9 @@ export interface UpgradeHooks {
   /** Returns the schemas of a version. Commands must not go to the `apply` of the result. */
   readonly formatOf: (version: number) => Format | undefined
   /**
-   * Converts the present state and timers to the next version, in slices, and changes nothing. The
-   * switch uses the result if the state is still the same.
+   * Converts the present state and timers to the next version as a test, and changes nothing. It
+   * pauses regularly, so that the server can do other work. The switch reuses the result if the
+   * state is still the same.
    */
   readonly tryNext: Effect.Effect<Trial>
   /** Estimates the memory that `tryNext` takes until the program's function has returned. */

@@ -16,7 +16,10 @@ export interface VersionSchema {
     readonly state?: AnySchema | undefined
   }
   readonly codecs: { readonly command: Codec<unknown> }
-  /** Makes codecs of these schemas. The node of `titan-raft/promise` has another copy of Effect. */
+  /**
+   * Makes codecs for these schemas with the copy of Effect that defined them. The node of
+   * `titan-raft/promise` has another copy of Effect.
+   */
   readonly maker: CodecMaker
   readonly limits?: { readonly command: Limit | undefined }
   readonly conversions?: { readonly isKnown?: ((command: unknown) => boolean) | undefined }

@@ -1,6 +1,7 @@
 /**
- * Applies commands to a machine of `make`, and holds its state. A reducer that throws
- * has changed nothing, and throws the same on every server. So only its command fails.
+ * Applies commands to a machine from `StateMachine.make`, and holds its state. If the program's
+ * `apply` throws, the state is unchanged, and every server gets the same exception. So only that
+ * command fails, and the server continues.
  */
 import * as Effect from "effect/Effect"
 import type { EntryId, LogIndex } from "../../../domain/Entry.ts"
@@ -72,7 +73,10 @@ const reportUnreadable = (indices: ReadonlyArray<LogIndex>): Effect.Effect<void>
 
 const done = Reply.success(new Uint8Array())
 
-/** Released programs may return fields of these names for themselves, so they are no errors. */
+/**
+ * These are warnings and not errors, because existing programs may return fields named `timers` or
+ * `events` for their own purposes.
+ */
 const warnings = {
   timers: "the state machine sets timers, which never fire: give it usesTime: true",
   events: "the state machine returns events, which reach no subscriber: give it the schema event",
@@ -144,7 +148,10 @@ export class CommandRunner<S, C, R> {
     return trust.isInForce && filters.size > 0 ? { ...encoding, excused: filters } : encoding
   }
 
-  /** Is apart from `#execute`, where these closures would cost memory for every command. */
+  /**
+   * Applies a command under a test's audit. This is a separate method because inside `#execute`,
+   * its closures would allocate memory for every command.
+   */
   #audited(audit: Audit<S, R>, command: C, bytes: Uint8Array, at: EntryId): Applied<S, C, R> {
     const { apply, codecs, history } = this.#parts
     const { state } = this
@@ -198,7 +205,8 @@ export class CommandRunner<S, C, R> {
         : history.encode(next.events)
       if (next.events !== undefined && !history.hasEvents) this.#warnings.add(warnings.events)
       if (next.timers !== undefined && !usesTime) this.#warnings.add(warnings.timers)
-      // This is the last step that may throw, and it then changes nothing.
+      // Keep this the last step that can throw. `change` makes all of its changes or none, so a
+      // failed command leaves nothing behind.
       if (next.timers !== undefined && usesTime) timers.change(next.timers)
       if (next.timers !== undefined && usesTime && keyedTags?.size) {
         for (const problem of KeyedTimers.problemsOf(next.timers, keyedTags)) this.#warnings.add(problem)
@@ -228,7 +236,7 @@ export class CommandRunner<S, C, R> {
     let reply = done
     for (const command of this.#parts.timers.advance(timeMs)) {
       const result = this.#execute(command, committed, failures)
-      // The node takes a snapshot after a failure (`FailedCommands.ts`).
+      // Pass on a timer's failure, because it makes the node take a snapshot (`FailedCommands.ts`).
       if (Reply.isFailure(result)) reply = result
     }
     return reply

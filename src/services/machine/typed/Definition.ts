@@ -24,14 +24,17 @@ export interface Definition<S = unknown, C = unknown, R = unknown, Q = unknown, 
   readonly content: StateContent<S>
   readonly reducer: Reducer<S, C, R, Q, A>
   readonly usesTime: boolean
-  /** Each server calls it, because the result uses the logger of its caller. */
+  /**
+   * Returns the machine's rules for levels, roles and memory. Each server calls this itself,
+   * because the result keeps the logger of its caller.
+   */
   readonly declared: () => Pick<Service, "levels" | "roleFor" | "shrinks">
 }
 
 /** Consecutive versions, the oldest first. */
 export type Chain = Arr.NonEmptyReadonlyArray<Definition>
 
-/** Registered, because a program may load two copies of this module. */
+/** The symbol is in the global registry, because a program may load two copies of this module. */
 const key = Symbol.for("titan/Definitions")
 
 export const withDefinitions = <M extends object>(machine: M, chain: Chain): M => ({ ...machine, [key]: chain })
@@ -56,7 +59,7 @@ export const joined = (first: object, second: object, conversions: Conversions):
   if (later.length > 1) throw new TypeError("the next version is an upgrade itself; write upgrade(upgrade(v1, v2), v3)")
   const previous = Arr.lastNonEmpty(earlier)
   const next = following(previous, later[0], conversions)
-  // The compiler accepts a state that loses a field.
+  // Check at run time, because the compiler accepts a new state type that lacks an old field.
   const { lost } = SchemaChanges.between(describe(previous.schemas.state), describe(next.schemas.state), "state")
   if (lost !== undefined && conversions.state === undefined) {
     throw new TypeError(

@@ -2,10 +2,12 @@
  * Lets every server apply a command that the leader has accepted, even if this program's checks
  * refuse it.
  *
- * A release may edit a filter, which no server can compare with another program's. If each server
- * ran its own, two upgraded servers would skip an acknowledged command, and outvote the third. So
- * the leader runs the checks before the log, and its verdict counts for all. For the same reason,
- * the filters of texts don't fail a later command that repeats such a text (`InputFilters.ts`).
+ * A release may edit a schema's filter, and servers can't compare the code of their filters.
+ * Suppose that each server ran its own during a deployment, and the new filter is stricter. Two
+ * upgraded servers would skip an acknowledged command, and outvote the third. So only the leader
+ * runs the checks, before it appends the command, and all servers follow its decision. For the same
+ * reason, a filter on a text doesn't fail a later command that repeats such a text
+ * (`InputFilters.ts`).
  */
 import type * as Schema from "effect/Schema"
 import { hasFeature } from "../../../support/Features.ts"

@@ -1,4 +1,4 @@
-/** Assembles one version of a machine of `make`. */
+/** Assembles the parts that a server needs to run one version of a `StateMachine.make` machine. */
 import * as Effect from "effect/Effect"
 import type * as Schema from "effect/Schema"
 import * as ImpureSchemas from "../audit/ImpureSchemas.ts"
@@ -61,7 +61,8 @@ const initialOf = <S, C, R>(
       const precise = initial.isPrecise && content.encode(held.state, initial)
       if (precise && hasPreciseValues(precise) && precise.length <= initialBytesMax) return precise
       const tree = content.encode(held.state, ordered)
-      // Servers before 0.5.0 could not read that in the log.
+      // Leave the initial state out of the log, because servers before 0.5.0 can't read these
+      // times.
       if (hasIrregularTimes(tree)) return undefined
       // The tree may exceed the limit, because the start has checked only the size of the state
       // when it is encoded in one piece. Fall back to that encoding then.
@@ -75,7 +76,11 @@ const initialOf = <S, C, R>(
   }
 })
 
-/** A command's bytes tell an absent field from an `undefined` one, which must raise no alarm. */
+/**
+ * Returns the timers in a form for hashing. A command's bytes can differ for equal values, such as
+ * for an absent field and an `undefined` one. Such commands are encoded again, so that equal states
+ * get equal hashes.
+ */
 const sortedTimers = <C>(
   timers: Timers<C>,
   schema: Schema.Codec<C, unknown>,
@@ -88,8 +93,9 @@ const sortedTimers = <C>(
 }
 
 /**
- * Raise the numbers when the bytes of an equal state change. Format 2 differs only in optional
- * fields, so other machines are still compared with servers of 0.3.0. Plain objects have 3.
+ * Returns the number of the format in which a state is hashed. Raise the numbers whenever an equal
+ * state gets other bytes. Format 2 differs from 1 only in optional fields, so a machine without any
+ * keeps 1, and is still compared with servers of 0.3.0. Machines that are plain objects have 3.
  */
 const hashFormat = ({ command, state }: Readonly<Record<"command" | "state", Schema.Constraint>>): number =>
   isJsonText(state) ? 3 : hasOptionalParts(state) || hasOptionalParts(command) ? 2 : 1
@@ -126,7 +132,10 @@ const presentValuesOf = <S, C, R, Q, A>(
   })
 }
 
-/** Events are left out: they follow from the states, and servers may keep different ones. */
+/**
+ * Builds the hashes of a machine's state. They leave out events, because events follow from the
+ * states, and healthy servers may keep different ones.
+ */
 const hashingOf = <S, C, R, Q, A>(
   { content, schemas, usesTime }: Definition<S, C, R, Q, A>,
   held: CommandRunner<S, C, R>,

@@ -1,7 +1,10 @@
 /** A checksum of the results that a machine has computed in this process. */
 import type { LogIndex } from "../../../domain/Entry.ts"
 
-/** Services import no module of Node, so that bundles for other platforms can contain them. */
+/**
+ * Loads `node:zlib` only when it is needed. Services must not import modules of Node, because
+ * bundles for other platforms contain them.
+ */
 const crc32 = (bytes: Uint8Array): number => process.getBuiltinModule("node:zlib").crc32(bytes)
 
 /** Below this length, a call of native code costs more than a loop. */

@@ -58,7 +58,10 @@ export class Timers<C> implements Part {
   #serial = 0
   #bytes = 0
   #sampledUpTo = 0
-  /** A timer that sets itself in the past would otherwise keep all others from firing. */
+  /**
+   * The earliest time that a new timer can get. While timers fire, it is just after the present. A
+   * timer that keeps setting itself in the past would otherwise keep all others from firing.
+   */
   #earliestMs = 0
   /** Is `undefined` until the log has a time. */
   timeMs: number | undefined
@@ -120,7 +123,8 @@ export class Timers<C> implements Part {
 
   /** Makes all changes, or throws and makes none. */
   change(changes: Changes<C>): void {
-    // The command is older than `usesTime`, so servers with a later snapshot lack its timers.
+    // The log has no time yet, so this command was written before the program had `usesTime`.
+    // Ignore its timers, because servers that started from a later snapshot don't have them either.
     if (this.timeMs === undefined) return
     const added: Array<Timer> = []
     const removed: Array<Timer> = []
@@ -140,7 +144,10 @@ export class Timers<C> implements Part {
     for (const timer of added) this.#add(timer)
   }
 
-  /** Moves the time. Removes due timers one by one, because each command may cancel the next. */
+  /**
+   * Advances the time, and yields the commands of the timers that are due. It removes them one by
+   * one, because each command may cancel the next timer.
+   */
   *advance(timeMs: number): Generator<Uint8Array> {
     this.timeMs = Math.max(this.timeMs ?? 0, timeMs)
     this.#earliestMs = this.timeMs + 1

@@ -32,8 +32,9 @@ export const problem = (options: { readonly shrinks?: unknown; readonly isFullFo
 }
 
 /**
- * Returns `test` for encoded commands. A failure counts as false: it must not stop a leader. The
- * first one goes to the logger of the layer that builds the machine.
+ * Turns `test` into a function of encoded commands. If `test` throws or returns no boolean, the
+ * result is false, because that must not stop a leader. The first such failure is logged, with the
+ * logger of the layer that builds the machine.
  */
 export const overBytes = <C>(
   name: string,

@@ -1,4 +1,7 @@
-/** Keeps the finding of the latest snapshot or hash for the status, and logs its changes. */
+/**
+ * Remembers for the status whether the state matched its schema at the latest snapshot or hash, and
+ * logs a line when that changes.
+ */
 import * as Effect from "effect/Effect"
 import type { UnfitState } from "../../status/UnfitState.ts"
 
