@@ -67,10 +67,16 @@ export const resultProblem = <T>(value: T, codec: Codec<T>): string | undefined 
 /** The name of the property that these checks guard. */
 export const purity = "the functions of a state machine are pure and match its schemas"
 
-/** Fifty years, and about a third of a year, week, day, hour, minute and second. */
+/**
+ * How far the simulated clock is off: fifty years, plus about a third of a year, of a week, of a
+ * day, of an hour, of a minute and of a second, so that every field of a date changes.
+ */
 const farMs = Date.UTC(2020, 4, 2, 8, 20, 20, 333)
 
-/** Each repetition goes a day, an hour and a minute further, so that a rare date is met too. */
+/**
+ * Each repetition moves the simulated clock by a further day, hour and minute, so that code which
+ * depends on a rare date is found too.
+ */
 const strideMs = 90_061_001
 
 export const elsewheres = (repetition: number): ReadonlyArray<Elsewhere> => {
@@ -83,7 +89,9 @@ const advice: Readonly<Record<Reading["kind"], string>> = {
   random: "Let the client put random values into the command"
 }
 
-/** Allows every check of a small state, and fewer checks of a large one. */
+/**
+ * Limits the cost of the checks. A small state is checked at every call, a large one less often.
+ */
 class Budget {
   #bytes = 100_000
   #calls = 0
@@ -165,7 +173,10 @@ export class Audit<S, R> {
     this.#problem = problem
   }
 
-  /** Reports the finding of `applying`. It may throw, which must not count as a failed command. */
+  /**
+   * Reports the problem that `applying` has found. It is a separate step because the report may
+   * throw, and that must not count as a failed command.
+   */
   applied(): void {
     const problem = this.#problem
     this.#problem = undefined
@@ -200,7 +211,10 @@ export class Audit<S, R> {
     return state && `the state after entry ${index} does not survive a snapshot: ${state}`
   }
 
-  /** A machine may read the clock for its log or its metrics, so only the outcome decides. */
+  /**
+   * If `apply` has read a clock or random numbers, runs it again with other values. Reading them is
+   * fine, as for a log line or a metric; only a different outcome is a problem.
+   */
   #ambientProblem({ readings }: AmbientValues, outcome: Outcome<S, R>, call: Call<S, R>): string | undefined {
     if (readings.size === 0 || !this.#budgets.repetitions.allows()) return undefined
     const here = this.#textOf(outcome)

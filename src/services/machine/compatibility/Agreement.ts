@@ -124,7 +124,10 @@ export class Agreement {
     return UndefinedFields.leaveOut(command, this.#encodedCodec, readers.map(({ parts }) => parts))
   }
 
-  /** `isVouched` is true if the command's feature level shows that all members know it. */
+  /**
+   * Decides whether the leader may append a command. `isVouched` is true if the command's feature
+   * level already shows that all members know it.
+   */
   judge(command: Uint8Array, isVouched: boolean): Verdict {
     const { hosted, leader, own } = this.facts
     const { content } = CommandLevels.read(command)

@@ -36,7 +36,7 @@ export class CommandUnreadable extends Error {
     this.#problem = problem
   }
 
-  /** The message without the advice. */
+  /** The part of the message that says what is wrong, without the part that says what to do. */
   get problem(): string {
     return this.#problem
   }
@@ -150,8 +150,8 @@ export class Reader implements CommandReader {
   }
 
   /**
-   * Throws if this program must not apply committed commands of a version. Up to `assumedIndex`
-   * their writers are not certain, so each command must also decode.
+   * Throws if this program must not apply these committed commands of a version. Up to
+   * `assumedIndex`, the schemas that wrote them are only assumed, so each command must also decode.
    */
   check(commands: ReadonlyArray<Committed>, writers: Writers, version: number, assumedIndex: LogIndex): void {
     const first = commands[0]?.index ?? 0
@@ -260,7 +260,10 @@ export class CommandGuard {
     }
   }
 
-  /** Notes the schemas of a version when it first runs. The leader then declares its own. */
+  /**
+   * Records a version's schemas in the notes when that version first runs. It also sets `isUnsure`,
+   * so that this server declares its schema if it leads.
+   */
   readonly #followVersion = Effect.suspend((): Effect.Effect<void> => {
     const version = this.#options.reader.running
     if (version === this.#version) return Effect.void
@@ -287,7 +290,7 @@ export class CommandGuard {
       return Effect.gen({ self: this }, function*() {
         const first = before.length === 0 ? [] : yield* this.#apply(before)
         for (const one of change) yield* this.#follow(one)
-        // The machine refuses a declaration, but every command needs a result.
+        // Pass the entry on although the machine refuses a declaration: every entry needs a result.
         const second = yield* machine.apply(change)
         yield* this.#followVersion
         return [...first, ...second, ...(after.length === 0 ? [] : yield* this.#apply(after))]
@@ -297,7 +300,8 @@ export class CommandGuard {
   readonly #follow = ({ command, index }: Committed): Effect.Effect<void> =>
     Effect.suspend(() => {
       const declared = SchemaNotes.declared(command)
-      // A new leader may declare its schema before it has applied a switch.
+      // Ignore a declaration for another version. A new leader may declare its schema before it has
+      // applied a switch of versions that is earlier in the log.
       if (declared === undefined || (declared.version ?? 1) !== this.#version) return Effect.void
       const writers = SchemaNotes.withWriter(this.#notes.writers, { from: index + 1, ...declared, isAlone: true })
       this.#note({ ...this.#notes, writers, isUnsure: false })

@@ -69,7 +69,7 @@ export const isTooNew = (
   level: Raised | undefined
 ): (command: Uint8Array) => boolean => {
   const inForce = ofMachine(level?.level)
-  // No command that this program knows needs more than it supports.
+  // If the level in force covers all that this program supports, no known command is too new.
   return levels === undefined || levels.supported <= inForce
     ? never
     : (command) => levels.neededFor(command) > inForce

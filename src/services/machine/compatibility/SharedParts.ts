@@ -114,7 +114,10 @@ export const differsFromLog = (hosted: Hosted): boolean => {
     (misreading(declared, own) ?? changedList(declared, own)) !== undefined
 }
 
-/** `levels` is the number of the other program's `levels`. */
+/**
+ * Compares this program's machine with the one that another server has announced. `levels` is the
+ * length of that program's option `levels`.
+ */
 export const compare = (hosted: Hosted, announcement: AnnouncedLayouts.Announcement, levels: number): Comparison => {
   const { declarations, machine, name } = hosted
   const version = declarations?.version() ?? 1

@@ -88,7 +88,10 @@ const begin = ({ initial }: Format, noted: Uint8Array | undefined): Uint8Array |
   return noted
 }
 
-/** Runs `begin`, and returns the state to note. It is only needed without a snapshot. */
+/**
+ * Runs `begin`, and returns the initial state for the notes. `isNeeded` is false once there is a
+ * snapshot; an unreadable initial state is then no error.
+ */
 const beginChecked = Effect.fnUntraced(function*(format: Format, noted: Uint8Array | undefined, isNeeded: boolean) {
   const begun = yield* Effect.result(Effect.try({
     try: () => begin(format, noted),
@@ -110,8 +113,8 @@ export const refusing = <A>(restored: Effect.Effect<A, StorageError>): Effect.Ef
   )
 
 /**
- * Removes the entries that the snapshot covers if this program would misread them. Followers with
- * the same version then get the snapshot instead.
+ * Removes the entries that the snapshot covers, if this program would misread them. A follower with
+ * the same program would misread them too, and now gets the snapshot instead.
  */
 const withoutTail = Effect.fnUntraced(function*(
   storage: Storage["Service"],
@@ -174,10 +177,10 @@ export interface Schemas {
   /** Must run before this new server takes part in an existing cluster. */
   readonly onJoining: Effect.Effect<void>
   /**
-   * Returns the reply to a command that this program can't read, and `undefined` for others. Such a
-   * command must not get into the log, because a later version of the program might be able to read
-   * it, and would apply what other servers have refused. A command that is marked as new may
-   * (`CommandLevels.ts`): no server applies it there.
+   * Returns the refusal for a command that this program can't read, and `undefined` for others.
+   * Such a command must not get into the log, because a later version of the program might be able
+   * to read it, and would apply what other servers have refused. The exception is a command that is
+   * marked with a higher level (`CommandLevels.ts`): no server applies it before that level.
    */
   readonly refusalOf: (command: Uint8Array) => Uint8Array | undefined
 }
@@ -199,7 +202,8 @@ const readNotes = Effect.fnUntraced(function*({ machineNotes }: Storage["Service
       )
   })
   if (noted === undefined || checks.seesClientBytes || noted.coversWrappers === true) return { stored, noted }
-  // The schemas may have changed since these notes were written.
+  // An earlier Titan didn't update the notes of a wrapped machine, so the schemas may have changed
+  // since they were written. Ignore them.
   const unknown: SchemaNotes.Notes = { writers: [], isUnsure: noted.isUnsure }
   return { stored, noted: unknown }
 })
@@ -222,7 +226,10 @@ export const stateChangesSince = (
     )
 }
 
-/** Does the same for each version that the snapshot may have, and returns a part that is lost. */
+/**
+ * Runs `stateChangesSince` for each version that the snapshot may have. Returns the first part of a
+ * stored state that this program's schemas lack, if any.
+ */
 const lostPartSince = Effect.fnUntraced(function*(noted: SchemaNotes.Notes | undefined, reader: CommandGuard.Reader) {
   let lost: string | undefined
   for (const [version, state] of Object.entries({ 1: noted?.state, ...noted?.laterStates })) {
@@ -235,7 +242,10 @@ const lostPartSince = Effect.fnUntraced(function*(noted: SchemaNotes.Notes | und
 
 type OwnSchemas = Pick<SchemaNotes.Notes, "laterStates" | "state" | "writers">
 
-/** Notes this program's schemas. Leaves out a version that has not run, and may change. */
+/**
+ * Returns this program's schemas for the notes. It leaves out versions that haven't run yet,
+ * because the program may still change those.
+ */
 const withOwnSchemas = (known: OwnSchemas["writers"], from: number, reader: CommandGuard.Reader): OwnSchemas => {
   let writers = known
   const states: Record<string, SchemaNotes.Writer["form"]> = {}
@@ -257,7 +267,7 @@ const openWithoutFormat = Effect.fnUntraced(function*<A>(
   restore: Restore<A>
 ): Effect.fn.Return<Opened<A>, StorageError> {
   return {
-    // `Combined.ts` does the same for the machines beside the store.
+    // Make a single machine copy its results. `Combined.ts` does that for named machines.
     machine: machine.machines === undefined ? owning(machine) : machine,
     ...yield* openNamed(machine, storage, recovered, restore),
     schemas: {
@@ -302,7 +312,9 @@ export const open = Effect.fnUntraced(function*<A>(
   const mayMisread = reader.mayMisread(SchemaNotes.writersAt(known, last.index + 1, reader.running))
   const log = yield* withoutTail(storage, recovered, mayMisread)
   const lastIndex = Math.max(log.entries.at(-1)?.index ?? 0, log.prev.index, last.index)
-  // Without notes, this program has read every command by now, except for packed ones.
+  // Find the first index that counts as written with this program's schema. Without earlier notes,
+  // that is right after the snapshot: the check above has decoded all later commands, except those
+  // that only a wrapper can unpack.
   const next = (known.length === 0 ? last.index : lastIndex) + 1
   const isAssumed = known.length === 0 && !reader.checks.seesClientBytes && machineNotes !== undefined
   const assumedIndex = isAssumed ? lastIndex : noted?.assumedIndex ?? 0

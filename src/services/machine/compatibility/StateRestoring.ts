@@ -8,7 +8,8 @@ import type { StateMachine } from "../interface/MachineService.ts"
 
 /**
  * Names a part of the stored schema that the present one lacks. `StateContent.read` then refuses a
- * state that has such a part. As a reference, it also passes the wrappers of a machine.
+ * state that has such a part. It is a context reference so that it reaches the machine through any
+ * wrapper.
  */
 export const LostPart = Context.Reference<string | undefined>("titan/LostPart", { defaultValue: () => undefined })
 

@@ -55,9 +55,10 @@ const decorated = (machine: Service, { apply, query, restore, snapshot }: Around
  * A wrapper of the form `{ ...machine, apply }` may also change commands, for example to unpack
  * them. Titan then checks the bytes that reach the inner `apply`:
  *
- * - After an incompatible change of the schema, a starting server passes the doubtful commands to
- *   the wrapper twice, and interrupts it before the inner `apply`. If that changes the wrapper's
- *   state, the server refuses to start. So put side effects after the inner `apply`.
+ * - After an incompatible change of the schema, a starting server tests the stored commands that
+ *   the change may affect. It passes each to the wrapper twice, and interrupts the wrapper before
+ *   the inner `apply`. If that changes the wrapper's state, the server refuses to start. So put
+ *   side effects after the inner `apply`.
  * - The wrapper may convert a field to another type, if the old schema can't read the result. Titan
  *   can verify this for structs, arrays, tagged unions and primitive values. Otherwise it refuses,
  *   so keep the old form in the schema.

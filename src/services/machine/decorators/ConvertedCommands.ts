@@ -1,6 +1,7 @@
 /**
- * Recognizes commands that a wrapper has converted to a changed type. A wrapper that only unpacks
- * also changes the bytes, so the proof is that the earlier schema can't have written them.
+ * Recognizes commands that a wrapper has converted to a changed type. It isn't enough that the
+ * bytes have changed, because a wrapper that only unpacks changes them too. The proof is that the
+ * earlier schema can't have written the new bytes.
  */
 import * as Equal from "effect/Equal"
 import * as Schema from "effect/Schema"

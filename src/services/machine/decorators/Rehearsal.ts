@@ -1,6 +1,7 @@
 /**
- * Checks the stored commands of a wrapped machine at the start of a node. Only the wrapper knows
- * what it makes of a command, so it is asked about those that a change of the schema puts in doubt.
+ * Checks the stored commands of a wrapped machine when a node starts. Only the wrapper knows how it
+ * changes a command. So each command that a change of the schema may affect is *rehearsed*: passed
+ * through the wrapper, but not applied.
  */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
@@ -19,8 +20,9 @@ interface Wrapper {
 }
 
 /**
- * A packed command without a known schema is checked only when it is applied. Nothing suggests a
- * change there, and a rehearsal would refuse every wrapper that keeps a state.
+ * Returns true if a command needs a rehearsal. One that only the wrapper can unpack, and whose
+ * schema is unknown, doesn't: it is checked when it is applied. Nothing suggests that its schema
+ * has changed, and a rehearsal would refuse every wrapper that keeps a state.
  */
 const isInDoubt = (reader: CommandReader, { committed: { command }, writers }: Stored): boolean =>
   reader.isEncoded(command)
@@ -34,7 +36,8 @@ const problemOf = Effect.fnUntraced(function*(wrapper: Wrapper, reader: CommandR
   if (passed === undefined) return "has an earlier schema, and the wrapper of apply fails at it"
   const problem = passed.map((command) => reader.problem(command, writers)).find((found) => found !== undefined)
   if (problem !== undefined) return problem
-  // A wrapper that drops repeated commands would now drop the real one.
+  // Rehearse again to detect a wrapper that remembers commands. One that drops repetitions would
+  // drop this command when it is really applied.
   const again = yield* wrapper.rehearse(committed)
   const isRepeated = again?.length === passed.length
     && again.every((command, i) => areSame(command, passed[i] ?? command))

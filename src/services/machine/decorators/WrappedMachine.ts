@@ -18,7 +18,9 @@ import { completed } from "./InnerMachine.ts"
 import { owning } from "./OwnedResults.ts"
 import * as Rehearsal from "./Rehearsal.ts"
 
-/** Runs `apply` with a function at the gate. */
+/**
+ * Runs the wrapper's `apply`, while `admit` intercepts the commands that reach the inner machine.
+ */
 const admitting = <A>(gate: Gate, admit: Gate["admit"], apply: () => Effect.Effect<A>): Effect.Effect<A> =>
   Effect.suspend(() => {
     gate.admit = admit
@@ -75,7 +77,9 @@ class CheckedWrapper implements CommandChecks {
     return this.#outer.snapshot
   }
 
-  /** No client has packed Titan's own entries, so the wrapper must not unpack them. */
+  /**
+   * Returns true for Titan's own entries. They bypass the wrapper, which would try to unpack them.
+   */
   readonly #isOfTitan = ({ command }: Committed): boolean => this.level >= (kindOf(command)?.firstLevel ?? Infinity)
 
   readonly #applyChecked: Service["apply"] = (commands, store) => {
@@ -157,7 +161,8 @@ export const adopted = (given: Service): Service => {
   return {
     ...outer,
     apply,
-    // A leader can't tell from the bytes of a client whether the inner machine will read them.
+    // Accept every command, because a leader can't tell from a client's bytes whether the inner
+    // machine can read what the wrapper makes of them.
     format: { ...marked(format), apply, checks: wrapper, isReadable: () => true },
     nodeHooks: {
       ...nodeHooks,

@@ -1,5 +1,6 @@
 /**
- * The entries that store the positions of consumers. They count from `firstLevel.consumers` on.
+ * Encodes the log entries that store the positions of consumers. Machines act on them from the
+ * feature level `firstLevel.consumers` on.
  *
  * ```
  * entry = "\0titan consumer " · JSON of `ConsumerEntry`

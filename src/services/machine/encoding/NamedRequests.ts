@@ -73,7 +73,7 @@ export const nameIn = (bytes: Uint8Array): string => {
   for (let at = 2; isSame && at < end; at++) isSame = bytes[at] === encoded[at - 2]
   if (isSame) return latest.name
   const name = decoder.decode(bytes.subarray(2, end))
-  // Only these names are sure to be encoded as the same bytes again.
+  // Cache only simple names. Others may not give the same bytes when they are encoded again.
   if (/^[\w.-]+$/.test(name)) latest = { name, encoded: encoder.encode(name) }
   return name
 }
@@ -92,7 +92,7 @@ export const find = <M>(machines: ReadonlyMap<string, M>, bytes: Uint8Array): M 
 export const requestFor = (name: string, bytes: Uint8Array): Uint8Array | undefined =>
   isRequest(bytes) && nameIn(bytes) === name ? requestIn(bytes) : undefined
 
-/** Decodes a request to a machine. Never fails: damaged bytes only have another name. */
+/** Decodes a request to a machine. It never fails: damaged bytes just give a wrong name. */
 export const decode = (bytes: Uint8Array): Request => ({ name: nameIn(bytes), request: requestIn(bytes) })
 
 export const encodeOpening = (opening: Opening): Uint8Array =>

@@ -1,5 +1,5 @@
 /**
- * The snapshot of a machine of `make`: its timers and events, and then its state.
+ * The snapshot of a machine from `StateMachine.make`: its timers and events, and then its state.
  *
  * ```
  * content = "\0parts 2" · version · part × … · end · state   for other versions of a machine than 1
@@ -21,7 +21,7 @@ import type { Codec } from "./ValueCodec.ts"
 /** Something that a machine keeps beside its state. */
 export interface Part {
   readonly name: string
-  /** Copies quickly. The result encodes the copy piece by piece, and no piece is empty. */
+  /** Takes a copy, and must be quick. The result encodes it later, in pieces that aren't empty. */
   capture(): Iterable<Uint8Array>
   /** Gets no pieces if the snapshot lacks this part. */
   restore(pieces: ReadonlyArray<Uint8Array>): SlicedWork.Steps<void>
@@ -37,7 +37,7 @@ const versionedMark = new TextEncoder().encode("\0parts 2")
 
 const mark = new TextEncoder().encode("\0parts 1")
 
-/** A piece ends at this size, in which each item counts for a further 128 bytes. */
+/** A piece ends at this size. Each item counts as its own size plus 128 bytes. */
 const pieceBytes = 64 << 10
 
 /** Divides items into the groups of one piece each. */

@@ -77,10 +77,16 @@ export const unreadable: Uint8Array = Uint8Array.of(1)
 
 export const isUnreadable = (reply: Uint8Array): boolean => reply.length === 1 && reply[0] === unreadable[0]
 
-/** Only a leader gives a reason, because the replies in sessions must be equal on all servers. */
+/**
+ * Returns the reply "unreadable" with a reason. Only a leader that refuses a command may use it.
+ * `apply` must not, because sessions keep its replies, which must be equal on all servers.
+ */
 export const unreadableBecause = (reason: string): Uint8Array => new TextEncoder().encode(`\u0001${reason}`)
 
-/** Clients don't resend a command after this reply, because it has a reason. */
+/**
+ * The leader's reply to a command that its schema refuses. Clients may resend a command after a
+ * plain "unreadable", but not after a reply with a reason, such as this one.
+ */
 export const refusedBySchema: Uint8Array = unreadableBecause(
   "the leader's schema refuses this command. Its program has other checks than the client's, or its definition "
     + "takes no idempotency keys. Give the client and the servers the same schemas"

@@ -24,7 +24,10 @@ const Node = Schema.Union([
     ),
     rest: Schema.Array(Schema.Struct({ key: Schema.String, node: Index }))
   }),
-  /** `isSorted` marks the pairs of a `SortedMap`. Other layouts lack it, and keep their text. */
+  /**
+   * `isSorted` marks the pairs of a `SortedMap`. It is absent for other arrays, so that their
+   * layouts keep the same JSON.
+   */
   Schema.TaggedStruct("Array", {
     elements: Schema.Array(Schema.Struct({ isOptional: Schema.Boolean, node: Index })),
     rest: Schema.Array(Index),
@@ -52,7 +55,10 @@ export type SchemaLayout = typeof SchemaLayout.Type
  */
 export const behindWrapper = "behind a wrapper"
 
-/** Identifies the schema of a `SortedMap`. Outlines of states have it, so it can't change. */
+/**
+ * Identifies the schema of a `SortedMap`. Never change it, because it is a part of the outlines
+ * that servers compare (`StateOutline.ts`).
+ */
 export const sortedMapId = "titan/SortedMap"
 
 /** Declarations that SchemaBinary encodes natively. */

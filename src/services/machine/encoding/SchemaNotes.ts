@@ -49,7 +49,10 @@ const Notes = Schema.Struct({
    * may have used another one.
    */
   isUnsure: Schema.Boolean,
-  /** Up to this index, a wrapped machine is only assumed to have written the commands. */
+  /**
+   * Up to this index, the schema with which a wrapped machine's commands were written is unknown,
+   * and only assumed to be the noted one.
+   */
   assumedIndex: Schema.optionalKey(Schema.Int),
   /** Versions of Titan without this field did not update the notes for a wrapped machine. */
   coversWrappers: Schema.optionalKey(Schema.Boolean)
@@ -115,7 +118,10 @@ export const withWriter = (writers: ReadonlyArray<Writer>, writer: Writer): Read
   return isKnown ? writers : [...writers, writer]
 }
 
-/** Removes writers that wrote nothing after `index`, at which the version `running` runs. */
+/**
+ * Removes the writers that can have written no entry after `index`. `running` is the machine's
+ * version at that index.
+ */
 export const since = (writers: ReadonlyArray<Writer>, index: LogIndex, running = 1): ReadonlyArray<Writer> => {
   const later = writers.filter(({ from, version = 1 }) => version === running ? from > index + 1 : version > running)
   return [...writersAt(writers, index + 1, running), ...later]

@@ -1,4 +1,4 @@
-/** The requests and messages of the subscriptions to a machine of `make`. */
+/** The requests and messages of subscriptions to a machine from `StateMachine.make`. */
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import { areSame } from "./SchemaNotes.ts"

@@ -1,7 +1,7 @@
 /**
- * The entries with which a leader tells a machine the time. One precedes each batch of commands,
- * and one follows when a timer is due. So commands keep their bytes, and a timer fires on every
- * server at the same entry.
+ * The log entries with which a leader tells a machine the time. The leader appends one before each
+ * batch of commands, and one when a timer is due. So commands need no time of their own, and a
+ * timer fires on every server at the same entry.
  *
  * ```
  * entry = "\0titan time " · milliseconds since 1970 f64 (big-endian)
@@ -30,7 +30,10 @@ export const decode = (command: Uint8Array): number | undefined => {
   return Number.isSafeInteger(timeMs) ? timeMs : undefined
 }
 
-/** Shows the node a machine whose commands need `firstLevel.ownMachines`. */
+/**
+ * Shows the node the time and the timers of a machine that uses time or events. The commands of
+ * such a machine need the feature level `firstLevel.ownMachines`.
+ */
 export interface MachineClock {
   /** Is false for a machine that only has events. */
   readonly usesTime: boolean

@@ -1,6 +1,6 @@
 /**
- * The entries with which a leader switches a machine to another version. They count from
- * `firstLevel.machineVersions` on.
+ * The log entries with which a leader switches a machine to another version. Machines act on them
+ * from the feature level `firstLevel.machineVersions` on.
  *
  * ```
  * entry = "\0titan version " · version u32 (big-endian) · 0                   converts the state
@@ -11,7 +11,10 @@ import { startsWith } from "../../../support/Bytes.ts"
 
 export interface VersionEntry {
   readonly version: number
-  /** The state of a machine that has had no command. If it is empty, `initial` counts. */
+  /**
+   * Present if the machine has had no command, and begins at this version: its encoded first state.
+   * If the array is empty, each server uses the `initial` of its own program.
+   */
   readonly beginning?: Uint8Array
 }
 

@@ -47,7 +47,8 @@ const stringifyWithoutStack = (root: unknown): string => {
 
 /**
  * Returns the same text as `JSON.stringify` with an unlimited stack, or throws the same error. With
- * `settles`, it also writes finished drafts, which legacy drafts can leave in a value.
+ * `settles`, it also accepts a value that still contains finished drafts (`JsonDraft.ts`), which
+ * can happen with legacy drafts.
  */
 export const stringify = (value: unknown, settles = false): string => {
   try {

@@ -9,8 +9,9 @@ import * as InheritedFunctions from "./InheritedFunctions.ts"
 export class NoJson extends TypeError {}
 
 /**
- * Finishes one object. Yields each object within it, and gets the finished one back. A recursion
- * would overflow the stack for a long chain of objects.
+ * *Finishes* one object, that is, turns it and its drafts into plain JSON. The generator yields
+ * each object within it, and gets the finished one back. A recursion would overflow the stack for a
+ * long chain of objects.
  */
 type Finishing = Generator<readonly [part: object, path: string], object, object>
 
@@ -114,7 +115,10 @@ function* partsOf(value: object, path: string): Generator<readonly [part: unknow
   }
 }
 
-/** Throws like `finish`, but works in slices and makes no copy, for a whole state. */
+/**
+ * Checks a whole state, and throws like `finish`. It makes no copy, and yields regularly so that
+ * the server can do other work.
+ */
 export function* checking(value: object, name: string): Generator<void, void> {
   if (!isPlain(value)) throw noJson(name, value)
   const pace = new Pace()
@@ -143,13 +147,19 @@ export const settled = (value: object): object => drafts.get(value)?.finished ??
 
 /** The changes of one object or array. The draft that a function gets is a proxy in front of it. */
 class Changes {
-  /** Has all properties from the first operation on that does more than read one of them. */
+  /**
+   * The draft's own copy of the object. It stays empty until an operation does more than read a
+   * single property, and has all properties from then on.
+   */
   readonly own: object
   finished: object | undefined
   readonly #base: object
   readonly #isLegacy: boolean
   #isCopied = false
-  /** `Object.defineProperty` makes properties that can't be finished in place. */
+  /**
+   * True after `Object.defineProperty`, which can make read-only properties. `finish` must then
+   * build a new object instead of updating `own`.
+   */
   #mayBeFixed = false
   /** The drafts of parts that were read. */
   readonly #parts = new Map<string, object>()
@@ -172,7 +182,10 @@ class Changes {
     return key === "length" && (this.#isLegacy || Array.isArray(this.own))
   }
 
-  /** Objects serve as maps, so names such as `constructor` are not `in` them. */
+  /**
+   * Implements `in`. States use objects as maps, so inherited names such as `constructor` don't
+   * count, except in arrays and legacy drafts.
+   */
   has(key: string | symbol): boolean {
     return this.#isLegacy || Array.isArray(this.own) ? Reflect.has(this.holder, key) : Object.hasOwn(this.holder, key)
   }
@@ -248,9 +261,10 @@ const noTraps: ProxyHandler<object> = {}
 /**
  * Returns a draft of a value that `finish` has returned. It is valid until it is finished.
  *
- * A legacy draft repeats what servers compute below feature level 3, including the faults. It does
- * not check a property named `length`, makes the value of `__proto__` the prototype, keeps symbols,
- * and has the names of `Object.prototype`.
+ * A legacy draft behaves as drafts did below feature level 3, including their bugs, so that old log
+ * entries give the same results. It does not check a property named `length`, makes the value of
+ * `__proto__` the prototype, keeps symbols, and answers `in` with true for the names of
+ * `Object.prototype`.
  */
 export const make = (base: object, isLegacy = false): object => {
   const changes = new Changes(base, isLegacy)
@@ -269,11 +283,12 @@ export const make = (base: object, isLegacy = false): object => {
       changes.isLength(key) ? Reflect.set(changes.copy(), key, value) : changes.put(key, data(value)),
     defineProperty: (_, key, descriptor) => changes.define(key, descriptor),
     deleteProperty: (_, key) => Reflect.deleteProperty(changes.copy(), key),
-    // A snapshot has no prototypes.
+    // Refuse a new prototype, because a snapshot wouldn't keep it.
     setPrototypeOf: (own, prototype) => isLegacy && Reflect.setPrototypeOf(own, prototype),
     preventExtensions: () => false
   })
-  // `console.log` looks past one proxy, and would show `own` while it is still empty.
+  // Add a second proxy for `console.log`. It bypasses the outermost proxy, and would otherwise
+  // print `own`, which may still be empty.
   const draft = new Proxy(proxy, noTraps)
   drafts.set(draft, changes)
   return draft

@@ -26,7 +26,7 @@ let hashing: Pick<typeof Crypto, "hash"> | undefined
 export const hashOf = (data: string | Uint8Array): string =>
   (hashing ??= process.getBuiltinModule("node:crypto")).hash("sha256", data, "binary")
 
-/** `possible` tries every subset of so many field names, so each further one doubles its work. */
+/** The most field names whose subsets `possible` tries. Each further name would double its work. */
 const namesMax = 4
 
 type Fields = Readonly<Record<PropertyKey, unknown>>

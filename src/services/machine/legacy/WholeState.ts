@@ -1,5 +1,6 @@
 /**
- * Writes and reads a state in one turn. This is the format below `firstLevel.ownMachines`.
+ * Writes and reads a whole state at once, without pausing for other work. This is the format below
+ * the feature level `firstLevel.ownMachines`.
  *
  * ```
  * content = SchemaBinary of the state

@@ -17,7 +17,10 @@ interface Target<E1, E2, E3, E4> {
   readonly subscribe?: ((request: Uint8Array) => Stream.Stream<Uint8Array, E4>) | undefined
 }
 
-/** Sends the bytes of typed calls. It takes `onReply`, so that a call has one continuation. */
+/**
+ * Sends the bytes of typed calls. The methods take `onReply`, so that checking and decoding a reply
+ * need only one `flatMap`.
+ */
 export interface Channel<E1, E2, E3, E4> {
   readonly propose: <A>(command: Uint8Array, onReply: OnReply<A>) => Effect.Effect<A, E1 | Malformed>
   readonly read: <A>(query: Uint8Array, onReply: OnReply<A>, options?: object) => Effect.Effect<A, E2 | Malformed>
@@ -55,7 +58,8 @@ const withOwnMemory = <A>(send: (request: Uint8Array, options?: object) => A, se
 
 export const make = (versionSchemas: VersionSchemas): Connect => {
   const find = finder(versionSchemas)
-  // Without an envelope, a request would count as one of the oldest version.
+  // From version 2 on, always send an envelope, because a server takes a request without one for
+  // the oldest version. At version 1, send one only through Titan's own functions.
   const isChecked = nearest(versionSchemas, Infinity).version > 1 ? () => true : Envelope.isPassing
   return <E1, E2, E3, E4>(target: Target<E1, E2, E3, E4>, machine: string | undefined): Channel<E1, E2, E3, E4> => {
     const service = bound(target)

@@ -84,7 +84,10 @@ const replyCheck = (replies: Direction): Check | undefined => {
 export const acceptsAll = ({ ast }: Layouts.AnySchema): boolean =>
   ast._tag === "Unknown" || ast._tag === "Any" || [Schema.Json, Schema.MutableJson].some((json) => json.ast === ast)
 
-/** Without a word from `upgrade`, only a schema that refuses some values shows what is known. */
+/**
+ * Returns true if the version before `next` knows this command. The option `isKnown` decides.
+ * Without it, the earlier schema decides, unless it accepts every value and so proves nothing.
+ */
 const wasKnownBefore = (
   versionSchemas: Layouts.VersionSchemas,
   next: Layouts.VersionSchema,
@@ -95,7 +98,10 @@ const wasKnownBefore = (
   return !acceptsAll(Layouts.nearest(versionSchemas, next.version - 1).schemas.command)
 }
 
-/** An earlier version means the same by a command if its conversion gives that command again. */
+/**
+ * Returns true if an earlier version means the same by a command as the client does. That holds if
+ * decoding it with that version and converting it gives the client's command again.
+ */
 const meansTheSame = (
   versionSchemas: Layouts.VersionSchemas,
   client: Layouts.VersionSchema,

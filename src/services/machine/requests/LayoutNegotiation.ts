@@ -21,7 +21,7 @@ export interface Known extends LayoutCheck.LayoutCheck {
   readonly head: Uint8Array
 }
 
-/** A deployment has few programs at a time. */
+/** The most layouts of servers that a client caches. A deployment has few programs at a time. */
 const knownMax = 8
 
 /** Limits the resends of a command while leaders with different layouts take turns. */
@@ -64,7 +64,10 @@ class Comparisons {
   }
 }
 
-/** Callers must not repeat the command, which is what this error's tag tells them. */
+/**
+ * The error for a command that has run, but whose result the client can't read. It is an
+ * `OutcomeUnknown`, because that tag tells callers not to send the command again.
+ */
 const resultUnreadable = (problem: string): OutcomeUnknown =>
   Object.defineProperty(new OutcomeUnknown(), "message", {
     value: `unknown: the command has run, so don't send it again, but ${problem}`
@@ -131,7 +134,8 @@ export class LayoutNegotiation {
   }
 
   #refuse(kind: Layouts.Kind, { version }: Known, problem: string): Effect.Effect<never, Reply.Malformed> {
-    // After a rollback to a server without envelopes, nothing would replace these layouts.
+    // Forget the server's layouts. If it is rolled back to a release without envelopes, it sends no
+    // new ones, and the client would go on refusing because of the old ones.
     if (kind !== "command") this.#latest[kind] = this.#comparisons(kind).oldest
     const reason = version < this.#comparisons(kind).own.version ? "TooNew" : "Unreadable"
     return Effect.fail(new Reply.Malformed({ reason, message: `not applied: ${problem}` }))
@@ -169,7 +173,8 @@ export class LayoutNegotiation {
   ): Effect.Effect<A, E | Reply.Malformed> {
     const { own } = this.#comparisons("command")
     const { command: latest = own } = this.#latest
-    // The server may have changed since it told its layouts, so only its reply justifies a refusal.
+    // If the command doesn't match the layouts heard last, send it anyway, under the client's own.
+    // The server may have changed since, so only its reply justifies a refusal.
     const fitting = latest.fitting(command)
     const expected = fitting === undefined ? own : latest
     return Effect.flatMap(
@@ -191,8 +196,10 @@ export class LayoutNegotiation {
         const actual = this.#learn("command", noticed?.layouts ?? this.#comparisons("command").oldest.encoded)
         const problem = actual.fitting(command) === undefined ? actual.request(command) : undefined
         if (problem !== undefined) return this.#refuse("command", actual, problem)
-        // A server without envelopes shows that no later version can have applied an attempt.
-        // With equal layouts, the session may have kept the refusal of an earlier leader.
+        // Decide whether to send the command again. If the server knows no envelopes, no later
+        // version can have applied an earlier attempt, so try as version 1. If it has told other
+        // layouts, try with these. If they are the expected ones, try once more, because the
+        // session may have repeated the refusal of an earlier leader.
         const mayWork = noticed === undefined
           ? expected.version > 1 && actual.version === 1
           : actual !== expected || attempt === 1
@@ -235,7 +242,10 @@ export class LayoutNegotiation {
   }
 }
 
-/** Returns a function that finds a negotiation again, as programs may call `on` per request. */
+/**
+ * Returns a function that gives the negotiation for a target and a machine. It caches them, because
+ * a program may call `on` for each request.
+ */
 export const finder = (
   versionSchemas: Layouts.VersionSchemas
 ): (target: object, machine: string | undefined) => LayoutNegotiation => {

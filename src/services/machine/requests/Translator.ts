@@ -1,7 +1,8 @@
 /**
- * The server's side of envelopes, for one machine with schemas. Commands are translated before the
- * log, which so has only commands of the version that runs. A client without an envelope counts as
- * the oldest version of the program, and the server checks its replies for it.
+ * The server's side of envelopes (`Envelope.ts`), for one machine with schemas. The leader converts
+ * a command before it appends it, so the log has only commands of the running version. A client
+ * that sends no envelope counts as the oldest version of the program. It can't check the layout of
+ * replies itself, so the server does.
  */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
@@ -27,11 +28,16 @@ export interface Translated {
   readonly isConverted?: boolean
   /** The reply to a command that must not be applied. */
   readonly refusal?: Uint8Array
-  /** Completes the reply. After a refusal, that may be the result of an earlier attempt. */
+  /**
+   * Adjusts the reply before the client gets it. Even after a refusal, that reply may be a success,
+   * if an earlier attempt of the command was applied.
+   */
   readonly finish?: ((reply: Uint8Array) => Uint8Array) | undefined
 }
 
-/** Layouts, in the forms that requests need. */
+/**
+ * The layouts that this server offers to a client, with the checks and notices derived from them.
+ */
 interface Offer {
   readonly fingerprint: Uint8Array
   readonly tell: (reply: Uint8Array) => Uint8Array
@@ -173,17 +179,20 @@ export class Translator {
     const command = tooLong === undefined ? sent : voided
     const offer = this.#offer("command", running, reader)
     if (client !== undefined && !Envelope.hasFingerprint(head, offer.fingerprint)) {
-      // If an earlier version has applied the command, its result has the layout that is expected.
+      // The client may expect the layouts of an earlier version. If that version has applied an
+      // earlier attempt, the client can read its result, so send the new layouts only with a
+      // refusal.
       const wasRight = this.#expectsEarlier(head, client, running)
       return { command, refusal: Reply.unreadable, finish: wasRight ? offer.tellIfUnreadable : offer.tell }
     }
-    // Released clients show the text of a failure, but no other.
+    // An old client without envelopes shows the text of a "failure" reply, but of no other kind.
     const refuse = client === undefined ? Reply.failure : Reply.unreadableBecause
     if (tooLong !== undefined) return { command, refusal: refuse(`the command ${tooLong}`) }
     const problem = client === undefined ? offer.withOldest.request(command) : undefined
     if (problem !== undefined) return { command, refusal: refuse(problem) }
     const finish = client === undefined ? undefined : offer.tellIfUnreadable
-    // Equal layouts don't show that the commands mean the same, and the conversion is gone.
+    // Refuse a client whose version this program has dropped, and so can't convert from. Even with
+    // equal layouts, its commands may mean something else.
     if (client !== undefined && client < this.#oldest.version) {
       const what = `the servers no longer have version ${client} of the state machine`
       return { command, refusal: refuse(`${what}, so give the client the definition of version ${running.version}`) }
@@ -214,7 +223,8 @@ export class Translator {
       return reply === begun.value ? begun : Effect.succeed(reply)
     }
     return Effect.flatMapEager(begun, (reply) =>
-      // A decorated query can take so long that either version may have answered.
+      // A wrapped query can take so long that the version switches meanwhile. It is then unknown
+      // which version has answered, so ask again.
       running === this.#running
         ? Effect.succeed(this.#checked(head, query, reply))
         : this.query(query, ask, read, head))

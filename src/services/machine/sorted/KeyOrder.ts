@@ -4,7 +4,7 @@
  */
 import * as DateTime from "effect/DateTime"
 
-/** Follows every key, and is none itself. */
+/** A bound that sorts after every key. It is not a valid key itself. */
 const top = Symbol()
 
 const ranks = { none: -1, boolean: 0, number: 1, bigint: 2, date: 3, utc: 4, text: 5, tuple: 6, top: 7 } as const
@@ -47,7 +47,10 @@ export const checked = <K>(key: K): K => {
 const copyOf = (key: unknown): unknown =>
   typeof key !== "object" ? key : Array.isArray(key) ? key.map(copyOf) : key instanceof Date ? new Date(key) : key
 
-/** Checks and copies a key, because a loop may go on to change a `Date` that it has stored. */
+/**
+ * Checks and copies a key. Without the copy, a caller that later changes a `Date` or a tuple would
+ * change the key inside the map.
+ */
 export const owned = <K>(key: K): K => copyOf(checked(key)) as K
 
 const compareTuples = (a: ReadonlyArray<unknown>, b: ReadonlyArray<unknown>): number => {

@@ -1,4 +1,7 @@
-/** The schema of a `SortedMap`. Snapshots also use it for a map that doesn't fit the program's. */
+/**
+ * The schema of a `SortedMap`. Snapshots also use it to store a map that the program's own schema
+ * refuses (`RawValues.ts`).
+ */
 import * as Effect from "effect/Effect"
 import type * as Equal from "effect/Equal"
 import type * as Inspectable from "effect/Inspectable"

@@ -10,7 +10,8 @@ import * as Predicate from "effect/Predicate"
 import sortedBTree from "sorted-btree"
 import { compare, isKey, noKey } from "./KeyOrder.ts"
 
-// Node gives the exports of this CommonJS module, and bundlers its default export.
+// In Node, importing this CommonJS module gives its whole `exports` object. A bundler gives its
+// default export instead.
 const BTree = "default" in sortedBTree ? sortedBTree.default : sortedBTree
 
 export type Tree<K, V> = InstanceType<typeof BTree<K, V>>
@@ -30,7 +31,7 @@ const shownEntries: PropertyDescriptor = {
   }
 }
 
-/** Error messages show the name of the class. */
+/** Has the name of the public type, because error messages show the name of the class. */
 export class SortedMap<K, V> extends Inspectable.Class {
   readonly #tree: Tree<K, V>
 
@@ -61,7 +62,7 @@ export class SortedMap<K, V> extends Inspectable.Class {
     return isSorted(that) && areEqual<unknown, unknown>(this, that, Equal.equals)
   }
 
-  /** The hash of a value may differ between processes, so it is left out. */
+  /** Hashes only the size, because the hash of an entry's value may differ between processes. */
   [Hash.symbol](): number {
     return Hash.number(this.#tree.size)
   }

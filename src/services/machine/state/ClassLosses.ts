@@ -1,6 +1,6 @@
 /**
- * Notes the parts of an instance that its `Schema.Class` doesn't declare. Runs no constructor or
- * getter, because these could change the state.
+ * Finds the parts of an instance that its `Schema.Class` doesn't declare, and that a snapshot would
+ * therefore lose. It runs no constructor or getter, because these could change the state.
  */
 import { memoize } from "effect/Function"
 import * as Schema from "effect/Schema"
@@ -8,7 +8,9 @@ import type * as SchemaAST from "effect/SchemaAST"
 import { type Convert, noteLoss } from "./Conversion.ts"
 import { changed } from "./SchemaCompiler.ts"
 
-/** Only the source of a class shows its private fields. */
+/**
+ * Lists the private fields of a class by searching its source text, since reflection hides them.
+ */
 const privateFieldsOf = (prototype: object | null): ReadonlyArray<string> =>
   prototype === null ? [] : [
     ...new Set(Function.prototype.toString.call(prototype.constructor).match(/(?<=this\.)#[\w$]+(?![\w$(])/g)),
@@ -29,7 +31,9 @@ export const watchedClass = (name: string, ast: SchemaAST.AST, convert: Convert)
   const dropped = (key: PropertyKey): string =>
     `${name} drops its field ${String(key)}, unless its constructor restores it: declare it, or use a getter`
   const lossesOfClass = memoize((prototype: object): ReadonlyArray<string> => {
-    // Effect also accepts a marker that base classes have. The proxy leaves only `instanceof`.
+    // Test whether the parent of this class already passes the schema; then this is a subclass.
+    // Effect's test also accepts any object with the class's marker property. The proxy hides that,
+    // so that only `instanceof` decides.
     const ofParent: unknown = new Proxy(Object.create(Object.getPrototypeOf(prototype)), { has: () => false })
     return isInstance(ofParent)
       ? [`an instance of a subclass becomes a ${name}`]
@@ -40,7 +44,7 @@ export const watchedClass = (name: string, ast: SchemaAST.AST, convert: Convert)
     const object = value as object
     for (const loss of lossesOfClass(Object.getPrototypeOf(object) ?? Object.prototype)) noteLoss(run, loss)
     if (indexSignatures.length > 0) return convert(value, run)
-    // Every error has hidden fields, such as its stack.
+    // For an error, look only at enumerable fields. Every error has others, such as its stack.
     for (const key of object instanceof Error ? Object.keys(object) : Reflect.ownKeys(object)) {
       if (!declared.has(key) && holdsData(object, key)) noteLoss(run, dropped(key))
     }

@@ -1,6 +1,7 @@
 /**
- * Runs a conversion between a state and its tree in slices, and without recursion. Effect's parsers
- * can't do this job: they take one turn, and put fields into the order of the schema.
+ * Runs a conversion between a state and its tree (`Tree.ts`), without recursion. It works in
+ * *slices*: short stretches between which the server can do other work. Effect's parsers can't do
+ * this job: they block the event loop until they end, and reorder fields to match the schema.
  */
 import * as Schema from "effect/Schema"
 import type * as SchemaAST from "effect/SchemaAST"
@@ -12,10 +13,13 @@ import { containsItself, KeyLists, landmark } from "./Tree.ts"
 /** Stands for the value of an absent field. */
 export const absent: unique symbol = Symbol("absent")
 
-/** The result for a value that does not fit. It is no `Error`, because unions make many. */
+/**
+ * The result for a value that its schema refuses. It is no `Error`, because trying the members of a
+ * union makes many refusals, and errors are expensive.
+ */
 export class Refusal {
   readonly problem: () => string
-  /** From the inside to the outside. */
+  /** The keys that lead to the refused value, the innermost first. */
   readonly path: Array<string | number> = []
 
   constructor(problem: () => string) {
@@ -39,7 +43,10 @@ export const expected = (what: string): Refusal => new Refusal(() => `Expected $
 interface Findings {
   /** Grows when the schema does not know a property of the state or of the stored tree. */
   dropped: number
-  /** Counts those of the stored tree that were neither `undefined` nor at their defaults. */
+  /**
+   * Counts the dropped properties of the stored tree that held data, that is, were neither
+   * `undefined` nor at their defaults.
+   */
   lost: number
   /** True once a field is marked as a default (`Defaults.ts`). */
   hasDefaults?: boolean
@@ -66,9 +73,12 @@ export interface Run extends Pick<Encoding, "excused" | "marksDefaults" | "notes
   readonly lists: KeyLists
   /** The innermost declared field around the current value. */
   field?: string | undefined
-  /** The latest output of a transformation. It need not be read back as it is. */
+  /**
+   * The latest output of a transformation. Losses in it aren't reported, because only the value
+   * before the transformation has to be restored exactly.
+   */
   encoded?: unknown
-  /** The schema whose latest tree has proved readable. */
+  /** The schema whose latest tree was read back successfully, so that it needn't be read again. */
   readBack?: SchemaAST.AST | undefined
 }
 
@@ -83,7 +93,10 @@ export const begin = (lists: KeyLists = new KeyLists(), pace: SlicedWork.Pace = 
 
 export const lossesMax = 32
 
-/** Replaces the list, so that a caller can return to the earlier one after a failed attempt. */
+/**
+ * Records a way in which a restore would change a value. It replaces the list instead of pushing to
+ * it, so that a caller can go back to the earlier list after a failed attempt.
+ */
 export const noteLoss = (run: Run, problem: string): void => {
   if (!run.notesLosses || run.inexact.length >= lossesMax) return
   const loss = run.field === undefined ? problem : `in the field "${run.field}", ${problem}`
@@ -101,7 +114,10 @@ export interface Scalar {
   decode(stored: unknown): unknown
 }
 
-/** Yields a task to get its result, or nothing to end a slice. */
+/**
+ * A conversion in progress. It yields a `Task` to get that task's result, or `undefined` to let the
+ * server do other work.
+ */
 export type Work<A = unknown> = Generator<Task | undefined, A, unknown>
 
 type Worker = (value: unknown, run: Run) => Work
@@ -150,7 +166,7 @@ export const chain = ({ isWriting }: Compiler, stages: ReadonlyArray<Convert>): 
   })
 }
 
-/** Leaves a value to Effect's parser, which converts it in one turn. */
+/** Leaves a value to Effect's parser, which converts all of it without a pause. */
 export const atOnce = ({ isWriting }: Compiler, ast: SchemaAST.AST): Convert => {
   const schema = Schema.make<Schema.Codec<unknown, unknown>>(ast)
   const parse = isWriting ? Schema.encodeUnknownResult(schema) : Schema.decodeUnknownResult(schema)

@@ -23,7 +23,11 @@ export function* copyOf(tree: unknown, isLenient = false): Work {
   return reader.tree
 }
 
-/** Effect's data types, which have `pipe`, show their contents. Their `Equal` takes one turn. */
+/**
+ * Returns true for an instance that may have contents which `partsOf` doesn't list, so that its own
+ * `Equal` must be asked too. Effect's data types, recognized by `pipe`, hide nothing, and their
+ * `Equal` would compare a large value without a pause.
+ */
 const mayHideFields = (value: object): boolean => !isPlain(value) && !("pipe" in value)
 
 /** Lists the contents of an object. Some types hide theirs, or have caches among their fields. */
@@ -44,10 +48,13 @@ function* partsOf(value: object): Generator<unknown, void> {
   }
 }
 
-/** Unlike `Equal.equals`, this runs in slices, and tells apart orders, classes, `-0` and scales. */
+/**
+ * Returns true if a copy is exactly the value. Unlike `Equal.equals`, it pauses regularly, and also
+ * compares the order of keys, classes, `-0` and the scales of decimals.
+ */
 export function* isExact(value: unknown, copy: unknown, { pace }: Run): Generator<undefined, boolean> {
   const open: Array<readonly [Iterator<unknown>, Iterator<unknown>]> = [[[value].values(), [copy].values()]]
-  // A transformation may restore a cycle.
+  // Remember the compared pairs, because a transformation may restore a value with a cycle.
   const seen = new WeakMap<object, object>()
   for (let top = open.at(-1); top !== undefined; top = open.at(-1)) {
     if (pace.isDue(0.25)) yield

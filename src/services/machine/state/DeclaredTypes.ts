@@ -35,7 +35,9 @@ import { Box, KeyLists } from "./Tree.ts"
 import * as TreeWriter from "./TreeWriter.ts"
 import * as UnstableKeys from "./UnstableKeys.ts"
 
-/** Builds a collection. Adding the items of another one must repeat their order. */
+/**
+ * Builds a collection. If it gets the items of another one in order, it must iterate in that order.
+ */
 interface Builder {
   /** Returns a `Refusal` for an item that the collection can't hold. */
   add(item: unknown): unknown
@@ -176,11 +178,13 @@ const collection = (compiler: Compiler, ast: SchemaAST.Declaration, type: string
     let previous: unknown
     for (const item of value as Iterable<unknown>) {
       const disorder = from.disorderAt?.(item, previous)
-      // After a refusal, the map would be stored without its schema, which can't help here.
+      // Throw instead of returning a `Refusal`. A refused map would be stored without its schema,
+      // but a map whose keys are out of order can't be restored in that form either.
       if (disorder !== undefined) throw new Error(disorder)
       previous = item
       let result: unknown
-      // A task for each entry of a map would cost more than its key and its value.
+      // Convert the key and the value of a map's entry right here. Creating a `Task` for each entry
+      // would cost more than converting both.
       if (entry !== undefined && Array.isArray(item) && item.length === 2) {
         let key = entry.key(item[0], run)
         if (key instanceof Task) key = yield key
@@ -212,7 +216,10 @@ export const boxing = ({ isWriting }: Compiler, type: string): Convert =>
     ? (value) => new Box(type, value)
     : (box) => box instanceof Box && box.type === type ? box.value : expected(type)
 
-/** A type whose values have one of several parts: the number of a type parameter, and its value. */
+/**
+ * A type such as `Option` or `Result`, whose values hold one of several alternatives. `open`
+ * returns the index of the alternative's type parameter and its value, and `close` undoes that.
+ */
 interface Choice {
   readonly open: (value: unknown) => ReadonlyArray<unknown> | undefined
   readonly close: (parts: ReadonlyArray<unknown>) => unknown

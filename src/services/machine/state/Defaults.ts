@@ -23,7 +23,7 @@ export const unmarked = (tree: unknown): unknown => isMarked(tree) ? tree.value 
 const hasOnlyProperties = (tree: unknown): tree is Properties =>
   typeof tree === "object" && tree !== null && (isPlain(tree) || tree instanceof Box || tree instanceof Uint8Array)
 
-/** Follows the parts of `small`, because the other tree may be most of the state. */
+/** Compares two trees. It walks the keys of `small`, because `tree` may be most of the state. */
 const isSame = (small: unknown, tree: unknown, run: Run): boolean => {
   if (!hasOnlyProperties(small) || !hasOnlyProperties(tree)) return Object.is(small, tree)
   if (Object.getPrototypeOf(small) !== Object.getPrototypeOf(tree)) return false
@@ -50,12 +50,14 @@ export type Test = (value: unknown, tree: unknown, run: Run) => boolean
 /** Returns a function that tells whether a field of this type gets the mark. */
 export const test = (writer: Compiler, type: SchemaAST.AST): Test => {
   if (!SchemaAST.isOptional(SchemaAST.toEncoded(type))) return () => false
-  // A plain `undefined` needs no mark, but `optionalKey` stores it as an unfit part.
+  // An optional field that is `undefined` needs no mark. But `optionalKey` refuses `undefined`,
+  // which is then stored in a box (`ExactState.ts`), and that box needs the mark.
   if (type.encoding === undefined) return (value, tree) => value === undefined && tree !== undefined
   let known: { tree: unknown } | undefined
   return (_, tree, run) => {
     if (known === undefined) {
-      // The default of a recursive schema may contain this field.
+      // Set a placeholder first. The default of a recursive schema may contain this same field, and
+      // computing it would otherwise never end.
       known = { tree: absent }
       known.tree = defaultOf(writer, type, run)
     }

@@ -1,14 +1,14 @@
 /**
- * Stores a state that its schema refuses. Its command is acknowledged by then, and without a
- * snapshot the log would fill up. So each *unfit* part is stored as it is (`RawValues.ts`), and the
- * rest as always.
+ * Stores a state that its schema refuses. The command that produced it is already acknowledged, and
+ * without a snapshot the log would fill up. So each *unfit* part, one that its schema refuses, is
+ * stored without the schema (`RawValues.ts`), and the rest as usual.
  *
  * ```
  * unfit part = Box "Unfit" of [fingerprint of the part's schema, raw value]
  * ```
  *
- * Checks, unions and transformations would refuse an unfit part within them when they read it. So
- * their values are unfit as a whole.
+ * A check, a union or a transformation would refuse an unfit part within its value when the
+ * snapshot is read. So such a value is stored as unfit as a whole.
  */
 import * as Schema from "effect/Schema"
 import * as SchemaAST from "effect/SchemaAST"
@@ -42,10 +42,14 @@ const outlineOf = (ast: SchemaAST.AST): string => {
   return ast._tag === "Literal" ? String(ast.literal) : ast._tag
 }
 
-/** Uses the hash of field ids, which never changes. */
+/**
+ * Hashes the schema of an unfit part, so that a reader notices if the schema has changed. It
+ * borrows the hash function of field ids, because that never changes.
+ */
 const fingerprintOf = (ast: SchemaAST.AST): number => {
   const encoded = JSON.stringify(describe(Schema.make(ast)))
-  // A raw value has the decoded form, which can change while the encoded one stays.
+  // Include the decoded side of a transformation. An unfit part is stored in that form, which can
+  // change while the encoded side stays the same.
   const decoded = hasTransformation(ast) ? allParts(ast).map(outlineOf).join(";") : ""
   return findFieldId(encoded + decoded, SchemaAST.unknown)
 }
@@ -54,7 +58,10 @@ const takesUnfitParts = (ast: SchemaAST.AST): boolean =>
   (ast.checks ?? ast.encoding) === undefined &&
   (ast._tag === "Objects" || ast._tag === "Arrays" || ast._tag === "Suspend" || isContainer(ast))
 
-/** Checks and transformations may throw. A lack of memory says nothing about a value. */
+/**
+ * Turns an exception from a check or a transformation into a refusal. A lack of stack or memory is
+ * thrown again, because it says nothing about the value.
+ */
 const refusalFor = (cause: unknown): Refusal => {
   if (Reply.isLocal(cause)) throw cause
   return new Refusal(() => Reply.describe(cause))
@@ -76,7 +83,8 @@ const whole = (writing: Compiler, ast: SchemaAST.AST, reading: Compiler = strict
       run.readBack = undefined
       const tree = yield* attempt(write, value, run)
       if (!readsBack || run.readBack === ast || tree instanceof Refusal) return tree
-      // The tree shares parts with the state, and a transformation may change its input.
+      // Read back a copy: the tree shares parts with the state, and a transformation may change its
+      // input.
       const copy = yield* attempt(reading.of(ast), yield* copyOf(PreciseValues.doubtfulPart(tree)), { ...run })
       return copy instanceof Refusal ? copy : tree
     } catch (cause) {
@@ -93,7 +101,10 @@ const whole = (writing: Compiler, ast: SchemaAST.AST, reading: Compiler = strict
   }
 }
 
-/** Passes the values that `convert` refuses to `otherwise`. A missing field concerns its struct. */
+/**
+ * Passes the values that `convert` refuses to `otherwise`. A missing field stays refused, so that
+ * the struct around it is handled instead.
+ */
 const orElse = (convert: Convert, otherwise: Convert): Convert => {
   const slowly = inSlices(function*(value, run) {
     const { field, inexact } = run
@@ -115,7 +126,7 @@ const orElse = (convert: Convert, otherwise: Convert): Convert => {
 
 const checking = (writing: Compiler, reading?: Compiler): SchemaCompiler.Around => (ast, convert) => {
   const checked = takesUnfitParts(ast) ? convert : whole(writing, ast, reading)
-  // A record would take a map for an empty object.
+  // Refuse a collection here, because the schema of a record would take a map for an empty object.
   return ast._tag === "Objects"
     ? (value, run) => isCollection(value) ? expected("object") : checked(value, run)
     : checked
@@ -125,9 +136,10 @@ const checking = (writing: Compiler, reading?: Compiler): SchemaCompiler.Around 
 export const checker: Compiler = SchemaCompiler.make("Exact", checking(strict.Exact))
 
 /**
- * An unfit object may have properties outside its schema, which a restarted server has lost before.
- * They must raise no alarm, so only unfit primitives count. Nothing reads this form, so classes can
- * have unfit parts.
+ * Converts a state to the sorted form that servers hash. For an unfit object it writes only a
+ * placeholder: the object may have properties outside its schema that a restarted server has
+ * already lost, and these must not count as a difference. Unfit primitives keep their values. This
+ * form is never read back, so classes can have unfit parts too.
  */
 export const sorter: Compiler = SchemaCompiler.make("Sorted", (ast, convert) =>
   orElse(
@@ -157,7 +169,10 @@ export const preciseWriter = (root: SchemaAST.AST): Compiler =>
 const schemaChanged = "This part was stored although its schema refused it, and that schema has changed. "
   + "With the earlier schema, correct the value by a command, and take snapshots on all servers"
 
-/** A raw value has no encoded form, which the transformations of another schema would need. */
+/**
+ * Returns true if a changed schema accepts a stored unfit value without loss. A schema with a
+ * transformation never does, because it would need the encoded form, which wasn't stored.
+ */
 function* fits(ast: SchemaAST.AST, value: unknown, run: Run): Work<boolean> {
   if (hasTransformation(ast)) return false
   const trial: Run = { ...run, lists: new KeyLists(), dropped: 0 }

@@ -1,6 +1,7 @@
 /**
- * Keeps the values that one of Effect's own schemas, a *leaf*, would round or turn into JSON. The
- * encoded form stays beside such a value, for a later program with another schema.
+ * Keeps the exact value where one of Effect's own schemas would round it or turn it into JSON, as
+ * `DurationFromMillis` does. Such a schema is called a *leaf* here. The snapshot stores the encoded
+ * form beside the exact value, for a later program with another schema.
  *
  * ```
  * precise value = Box "Precise" of [name of the leaf, encoded tree, raw value]
@@ -46,7 +47,7 @@ const preciseType = "Precise"
 
 const { strict } = SchemaCompiler
 
-/** The names are stored. Effect 4.1 lacks some of these schemas. */
+/** Snapshots store these names, so don't change them. Effect 4.1 lacks some of these schemas. */
 const lossy = (): Readonly<Record<string, Schema.Constraint | undefined>> => ({
   BigDecimalFromString: Schema.BigDecimalFromString,
   DateTimeUtcFromDate: Schema.DateTimeUtcFromDate,
@@ -109,19 +110,27 @@ const hasLeaf = (ast: SchemaAST.AST, name: string): boolean => {
   return leafOf(ast) === name
 }
 
-/** A program's own decoder may rely on getting the JSON of what its encoder has returned. */
+/**
+ * Returns true if a program's own transformation encodes to an untyped value. Its decoder may rely
+ * on getting that value back as JSON, so no exact values are kept within it.
+ */
 const mayExpectJson = (ast: SchemaAST.AST): boolean => {
   if (RawValues.isClass(ast)) return false
   if (ast.encoding === undefined) return ast._tag === "Declaration" && typeOf(ast) === ""
   return !ast.encoding.every(writesUnchanged) && ast.encoding.some(({ to }) => allParts(to).some(isUntyped))
 }
 
-/** A second conversion of a value must not count for the snapshot. */
+/**
+ * Begins a separate run, so that the findings of a test conversion don't count for the snapshot.
+ */
 const aside = ({ pace }: Run): Run => begin(new KeyLists(), pace)
 
 const bytesOf = (tree: unknown): Uint8Array => TreeWriter.gathered(TreeWriter.pieces(tree, new KeyLists(), false, true))
 
-/** A program's classes are left out, because a later program may rename or change them. */
+/**
+ * Writes exact values of standard types. It leaves out a program's classes, because a later program
+ * may rename or change them.
+ */
 const rawWriter = (): Convert => RawValues.writer(Schema.TimeZoneNamed.ast, SchemaAST.unknown, strict.Ordered.of, true)
 
 const rawReader = (): Convert => RawValues.reader(Schema.TimeZoneNamed.ast, SchemaAST.unknown)
@@ -142,7 +151,10 @@ export const doubtfulPart = (tree: unknown): unknown => {
   return content?.[0] === "BigDecimalFromString" ? content[1] : tree
 }
 
-/** The text of a decimal drops the zeros after its point, and has an exponent for 16 before it. */
+/**
+ * Returns true if a decimal survives its conversion to text. The text drops trailing zeros after
+ * the point, and uses an exponent for 16 or more zeros before it.
+ */
 const keepsDigits = ({ scale, value }: BigDecimal.BigDecimal): boolean =>
   scale === 0 ? value === 0n || value % 10n ** 16n !== 0n : scale > 0 && value % 10n !== 0n
 
@@ -188,14 +200,16 @@ const leaf = (name: string, ast: SchemaAST.AST, encode: Convert): Convert => {
     const tree = yield* attempt(encode, value, run)
     if (tree instanceof Refusal || tree === absent || value === absent) return tree
     if (name === "BigDecimalFromString") {
-      // Trailing zeros are too common for the search for a kind, and for the checks below.
+      // Decimals with trailing zeros are common, so box them directly. Searching for their kind
+      // (`RawValues.ts`) and running the checks below would be too slow.
       const decimal = yield* attempt(strict.Ordered.of(Schema.BigDecimal.ast), value, run)
       return boxed([name, tree, new Box("BigDecimal", decimal)], run)
     }
     try {
       const precise = yield* lostValue(ast, raw ??= rawWriter(), value, tree, aside(run))
       if (precise === absent) return tree
-      // Servers compare the encoded form, which may have more than a kind keeps of a subclass.
+      // Check that the restored value encodes to the same bytes, because servers compare these. The
+      // raw form of a subclass's instance may lack something that its encoded form has.
       const copy = yield* complete(read ??= rawReader(), yield* copyOf(precise), aside(run))
       const again = yield* complete(encode, copy, aside(run))
       if (!areSame(bytesOf(again), bytesOf(tree))) throw new Error("an instance has more than its class declares")
@@ -239,7 +253,8 @@ const watched = (ast: SchemaAST.AST, convert: Convert): Convert => {
     if (tree instanceof Refusal) return tree
     try {
       const copy = yield* attempt(reader.of(ast), yield* copyOf(tree, isLenient), { ...run, ...aside(run) })
-      // `ExactState.ts` keeps a value whose tree is unreadable. Its own check is never lenient.
+      // `ExactState.ts` handles a value whose tree is unreadable. Its check is never lenient, so
+      // only a strict read here can stand in for it.
       if (copy instanceof Refusal) return tree
       if (!isLenient) run.readBack = ast
       // Losses on the encoded side don't matter if the value comes back.
@@ -271,7 +286,10 @@ export const writer = (purpose: "Ordered" | "Exact"): Compiler =>
     }
   })
 
-/** Removes all precise boxes. Those of the leaf `kept` give their values, others their trees. */
+/**
+ * Removes all boxes with exact values from a tree. A box of the leaf named `kept` is replaced by
+ * its exact value, and any other by its encoded form.
+ */
 const unboxing = (kept?: string): Convert => {
   let raw: Convert | undefined
   const convert: Convert = replacing(inSlices(function*(box, run) {
@@ -285,7 +303,10 @@ const unboxing = (kept?: string): Convert => {
   return convert
 }
 
-/** Returns the precise value while the schema has its leaf, and otherwise decodes the tree. */
+/**
+ * Reads a box with an exact value. Returns that value if the schema still has the leaf that wrote
+ * it, and otherwise decodes the encoded form beside it.
+ */
 export const reading: SchemaCompiler.Around = (ast, convert) => {
   const passesOn = ast.encoding !== undefined || ast._tag === "Union" || ast._tag === "Suspend" ||
     typeOf(ast) === "Redacted"

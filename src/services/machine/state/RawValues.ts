@@ -1,6 +1,6 @@
 /**
- * Converts a value by what it is, instead of what its schema demands. An object with a class gets a
- * box that names its *kind*: a standard type, or one that the schema declares.
+ * Converts a value by its type at run time, ignoring its schema. An instance of a class gets a box
+ * that names its *kind*: a standard type such as `Map`, or a type that the schema declares.
  */
 import * as Redacted from "effect/Redacted"
 import * as Schema from "effect/Schema"
@@ -19,7 +19,7 @@ const Unknown = Schema.Unknown
 const items = Schema.Array(Unknown).ast
 const properties = Schema.Record(Schema.String, Unknown).ast
 
-/** The names are stored. */
+/** Snapshots store these names, so don't change them. */
 const standardKinds = (): Readonly<Record<string, Schema.Constraint>> => ({
   Map: Schema.ReadonlyMap(Unknown, Unknown),
   Set: Schema.ReadonlySet(Unknown),
@@ -116,7 +116,8 @@ const kindsOf = (
   }
   for (const [name, kind] of isPrecise ? Object.entries(preciseKinds) : []) add(name, precise(compiler, kind))
   for (const [name, { ast }] of Object.entries(standardKinds())) add(name, compiler.of(ast))
-  // An instance also belongs to the classes that its own extends, which have fewer fields.
+  // Try the classes with the most fields first. An instance also matches its base classes, which
+  // would keep fewer of its fields.
   const classes = allParts(root).filter(isClass).toSorted((a, b) => namesOf(b).length - namesOf(a).length)
   for (const ast of classes) add(`class ${String(ast.annotations?.["identifier"])}`, instance(compiler, ast))
   for (const ast of allParts(part)) {
@@ -149,8 +150,9 @@ const make = (
 }
 
 /**
- * The result converts any value in the place of `part`. It throws if no kind has the value.
- * `declared` converts the types that only the schema knows, and must refuse what it can't restore.
+ * Returns a conversion for any value that the state has where the schema `part` applies. It throws
+ * if the value is of no known kind. `declared` converts the types that only the schema knows, and
+ * must refuse what it can't restore.
  */
 export const writer = (
   part: SchemaAST.AST,

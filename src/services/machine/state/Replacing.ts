@@ -1,4 +1,7 @@
-/** Replaces the parts of a value that are not plain data, in slices. The rest stays shared. */
+/**
+ * Passes each part of a value that isn't plain data to `replace`, pausing regularly. Objects and
+ * arrays without such a part aren't copied.
+ */
 import { isPlain } from "../json/JsonDraft.ts"
 import { type Convert, inSlices, Refusal, Task, watchedBytes } from "./Conversion.ts"
 import { type Properties, put } from "./Tree.ts"

@@ -42,7 +42,8 @@ const array = (compiler: Compiler, ast: SchemaAST.Arrays): Convert => {
       const { unfit } = run
       let result = convert(item, run)
       if (result instanceof Task) result = yield result
-      // Only the whole array can keep a hole that the schema refuses.
+      // If the schema refuses a hole, refuse the whole array. Storing only that item as unfit would
+      // turn the hole into `undefined`.
       if (run.unfit > unfit && !(i in items)) result = expected("an element")
       if (result === absent && required[i] !== false) result = new Refusal(() => "Missing key")
       if (result instanceof Refusal) return result.at(i)
@@ -55,7 +56,10 @@ const array = (compiler: Compiler, ast: SchemaAST.Arrays): Convert => {
   })
 }
 
-/** Converts at once, as the field of a struct, because a transformation may add or omit a field. */
+/**
+ * Runs Effect's parser on a value, wrapped as the field of a struct, because a transformation may
+ * add or omit a field.
+ */
 const asField = (compiler: Compiler, ast: SchemaAST.AST): Convert => {
   const convert = atOnce(compiler, new SchemaAST.Objects([new SchemaAST.PropertySignature("value", ast)], []))
   return (value, run) => {
@@ -66,7 +70,10 @@ const asField = (compiler: Compiler, ast: SchemaAST.AST): Convert => {
   }
 }
 
-/** Only the functions of a transformation run at once. Its sides are converted in slices. */
+/**
+ * Converts a schema with a transformation. Only the transformation's own functions run without a
+ * pause. The values before and after them are converted in slices (`Conversion.ts`).
+ */
 const transformed = (compiler: Compiler, ast: SchemaAST.AST, links: ReadonlyArray<SchemaAST.Link>): Convert => {
   // Middleware must see the failures of the schema that it wraps.
   if (links.some(({ transformation }) => transformation._tag === "Middleware")) {
@@ -82,7 +89,10 @@ const transformed = (compiler: Compiler, ast: SchemaAST.AST, links: ReadonlyArra
   ])
 }
 
-/** Converts a value of any type. SchemaBinary keeps only its JSON. */
+/**
+ * Converts a value of `Schema.Unknown` or `Schema.Any`. SchemaBinary stores such a value as JSON,
+ * so the sorted form, which servers hash, has only what JSON keeps of it.
+ */
 const untyped = ({ isSorted, isStored }: Compiler): Convert => (value) =>
   isSorted && isStored ? new Box(jsonType, value) : value instanceof Box ? expected("JSON") : value
 
@@ -98,7 +108,10 @@ const json = (compiler: Compiler): Convert => {
   }
 }
 
-/** Keeps the value itself, because the parser's copy may have another order. */
+/**
+ * Uses a parser only to check a value. It returns the value itself, because the parser's copy may
+ * have its keys in another order.
+ */
 const verifying = (parse: Convert): Convert => (value, run) => {
   const result = parse(value, run)
   return result instanceof Refusal ? result : value

@@ -1,5 +1,5 @@
 /**
- * Writes and reads the state of a state machine that `make` has made.
+ * Writes and reads the state of a machine from `StateMachine.make`.
  *
  * ```
  * content = "\0tree 1" · tree       from `firstLevel.ownMachines` on; see `state/Tokens.ts`
@@ -42,7 +42,8 @@ export type Observer = (found: UnfitState | undefined, size: TreeSize) => Effect
 
 /**
  * Writes and reads a machine's state. `encode` and `decode` are synchronous, while `write` and
- * `read` work in slices. Without an `encoding`, the state is written in one piece, not as a tree.
+ * `read` pause regularly so that the server can do other work. Without an `encoding`, the state is
+ * written in one piece, not as a tree (`Tree.ts`).
  */
 export interface StateContent<S> {
   readonly encode: (state: S, encoding?: Encoding) => Uint8Array
@@ -93,7 +94,7 @@ const hasMark = (bytes: Uint8Array): boolean =>
 
 const pieceBytes = 64 << 10
 
-/** Each `yield` ends a slice, and may give bytes. */
+/** Writes a state. Each `yield` lets the server do other work, and may give the next bytes. */
 type Writing = (state: unknown, encoding: Encoding, run: Run) => Generator<unknown, void>
 
 const writingOf = (schema: Schema.Constraint): Writing => {
@@ -136,7 +137,10 @@ export const inexact = "a snapshot may not restore a value exactly, so a restart
 const inexactInitial = "the initial state has a value that its schema may not restore exactly, "
   + "and a new cluster may begin with that form: choose a schema that keeps all of it, or set it by a command"
 
-/** A new cluster takes its first snapshot before it has a feature level. */
+/**
+ * Warns if the initial state has a value that its schema may not restore exactly. A new cluster
+ * takes its first snapshot before it has a feature level, so that snapshot keeps no exact values.
+ */
 export const warnOfInitial = (schema: Schema.Constraint, initial: unknown): Effect.Effect<void> =>
   Effect.suspend(() => {
     if (isJsonText(schema)) return Effect.void
@@ -144,7 +148,7 @@ export const warnOfInitial = (schema: Schema.Constraint, initial: unknown): Effe
     try {
       SlicedWork.finish(attempt(PreciseValues.writer("Ordered").of(schema.ast), initial, run))
     } catch {
-      // The first snapshot reports a state that it can't write.
+      // Ignore the error. If the state can't be written, the first snapshot reports that.
     }
     const problem = run.inexact.map(inOneLine).join("; ")
     if (problem) return Effect.annotateLogs(Effect.logWarning(inexactInitial), { problem })
@@ -214,7 +218,7 @@ const readTree = Effect.fnUntraced(function*<E>(incoming: Incoming<E>) {
     reader.read(yield* incoming.frame, yield* incoming.frame)
     yield* Effect.yieldNow
   }
-  // The source may verify its checksum only at its end.
+  // Read to the end of the stream, because its source may verify the checksum only there.
   if ((yield* incoming.peek(1)).length > 0) throw unreadable("bytes follow the state")
   return reader
 })

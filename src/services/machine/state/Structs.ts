@@ -35,7 +35,7 @@ interface Field extends Property {
   readonly isDefault: Defaults.Test | undefined
 }
 
-/** Keeps the place of a field that its transformation omits. */
+/** Stands in for a field that its transformation omits, so that the field keeps its position. */
 const omitted = new Box("Omitted", null)
 
 export const isOmitted = (value: unknown): boolean => value instanceof Box && value.type === omitted.type
@@ -46,7 +46,10 @@ const isMarked = (key: string): boolean => key.charCodeAt(0) === 0
 
 const isId = (key: string): boolean => isMarked(key) && key.charCodeAt(1) !== 0
 
-/** A new optional field is absent after a snapshot, but may be `undefined` after a replay. */
+/**
+ * Treats an `undefined` field as absent, for hashes. A new optional field is absent on a server
+ * that has started from a snapshot, but may be `undefined` on one that has replayed the log.
+ */
 const withoutUndefined = (convert: Convert): Convert => (value, run) =>
   convert(value === undefined ? absent : value, run)
 
@@ -69,7 +72,10 @@ const fieldsOf = (compiler: Compiler, ast: SchemaAST.Objects): ReadonlyArray<Fie
     }
   })
 
-/** The result returns `undefined` for a key that does not belong to the index signature. */
+/**
+ * Returns a conversion of a record's keys. It gives `undefined` for a key that doesn't belong to
+ * the index signature.
+ */
 const keyConversion = (compiler: Compiler, { parameter }: SchemaAST.IndexSignature): Convert => {
   if (parameter._tag === "String" && (parameter.checks ?? parameter.encoding) === undefined) return (key) => key
   const record = new SchemaAST.Objects([], [new SchemaAST.IndexSignature(parameter, SchemaAST.unknown)])
@@ -158,7 +164,8 @@ const dropStored = (tree: unknown, run: Run): void => {
 export const struct = (compiler: Compiler, ast: SchemaAST.Objects): Convert => {
   const { isSorted, isStored, isWriting } = compiler
   const shape = new Shape(compiler, ast)
-  // A transformation may turn the order of fields into something that can't be sorted later.
+  // For a hash, put the fields into the schema's order before a transformation gets them. It may
+  // turn their order into something that can't be sorted later.
   const reorders = isSorted && !isStored
   const keepsPlaces = isWriting && isStored && !isSorted
   const name = `the struct {${shape.fields.slice(0, 5).map(({ from }) => from).join(", ")}}`

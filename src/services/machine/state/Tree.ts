@@ -3,7 +3,10 @@
  * boxes. It shares all unchanged parts with its state.
  */
 
-/** A value that must not be confused with its encoding, such as a date with a number. */
+/**
+ * Wraps an encoded value with the name of its type, so that a date, for example, can be told from a
+ * number.
+ */
 export class Box {
   readonly type: string
   readonly value: unknown
@@ -24,7 +27,10 @@ export const put = (object: Properties, key: string, value: unknown): void => {
   else Object.defineProperty(object, key, { value, writable: true, enumerable: true, configurable: true })
 }
 
-/** Passes the keys of large objects on to the next stage, because V8 can't list them in slices. */
+/**
+ * Caches the keys of large objects from one stage of a conversion to the next. `Object.keys` can't
+ * pause, so it should run only once for such an object.
+ */
 export class KeyLists {
   readonly #lists = new Map<object, ReadonlyArray<string>>()
   readonly size: TreeSize = { objectBytes: 0, textBytes: 0, pairBytes: 0 }
@@ -48,7 +54,10 @@ export class KeyLists {
     return (this.#lists.get(object) ?? Object.keys(object)).length
   }
 
-  /** Forgets the list, because a transformation may change the object afterwards. */
+  /**
+   * Returns an object's keys, and removes them from the cache, because a transformation may change
+   * the object afterwards.
+   */
   take(object: object): ReadonlyArray<string> {
     const keys = this.#lists.get(object)
     if (keys === undefined) return Object.keys(object)
@@ -63,7 +72,10 @@ export class KeyLists {
  */
 export type TreeSize = Record<"objectBytes" | "textBytes" | "pairBytes", number>
 
-/** Returns the entry of a stack that a cycle repeats sooner or later (Brent's algorithm). */
+/**
+ * Returns the entry of a stack with which to compare a new entry. If the value has a cycle, the two
+ * will sooner or later be equal (Brent's algorithm).
+ */
 export const landmark = <A>(stack: ReadonlyArray<A>): A | undefined =>
   stack.length < 64 ? undefined : stack[(1 << (31 - Math.clz32(stack.length))) - 1]
 

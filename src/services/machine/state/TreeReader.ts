@@ -54,7 +54,7 @@ export class TreeReader {
     } else if (code === Code.Box) this.#add(new Box(String(items[0]), items[1]))
     // Unlike `join`, adding texts copies nothing.
     else if (code === Code.LongText) this.#add(items.reduce((text: string, part) => text + String(part), ""))
-    // An array that has grown has room for 16 more items, and its copy has not.
+    // Copy a short array to save memory: one that has grown by `push` keeps room for 16 more items.
     else this.#add(items.length < 64 ? items.slice() : items)
   }
 

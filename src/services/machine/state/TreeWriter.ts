@@ -6,10 +6,10 @@ import { isPlain, settled } from "../json/JsonDraft.ts"
 import { Code, type Token } from "./Tokens.ts"
 import { Box, containsItself, jsonType, type KeyLists, landmark, type Properties } from "./Tree.ts"
 
-/** A piece ends at this size, in which each token counts for a further 8 bytes. */
+/** A piece ends at this size. Each token counts as its content plus 8 bytes. */
 const pieceSize = 64 << 10
 
-/** Larger objects are records, whose keys seldom repeat. */
+/** An object with more keys is taken for a record. Its keys seldom repeat, so they get no codes. */
 const fieldsMax = 64
 
 /** A value whose tokens have begun. */
@@ -215,10 +215,13 @@ class Writer {
   }
 }
 
-/** Runs all slices at once, and joins their pieces. */
+/** Runs a writer to its end without pausing, and joins the pieces. */
 export const gathered = (slices: Iterable<unknown>): Uint8Array =>
   Bytes.concat(Array.from(slices).filter((slice) => slice instanceof Uint8Array))
 
-/** Each `yield` ends a slice, and most of them give a piece. */
+/**
+ * Writes a tree step by step. The caller can do other work after each step, and most steps give a
+ * piece of bytes.
+ */
 export const pieces = (tree: unknown, lists: KeyLists, isSorted: boolean, isLenient = false): Iterable<unknown> =>
   new Writer(lists, isSorted, isLenient).pieces(tree)

@@ -10,7 +10,10 @@ import { unmarked } from "./Defaults.ts"
 import { isOmitted } from "./Structs.ts"
 import type { Properties } from "./Tree.ts"
 
-/** A wider member accepts more values. Each tag of a struct counts -1. */
+/**
+ * Ranks the members of a union: a wider member accepts more values. A struct with tags gets -1 for
+ * each tag, so that it is tried before a struct with fewer.
+ */
 const Width = { Instance: -1000, Exact: 0, Struct: 1, Json: 2, Unknown: 3, Void: 4 } as const
 
 export const isJson = (ast: SchemaAST.Declaration): boolean =>
@@ -61,14 +64,17 @@ const widthOf = (ast: SchemaAST.AST): number => {
 interface Member {
   readonly width: number
   readonly convert: Convert
-  /** Converts only values that the member can store, where `convert` takes anything. */
+  /**
+   * Like `convert`, but for a member such as `Unknown`, which accepts anything, it refuses the
+   * values that the member can't store.
+   */
   readonly strictly: Convert
   readonly excludes: (value: Properties) => boolean
 }
 
 const memberOf = (compiler: Compiler, ast: SchemaAST.AST): Member => {
   const encoded = widthOf(SchemaAST.toEncoded(ast))
-  // A struct would accept the fields of an instance, and lose its type.
+  // Try a class before the structs, which would accept an instance's fields and lose its type.
   const isInstance = compiler.isWriting && ast._tag === "Declaration" && !isJson(ast)
   const convert = compiler.of(ast)
   const isUntyped = widthOf(ast) === Width.Unknown && (ast.encoding ?? ast.checks) === undefined

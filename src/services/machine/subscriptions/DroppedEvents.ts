@@ -1,12 +1,12 @@
 /** Lets a program state that the switch to its next version may drop the stored events. */
 
-/** Registered, because a program may load two copies of this module. */
+/** The symbol is in the global registry, because a program may load two copies of this module. */
 const key = Symbol.for("titan/DroppedEvents")
 
 /**
- * Drops the events that the servers keep, as the function `event` of an upgrade. Subscribers that
- * have not read them fail with `Compacted`. Your own function may call it to drop one event, with
- * those of the same entry and all earlier ones.
+ * Pass this as the function `event` of an upgrade to drop the events that the servers keep.
+ * Subscribers that have not read them fail with `Compacted`. Your own function `event` may also
+ * call it for a single event. That drops this event, the others of its entry, and all earlier ones.
  *
  * **Example** (The third argument of `upgrade`)
  *

@@ -6,7 +6,10 @@ import { type EventHistory, firstMessage, sizeOf } from "./EventHistory.ts"
 
 export class EventCursor {
   readonly #history: EventHistory
-  /** Events that have left the history unread. One batch can emit more than the history holds. */
+  /**
+   * Events that the history has dropped before this subscriber read them. Even a fast subscriber
+   * needs these, because one batch of commands can emit more than the history holds.
+   */
   #unread: Array<Emitted> = []
   #unreadBytes = 0
   #generation = 0

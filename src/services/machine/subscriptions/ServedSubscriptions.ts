@@ -1,6 +1,6 @@
 /**
- * Serves the subscriptions to a machine of `make`. Each reads the state when its client has taken
- * the last message, so a slow client delays nobody.
+ * Serves the subscriptions to a machine from `StateMachine.make`. Each subscription reads the state
+ * only when its client has taken the last message, so a slow client delays nobody.
  */
 import * as Effect from "effect/Effect"
 import * as Semaphore from "effect/Semaphore"

@@ -43,7 +43,8 @@ export class SharedAnswers {
     const shared = this.#all.get(key) ?? { watches: 0, latest: undefined }
     this.#all.set(key, shared)
     shared.watches++
-    // A query may read the clock, so a new watch gets no answer from before its start.
+    // Discard the cached answer. A query may read the clock, so a new watch must not get an answer
+    // that was computed before it began.
     shared.latest = undefined
     return {
       ask: (least) => {
@@ -52,7 +53,7 @@ export class SharedAnswers {
         if (latest?.generation === generation && latest.index >= least) return latest
         const begun = run()
         const reply = replyOf(begun)
-        // The rest of an incomplete answer runs in the fiber of one watch.
+        // An answer that isn't complete yet can't be shared, because one watch's fiber finishes it.
         if (reply === undefined) return { index, begun }
         // An unchanged reply keeps its identity, so that the watches need not compare its bytes.
         const earlier = latest && replyOf(latest.begun)

@@ -1,4 +1,7 @@
-/** The client's side of the subscriptions to a machine of `make`. They go on at another server. */
+/**
+ * The client's side of subscriptions to a machine from `StateMachine.make`. If a server fails, its
+ * subscriptions resume at another one.
+ */
 import * as Effect from "effect/Effect"
 import * as Formatter from "effect/Formatter"
 import * as Option from "effect/Option"
@@ -59,7 +62,8 @@ export interface EventOptions {
 }
 
 /**
- * Typed subscriptions. They wait for a cluster that is down, and go on at another server.
+ * Typed subscriptions. They wait while the cluster is down, and resume at another server if theirs
+ * fails.
  *
  * @category models
  * @since 0.3.0
@@ -71,11 +75,17 @@ export interface Subscriptions<Q, A, E, ReadError> {
   readonly events: (
     options?: EventOptions
   ) => Stream.Stream<Emitted<E>, ReadError | SubscriptionFailed | Reply.Malformed | Compacted>
-  /** Returns an answer with its position. As `after`, that gives exactly the events that follow. */
+  /**
+   * Returns an answer with its position in the log. Pass that position to `events` as `after` to
+   * get exactly the events that happened since the answer.
+   */
   readonly readWithPosition: (
     query: Q
   ) => Effect.Effect<Positioned<A>, ReadError | SubscriptionFailed | Reply.Malformed>
-  /** Returns the present position. As `after`, it gives the events of all later commands. */
+  /**
+   * Returns the present position in the log. Pass it to `events` as `after` to get the events of
+   * all later commands.
+   */
   readonly position: Effect.Effect<LogIndex, ReadError | Reply.Malformed>
 }
 
@@ -88,7 +98,10 @@ export interface Parts<Q, A, E, ReadError> {
   readonly event: Codec<E> | undefined
 }
 
-/** These take about five seconds, in which a new cluster raises its level. */
+/**
+ * How often a client asks again while the feature level is too low for subscriptions. The retries
+ * take about five seconds, which is enough for a new cluster to raise its level.
+ */
 const levelRetries = 7
 
 export const unsupported = (message: string): Stream.Stream<never, SubscriptionFailed> =>

@@ -16,16 +16,22 @@ import { areSame } from "../encoding/SchemaNotes.ts"
 import type { EventHistory } from "./EventHistory.ts"
 import { replyOf } from "./SharedAnswers.ts"
 
-/** A slice ends at the first of these limits. */
+/**
+ * A sweep lets other work run when it reaches one of these limits: queries asked, watches woken, or
+ * milliseconds spent.
+ */
 const sliceMax = { asked: 256, woken: 8, ms: 2 } as const
 
-/** No pause follows a sweep of so many watches. */
+/** A sweep of at most this many watches is followed by no pause. */
 const unpacedMax = 16
 const pauseMsPerWatch = 0.2
 const pausePerWork = 30
 const pauseMsMax = 100
 
-/** Work takes no time on a simulated clock, so no test has to move its clock for an answer. */
+/**
+ * Returns the pause after a sweep. It is capped by a multiple of the time that the sweep took. On a
+ * simulated clock that time is 0, so no test has to advance its clock to get an answer.
+ */
 const pauseMsAfter = (asked: number, workMs: number): number =>
   Math.floor(Math.min((asked - unpacedMax) * pauseMsPerWatch, pausePerWork * workMs, pauseMsMax))
 
@@ -88,18 +94,20 @@ class Sweeps {
     const { first } = this.#waiting
     if (first === undefined) return void this.#history.onPublish.delete(this.#request)
     this.#isRunning = true
-    // The subscriber may be a workflow, which would take a pause for its own timer.
+    // The sweep runs in the context of a subscriber, which may be a workflow. Without `unwatched`,
+    // the workflow would take the sweep's pause for one of its own timers.
     Effect.runForkWith(first.context)(unwatched(this.#run))
   }
 
   readonly #run: Effect.Effect<void> = Effect.gen({ self: this }, function*() {
     const clock = yield* Clock.Clock
     while (this.#isDue) {
-      // No query may run within `apply`.
+      // Yield first, because a sweep may be requested within `apply`, and no query may run there.
       yield* Effect.yieldNow
       this.#isDue = false
-      // Commands between two slices cause another sweep. If this one demanded their state, the
-      // watches of a busy machine would share nothing.
+      // Fix the index for the whole sweep; commands that are applied meanwhile cause another sweep.
+      // If each watch demanded the newest state, the watches of a busy machine could share no
+      // answers.
       const least = this.#history.index
       const left = [...this.#waiting].filter(({ watch }) => watch.position < least).toReversed()
       const asked = left.length
@@ -127,7 +135,7 @@ class Sweeps {
       if (begun !== undefined) changes.push([waiting, begun])
       workMs = monotonicMs(clock) - startMs
     }
-    // A subscriber may move a simulated clock, so it runs after the measurement.
+    // Wake the subscribers only after measuring, because one of them may advance a simulated clock.
     for (const [waiting, begun] of changes) if (this.#waiting.delete(waiting)) waiting.wake(begun)
     return workMs
   }

@@ -1,4 +1,7 @@
-/** Assembles the service of a machine of `make`, whose members follow the running version. */
+/**
+ * Builds the `StateMachine` service for a chain of versions. Each member of the service forwards to
+ * the version that is running.
+ */
 import * as Arr from "effect/Array"
 import * as Effect from "effect/Effect"
 import { findRefusingClock, hasOwnCode } from "../audit/ImpureSchemas.ts"
@@ -30,7 +33,10 @@ import * as KeyChanges from "./KeyChanges.ts"
 import { KeyMatching } from "./KeyMatching.ts"
 import { RunningVersion } from "./RunningVersion.ts"
 
-/** Another leader would need the same time for a conversion. */
+/**
+ * How long a switch of versions may take before the leader counts as stalled. It is long because
+ * replacing the leader wouldn't help: the next one needs the same time for the conversion.
+ */
 const switchPatienceMs = 600_000
 
 const clockOf = (running: RunningVersion, usesTime: boolean): MachineClock => ({
@@ -222,7 +228,7 @@ export const make = (chain: Chain, running: RunningVersion = new RunningVersion(
     ...(levels && { levels }),
     ...admissionOf(running, hasEvents),
     audit: (report, observe, cluster) => {
-      // An invariant has the types of the newest version.
+      // Observe only the newest version, because a test's invariants are written for its types.
       for (const one of all) one.audit(report, one === all.at(-1) ? observe : undefined, cluster)
       const { held, unstableKey: key } = Arr.lastNonEmpty(all)
       if (key?.isCertain) held.audit?.note(`${key.text}. ${UnstableKeys.cure}`)
@@ -253,7 +259,8 @@ export const make = (chain: Chain, running: RunningVersion = new RunningVersion(
     format: {
       ...all[0].format,
       apply,
-      // A known key gets its first reply, even if a release has tightened a filter since.
+      // Also accept a command whose idempotency key is stored. It must get its first reply, even if
+      // a release has tightened a filter since.
       isReadable: (command) =>
         running.current.format.isReadable(command) || (running.trust.trustsCommands && isKnownKey(running, command)),
       reread: (command) => running.current.format.reread(command)

@@ -1,4 +1,7 @@
-/** Gives each entry to the version of its time, which entries and snapshots change. */
+/**
+ * Tracks which version of a machine is running, and passes each log entry to it. The version
+ * changes when a version entry is applied, or a snapshot is restored.
+ */
 import * as Arr from "effect/Array"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
@@ -24,12 +27,18 @@ import * as VersionConversion from "./VersionConversion.ts"
 
 type Version = ReducerMachine.Version
 
-/** A snapshot has this number and no state if the machine has not begun, and lacks version 1. */
+/**
+ * The version number in the snapshot of a machine that has not begun, if the program lacks version
+ * 1. Such a snapshot has no state.
+ */
 const notBegun = 0
 
 const isSwitch = ({ command }: Committed): boolean => VersionEntries.isMarked(command)
 
-/** A version entry counts too, because below its feature level it is an ordinary command. */
+/**
+ * Returns true for a client's command. A version entry counts too, because below its feature level
+ * it is an ordinary command.
+ */
 const isOfClient = ({ command }: Committed): boolean =>
   kindOf(command) === undefined || VersionEntries.isMarked(command)
 
@@ -39,7 +48,10 @@ export class RunningVersion {
   readonly keys = new KeyTable()
   readonly trust = new LeaderTrust()
   readonly all: Arr.NonEmptyReadonlyArray<Version>
-  /** The oldest version stands in while `number` is 1 and the program lacks that version. */
+  /**
+   * The running version. A log begins at version 1; if the program no longer has that one, this is
+   * its oldest version until the log switches.
+   */
   current: Version
   number = 1
   isSwitching = false
@@ -87,7 +99,10 @@ export class RunningVersion {
     )
   }
 
-  /** Runs in the same turn as the last change of the history, so subscribers see both. */
+  /**
+   * Makes `next` the running version. Call it without a pause after the last change of the event
+   * history, so that subscribers see both changes together.
+   */
   #enter(next: Version, state: unknown, number: number): void {
     if (next !== this.current) this.current.release()
     next.held.state = state
@@ -164,7 +179,7 @@ export class RunningVersion {
   }
 
   #switchTo({ beginning, version }: VersionEntries.VersionEntry, index: LogIndex): Effect.Effect<void> {
-    // Several leaders may write the entry.
+    // Ignore a repeated switch, because several leaders may have written the entry.
     if (version <= this.number) return Effect.void
     const next = this.find(version)
     if (next === undefined) return this.#lacking(version, `entry ${index}`)

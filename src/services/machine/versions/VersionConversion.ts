@@ -1,4 +1,7 @@
-/** Converts a state and its timers to the next version, in slices. The old ones stay intact. */
+/**
+ * Converts a state and its timers to the next version, pausing regularly so that the server can do
+ * other work. The old state and timers stay intact.
+ */
 import * as Effect from "effect/Effect"
 import * as Predicate from "effect/Predicate"
 import * as Stream from "effect/Stream"
@@ -41,7 +44,10 @@ const convertedCopy = ({ content }: Definition, convert: (old: unknown) => unkno
     (copy) => explained("the function state failed", SlicedWork.run(calling(convert, copy)))
   )
 
-/** A version that changes only rules takes over the state at once, whatever its size. */
+/**
+ * Returns true if the next version changes only the rules. It then takes over the state without a
+ * copy, whatever its size.
+ */
 const keepsState = ({ schemas: old }: Definition, { conversions, schemas }: Definition): boolean =>
   conversions?.state === undefined
   && (old.state === schemas.state || [old.state, schemas.state].every(StateContent.isJsonText))
