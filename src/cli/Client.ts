@@ -32,7 +32,7 @@ import * as WholeNumber from "./text/WholeNumber.ts"
 
 type Ports = ReadonlyArray<number>
 
-/** A CA implies servers with TLS. */
+/** Returns `https` if `--ca` is given, because only servers with TLS need a CA. */
 const chooseScheme = ({ ca }: Credentials.Given) => ca._tag === "Some" ? "https" : "http"
 
 const onPorts = (ports: Ports, given: Credentials.Given) =>
@@ -234,8 +234,9 @@ export const withClient = <A, E, R = never>(
   )
 
 /**
- * Runs `effect` with a client for the members at `urls`. The endpoints of the flags forward to
- * those that this machine can't reach, and decide whether the token needs TLS.
+ * Runs `effect` with a client for the members at `urls`. If this machine can't reach a member, a
+ * server of `--endpoint` forwards the request to it. The URLs of `--endpoint` also decide whether
+ * the token may be sent without TLS.
  */
 export const atMembers = <A, E>(
   given: Flags,
@@ -248,7 +249,10 @@ export const atMembers = <A, E>(
 export const namedEndpoints = (given: Flags): ReadonlyArray<string> =>
   given.endpoints.length > 0 ? given.endpoints : onPorts([...portsOfDev, ...portsOfSingleServer], given)
 
-/** Returns false behind a tunnel or a proxy, where the members' URLs may lead to other servers. */
+/**
+ * Returns true if an endpoint has answered at the URL under which its cluster knows it. Behind a
+ * tunnel or a proxy that is not so, and the members' URLs may lead to other servers from here.
+ */
 export const isInside = (given: Flags, answers: ReadonlyArray<EndpointStatus>): boolean =>
   answers.some((one) => one._tag === "Up" && namedEndpoints(given).includes(one.url) && isAtOwnUrl(one.url, one.status))
 
@@ -264,7 +268,8 @@ export const toFailed = (error: Refusal): CommandFailed => {
   if (error instanceof CommandFailed) return error
   const { _tag: tag, message, outcome, part } = error
   return new CommandFailed({
-    // The cluster is available, although a refused watch has the tag of an interrupted one.
+    // An error with `part` means that the token lacks a right. A watch that is refused for this has
+    // the tag of an interrupted watch, whose exit code would wrongly say "cluster unavailable".
     exitCode: part === undefined ? ErrorTable.rowOf(tag)?.exitCode ?? failed : failed,
     part,
     message,
@@ -274,8 +279,9 @@ export const toFailed = (error: Refusal): CommandFailed => {
 }
 
 /**
- * Reads share their errors with writes, so this replaces the words "not applied". It removes them
- * if the error is the answer, such as that there is no such lease.
+ * Converts the error of a read. Reads have the same errors as writes, whose messages say "not
+ * applied", so this writes "not answered" instead. If the error is itself the answer, such as that
+ * there is no such lease, it writes neither.
  */
 export const toReadFailure = (error: Refusal): CommandFailed => {
   const { exitCode, message, part, tag } = toFailed(error)
@@ -288,7 +294,7 @@ export const toReadFailure = (error: Refusal): CommandFailed => {
   })
 }
 
-/** Runs a write. Fails unless it succeeds, also if its condition isn't met. */
+/** Runs a write to the store. A condition that isn't met is an error, like any other failure. */
 export const write = <A, E extends Refusal>(
   given: Flags,
   ask: (store: KeyValueClient["Service"]) => Effect.Effect<A, E>
@@ -300,8 +306,9 @@ export const write = <A, E extends Refusal>(
   )
 
 /**
- * Limits the age of a stale answer: the index up to which the server has applied entries, and the
- * milliseconds since it last heard from the leader; null if it never did.
+ * Tells how old the answer to a stale read may be. `appliedIndex` is the last entry that the server
+ * has applied. `leaderContactAgeMs` is the time since it last heard from the leader, or null if it
+ * never did.
  */
 export interface Staleness {
   readonly appliedIndex?: number

@@ -1,4 +1,7 @@
-/** Suggests names to users of etcdctl and redis-cli, and `--` where it is missing. */
+/**
+ * Adds "Did you mean this?" to usage errors: Titan's name for a command or flag of etcdctl or
+ * redis-cli, or the `--` that is missing before a command to run.
+ */
 import type * as CliError from "effect/cli/CliError"
 
 const suggestions: Readonly<Record<string, string>> = {
@@ -38,7 +41,8 @@ const runners = new Set(["titan lock", "titan elect", "titan watch"])
  */
 export const withSuggestion = (error: CliError.CliError, hasSeparator: boolean): string => {
   const called = error._tag === "UnrecognizedOption" ? error.command?.join(" ") ?? "" : ""
-  // A long flag that is similar to one of Titan's was mistyped. Short ones are all similar.
+  // A long flag that resembles one of Titan's is probably a typo, and not a flag of the command to
+  // run. That test is useless for short flags, because they all resemble each other.
   const isTypo = error._tag === "UnrecognizedOption" && error.option.startsWith("--") && error.suggestions.length > 0
   const isOfOther = !hasSeparator && runners.has(called) && !isTypo
   const suggestion = suggestions[typedIn(error) ?? ""] ?? (isOfOther ? `${called} NAME -- COMMAND` : undefined)

@@ -13,8 +13,8 @@ import * as StackTraces from "./StackTraces.ts"
 const digestBytes = 32
 
 /**
- * Returns the digest of a script with its compiled code. V8 notices neither another script of the
- * same length nor damaged code, and would run both.
+ * Returns a digest of the script together with its compiled code. V8's own check accepts code that
+ * is damaged, or was compiled from another script of the same length, and would run it.
  */
 const computeDigest = (source: Uint8Array, code: Uint8Array): Buffer =>
   process.getBuiltinModule("node:crypto").createHash("sha256").update(source).update(code).digest()
@@ -74,9 +74,9 @@ const keeper = (cache: string, source: Uint8Array, script: Script) => (): void =
 export interface CompiledScript {
   readonly exports: unknown
   /**
-   * Keeps the compiled code if the process ends successfully. Call it when the process does what it
-   * usually does, because the cache has only what was compiled until then. Absent if there is no
-   * cache, or if it has the code already.
+   * Writes the compiled code to the cache when the process exits with code 0. The cache gets only
+   * the functions that this run has compiled, so call this only in a typical run. It is `undefined`
+   * if there is no cache, or if the cache has the code already.
    */
   readonly keepCode: (() => void) | undefined
 }

@@ -1,10 +1,13 @@
-/** Checks the command after `--` before anything else is done. Finds programs as a shell does. */
+/**
+ * Checks that the command after `--` can be run, before Titan takes a lock or a job for it. Looks
+ * for its program as a shell does.
+ */
 import { accessSync, closeSync, constants, openSync, readSync, statSync } from "node:fs"
 import { delimiter, join } from "node:path"
 import { CommandFailed, usageError } from "./ExitCodes.ts"
 import type { Opened } from "./settings/Sources.ts"
 
-/** The exit codes of shells. */
+/** The exit codes that shells use for a program that they can't run or can't find. */
 export const notExecutable = 126
 export const notFound = 127
 
@@ -89,8 +92,9 @@ export const executableProblem = (program: string, path = process.env["PATH"] ??
 }
 
 /**
- * Returns an error if the words before `--` lack one of `names`, so that the first words of the
- * command were taken for it. Returns `undefined` otherwise.
+ * Returns an error if one of the arguments `names` is missing before `--`, as in
+ * `titan lock -- ./run.sh`. The parser then takes the first word of the command for that argument,
+ * so `given.command` is shorter than the words after `--`.
  */
 export const missingArgument = (
   called: string,

@@ -29,8 +29,9 @@ export class CommandFailed extends Data.TaggedError("CommandFailed")<{
 }> {}
 
 /**
- * `titan lock` and `titan elect` return the exit code of the command that they run. This is added
- * to their own exit codes, so that scripts can tell them apart: 123 means "condition not met".
+ * `titan lock` and `titan elect` exit with the code of the command that they run. So that scripts
+ * can tell Titan's own failures from the command's, this number is added to Titan's codes:
+ * "condition not met" is 123 instead of 3.
  */
 const ownCodesFrom = 120
 
@@ -48,8 +49,8 @@ export const runnerExitCodes: ReadonlyArray<readonly [code: number, meaning: str
 ]
 
 /**
- * Returns the error of a command that runs another one. Errors that the caller has to correct, such
- * as a wrong flag or token, keep their code.
+ * Adds `ownCodesFrom` to the exit code of an error, for commands such as `titan lock`. Errors that
+ * the caller has to correct, such as a wrong flag or token, keep their code.
  */
 export const asRunner = (error: CommandFailed): CommandFailed =>
   error.exitCode === usage || error.exitCode > unavailable || (error.exitCode === failed && error.tag !== "LockLost")

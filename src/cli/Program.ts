@@ -58,7 +58,7 @@ export type Load = (
 const presentMistake = (text: string): Effect.Effect<void> =>
   StandardError.print({ _tag: "Usage", message: text.replace(/^titan: /, ""), exitCode: usage }, text)
 
-/** Writes to stderr, because help that nobody asked for is the message of a failed command. */
+/** Prints help on stderr. Help that the user didn't ask for is the message of a usage error. */
 const presentedAsError = (event: CliOutput.Presenter.Event): Effect.Effect<void> =>
   Effect.contextWith((context: Context.Context<never>) =>
     Effect.updateService(
@@ -71,7 +71,7 @@ const presentedAsError = (event: CliOutput.Presenter.Event): Effect.Effect<void>
     )
   )
 
-/** A mistake in the flags gets its one line, not the whole help. */
+/** Prints a short message for a mistake in the flags, instead of the whole help. */
 const presenter = CliOutput.layerPresenter({
   present: (event) =>
     event._tag === "InvalidInvocation"
@@ -132,7 +132,7 @@ const run = Effect.fnUntraced(function*(
 /** Returns whether the flag `--json` is given. After `--`, it belongs to another command. */
 const isJson = (args: ReadonlyArray<string>): boolean => Sources.ownArguments(args).includes("--json")
 
-/** Runs the command that `args` say; answers the exit code. */
+/** Runs the command line `args`, and returns its exit code. */
 export const program = (
   args: ReadonlyArray<string>,
   environment: NodeJS.ProcessEnv,
@@ -170,8 +170,8 @@ const writeFailure = (args: ReadonlyArray<string>, message: string): void => {
 const ignoreSignal = (): void => {}
 
 /**
- * A command whose output was lost has failed. Streams tell of an error in the next turn of the
- * event loop.
+ * Exits with `exitCode`, or with a failure if standard output could not be written. It first waits
+ * for one turn of the event loop, because a stream reports a write error only then.
  */
 const ended = (args: ReadonlyArray<string>, exitCode: number, onExit: (exitCode: number) => void): void => {
   // After a success, the process may still wait for a slow reader of its output. Stop ignoring

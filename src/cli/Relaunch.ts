@@ -1,9 +1,11 @@
 /**
- * Runs Titan on the Node that `npm ci` has installed in a clone, if the machine's own is too old.
+ * Starts Titan again on a newer Node if the machine's own is too old. This works in a clone of the
+ * repository, where `npm ci` has installed a Node.
  *
- * Old versions lack `process.execve`, so the first process stays as a launcher. Its id stands for
- * the program: it passes signals on, ends as the program does, and takes it along when killed.
- * This module must run on those versions, and import nothing until it is needed.
+ * Old versions of Node lack `process.execve`, so the first process stays as a launcher. Callers
+ * know only its process id, so it forwards signals to the program and exits as the program does. If
+ * the launcher is killed, the program kills itself. This module must run on those old versions, and
+ * import nothing until it is needed.
  */
 
 /** Tells the program that its IPC channel leads to a launcher. */

@@ -1,6 +1,7 @@
 /**
- * The program in `dist/cli/short.cjs`: the same as `Titan.ts`, but with the short commands only.
- * `bundle.ts` puts it into one file without anything that these commands don't use.
+ * The entry point of `dist/cli/short.cjs`. It works like `Titan.ts`, but has only the commands that
+ * `ShortCommands.ts` lists, such as `titan get`. `bundle.ts` puts it into one file without anything
+ * that these commands don't use.
  */
 import type * as Commands from "./Commands.ts"
 import { command as lock } from "./coordination/Lock.ts"
@@ -28,7 +29,8 @@ const withoutOthers = (environment: NodeJS.ProcessEnv): NodeJS.ProcessEnv => {
 
 /**
  * Runs a short command and ends the process. Returns false, and does nothing, if the environment
- * has a variable that nobody reads: the warning about it needs the settings of all subcommands.
+ * has an unknown `TITAN_` variable. The whole program must then run, because the warning about that
+ * variable needs the settings of all subcommands.
  */
 export const run = (args: ReadonlyArray<string>): boolean => {
   const [name = ""] = args

@@ -12,9 +12,9 @@ export type Name = (typeof names)[number]
 export const isName = (text: string): text is Name => names.some((name) => name === text)
 
 /**
- * Returns whether the script can run a command line. It has no settings files and no completions,
- * because they need all subcommands. An argument that only looks like one of these flags is
- * harmless: the whole program gives the same result.
+ * Returns true if `short.cjs` can run this command line. It supports neither `--config` nor
+ * `--completions`, because these need all subcommands. If another argument only looks like one of
+ * these flags, the whole program runs, which is slower but gives the same result.
  */
 export const areEnough = (args: ReadonlyArray<string>, environment: NodeJS.ProcessEnv): boolean =>
   isName(args[0] ?? "") && environment["TITAN_CONFIG"] === undefined

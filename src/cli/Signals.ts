@@ -6,7 +6,10 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import { failed } from "./ExitCodes.ts"
 
-/** The exit codes after Ctrl-C or SIGTERM, and after SIGHUP, which ends other commands at once. */
+/**
+ * The exit codes after a signal: 130 for Ctrl-C or SIGTERM, and 129 for SIGHUP. SIGHUP gets here
+ * only after `stopOnHangUps`. By default, it ends the process at once.
+ */
 const interrupted = 130
 const hungUp = 129
 
@@ -22,8 +25,9 @@ export class Stopping extends Context.Reference<{ exitCode: number }>("titan/cli
 export const ignoreHangUps: Effect.Effect<void> = Effect.sync(() => void process.on("SIGHUP", () => {}))
 
 /**
- * Replaces the listeners of a signal until the returned function is called. A signal always has a
- * listener meanwhile. Otherwise, Node would drop one that has arrived and is not delivered yet.
+ * Replaces the listeners of a signal until the returned function is called. It adds the new
+ * listener before it removes the old ones, because Node drops a pending signal as soon as that
+ * signal has no listener.
  */
 export const replaceListeners = (name: NodeJS.Signals, listener: () => void): () => void => {
   const before = process.listeners(name)

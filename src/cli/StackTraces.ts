@@ -2,8 +2,8 @@
  * Translates the stack traces of a bundled script to lines in `src`. Node applies source maps only
  * to the modules that it loads itself.
  *
- * Reading a map blocks for longer than a leader may be silent. So only a crash reads it, unless
- * Node runs with `--enable-source-maps`.
+ * Reading a source map blocks the process for so long that a leader could lose its leadership. So
+ * the map is read only after a crash, unless Node runs with `--enable-source-maps`.
  */
 import type { SourceMap } from "node:module"
 

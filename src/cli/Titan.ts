@@ -20,13 +20,14 @@ const load: Program.Load = async (args, environment) => {
   return one !== undefined && Sources.unknownVariables(environment).length === 0 ? one : Commands.loadAll()
 }
 
-/** Runs the command that `args` say; answers the exit code. */
+/** Runs the command line `args`, and returns its exit code. */
 export const program = (args: ReadonlyArray<string>, environment = process.env): Effect.Effect<number, never> =>
   Program.program(args, environment, load)
 
 /** Runs the command and ends the process. */
 export const main = (args: ReadonlyArray<string>, onServing?: () => void): void => {
-  // The pieces of an upload would cause a full garbage collection for every few megabytes.
+  // With V8's defaults, the buffers of an import cause a full garbage collection every few
+  // megabytes.
   if (args[0] === "sql" && args.some((arg) => /^--import\b/.test(arg))) configureV8()
   Program.main(args, process.env, load, onServing)
 }

@@ -111,8 +111,9 @@ export const leader = (flags: Client.Flags): Effect.Effect<ServerStatus, Command
   })
 
 /**
- * `soon`: retry only refusals that pass within moments. `any`: also wait for a server to catch up,
- * which may take long. Meanwhile, a voter that pauses for an election timeout counts as silent.
+ * Says which refusals of a change are retried. `soon` retries only those that end within moments.
+ * `any` also waits for a server to catch up, which may take long. During that wait a voter may
+ * pause for an election timeout and count as silent, so `any` retries `QuorumLost` too.
  */
 type Patience = "soon" | "any"
 

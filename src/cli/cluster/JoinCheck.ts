@@ -45,8 +45,8 @@ const refusalReason = ({ peers = [] }: ServerStatus, id: string): string | undef
   peers.find((peer) => peer.id === id && peer.problem === "Unwanted")?.reason ?? undefined
 
 /**
- * Returns true if `id` belongs to a different cluster that has the same cluster id. Unlike other
- * refusals, this one never passes.
+ * Returns true if `id` belongs to a different cluster that has the same cluster id. Other refusals
+ * may be temporary, but waiting never ends this one.
  */
 export const isInOtherCluster = (leader: ServerStatus, id: string): boolean =>
   peerReason(refusalReason(leader, id) ?? "") === "SameClusterId"

@@ -22,7 +22,7 @@ import * as Replace from "./Replace.ts"
 
 const idArgument = Argument.String("ID").pipe(Argument.withDescription("Id of a server, such as n4"))
 
-/** Returns the voters that the leader hears, but that refuse each other. */
+/** Returns the pairs of voters that both answer the leader, but refuse each other's calls. */
 const refusingVoters = (
   { voters }: FaultTolerance,
   leader: ServerStatus,
@@ -185,8 +185,8 @@ const removedAgain = (id: string) =>
   })
 
 /**
- * Waits until an added server has settled, up to the timeout, and prints its state. `server` is its
- * status from before, if it runs.
+ * Waits until an added server has its final role (voter, learner or spare) or the timeout ends, and
+ * prints its state. `server` is its status from before it was added, if it was running.
  */
 const reportAdded = (flags: Flags, id: string, learner: boolean, server: ServerStatus | undefined) =>
   Effect.gen(function*() {

@@ -45,7 +45,10 @@ const parseFlags = Effect.fnUntraced(function*({ new: text, old }: Flags): Effec
 const findRole = ({ members }: ServerStatus, id: string): string | undefined =>
   members.find((member) => member.id === id)?.role
 
-/** Returns why the replacement can't be made. Running it again after it has succeeded is fine. */
+/**
+ * Returns why the replacement can't be made, or `undefined`. A replacement that has already
+ * succeeded is no problem, so that the command can be repeated.
+ */
 export const replacementProblem = (
   status: ServerStatus,
   old: string,
@@ -87,7 +90,7 @@ const swap = (old: string, { id }: Successor): ReadonlyArray<Change> => [
   { _tag: "Remove", id: old }
 ]
 
-/** Adds advice to a refusal, because it may pass once the new server has caught up. */
+/** Adds advice to a refusal, because the change may succeed once the new server has caught up. */
 const withAdvice = ({ old }: Flags, { id }: Successor) => (error: CommandFailed): CommandFailed =>
   error.exitCode === notMet
     ? ClusterChanges.refused(

@@ -22,7 +22,10 @@ const allAnswers = (endpoints: ReadonlyArray<EndpointStatus>): ReadonlyArray<Ser
 const answers = (endpoints: ReadonlyArray<EndpointStatus>): ReadonlyArray<ServerStatus> =>
   allAnswers(endpoints).filter((status) => !isRemoved(status))
 
-/** A later term replaces a leader only within its cluster. A restored server has another one. */
+/**
+ * Returns the leader, unless a server of the same cluster has a later term. Terms of other clusters
+ * don't count, such as that of a server which was restored from a backup.
+ */
 const leaderAmong = (endpoints: ReadonlyArray<EndpointStatus>): ServerStatus | undefined =>
   answers(endpoints).toSorted((a, b) => b.term - a.term).find(({ clusterId, role, term }, _, all) =>
     role === "Leader" && !all.some((one) => one.clusterId === clusterId && one.term > term)
@@ -92,11 +95,11 @@ export const makeSurvey = (endpoints: ReadonlyArray<EndpointStatus>, areNamed: b
 
 const statuses = Effect.flatMap(RaftClient, (client) => client.status)
 
-/** A load balancer may lead to another server each time. */
+/** Compares ids as well as URLs, because a load balancer may lead to another server each time. */
 const isSameServer = (a: EndpointStatus, b: EndpointStatus): boolean =>
   a._tag === "Up" && b._tag === "Up" && a.url === b.url && a.status.id === b.status.id
 
-/** The least time for members that are found late, in milliseconds. */
+/** Members that are discovered near the end of the time limit still get this long to answer. */
 const leastMs = 1000
 
 /**

@@ -26,7 +26,10 @@ const lineOf = (machine: string | undefined, servers: ReadonlyArray<Server>): st
   return `${runs}${leaving}; keep ${named(kept, running - 1)} until the idempotency keys of that time have expired`
 }
 
-/** Returns a line for each machine with upgrades. `servers` must have all members. */
+/**
+ * Returns a line for each machine with upgrades. `servers` must list all members, including those
+ * that haven't answered, because any of them may still need an old version.
+ */
 export const versionLines = (servers: ReadonlyArray<Server>): ReadonlyArray<string> => {
   const machines = new Set(servers.flatMap(({ machineVersions }) => machineVersions.map(({ machine }) => machine)))
   return Array.from(machines, (machine) => lineOf(machine, servers))

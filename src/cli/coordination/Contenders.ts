@@ -29,7 +29,7 @@ const json = (kindOf: typeof lockKind) => (one: Contender) => ({
   lease: String(one.lease)
 })
 
-/** `state` is the word for those that don't wait. */
+/** Prints the holders and then the waiters. `state` labels the holders: "holds" or "leads". */
 export const print = Effect.fnUntraced(function*(
   flags: Client.Flags & Given,
   list: (name: string) => Effect.Effect<Standing, RangeError, KeyValueClient>,

@@ -150,7 +150,7 @@ const run = Effect.fnUntraced(function*(flags: RunFlags) {
   const { missed, name, overlap, restarts, schedule, timeZone } = flags
   const missing = Executable.missingArgument("cron", ["JOB", "SCHEDULE"], flags, yield* Sources.Sources)
   if (missing !== undefined) return yield* missing
-  // Without quotes, a shell makes several arguments of the schedule, and of each * all file names.
+  // Without quotes, a shell splits the schedule into arguments, and replaces each * by file names.
   if (!/[\s@]/.test(schedule)) {
     return yield* usageError(
       `the schedule ${
@@ -161,7 +161,7 @@ const run = Effect.fnUntraced(function*(flags: RunFlags) {
     )
   }
   const command = yield* LockFlags.readCommand("cron", { ...flags, name: `${shellWord(name)} "0 3 * * *"` })
-  // A service manager that stops this program gets a success.
+  // Exit with 0 after a signal, so that a service manager doesn't take the stop for a failure.
   const stopping = yield* Stopping
   stopping.exitCode = 0
   const perform = Effect.fnUntraced(function*(held: CronJob.Run) {

@@ -27,7 +27,8 @@ const elect = Effect.fnUntraced(function*(flags: Flags) {
     )
   }
   const command = yield* LockFlags.readCommand("elect", flags)
-  // A service manager that stops this program gets a success, on the leader and elsewhere.
+  // Exit with 0 after a signal, whether this program leads or waits, so that a service manager
+  // doesn't take the stop for a failure.
   const stopping = yield* Stopping
   stopping.exitCode = 0
   const lead = (term: Held) =>

@@ -31,8 +31,9 @@ export interface Call {
 }
 
 /**
- * Returns the call that began `sinceMs` ago. Needs no request, because the lock has a lease with
- * the same time to live, and its renewals tell the leader's time.
+ * Returns the time at which this program was called, `sinceMs` ago, by the leader's clock. This
+ * needs no request: it shares the lock's lease, which has the same time to live, and the renewals
+ * of that lease report the leader's time.
  */
 const recordCall = Effect.fnUntraced(function*(ttlMs: number, periodMs: number, sinceMs: number) {
   const shared = yield* Effect.acquireRelease(enter(yield* KeyValueClient, ttlMs), ({ leave }) => leave)
@@ -41,8 +42,8 @@ const recordCall = Effect.fnUntraced(function*(ttlMs: number, periodMs: number, 
 }, Effect.scoped)
 
 /**
- * A record is the time of the call, divided by the period. Version 0.1.0 writes and compares only
- * whole periods since 1970.
+ * Formats the value that is stored after a run: the time of the call, divided by the period.
+ * Version 0.1.0 stores and compares only the whole number of periods since 1970.
  */
 export const formatRecord = ({ atMs, periodMs }: Call): string => (atMs / periodMs).toFixed(12)
 
@@ -86,11 +87,12 @@ const warnOfRepetition = (reason: string): Effect.Effect<void> =>
   )
 
 /**
- * Runs `work`, unless a command that was called in the same period has ended under this lock. Then
- * returns the exit code 0. If a machine dies before its command has ended, the next one runs it
- * again.
+ * Runs `work` and records that it has ended. If a command that was called in the same period has
+ * already ended under this lock, it skips `work` and returns the exit code 0. If a machine dies
+ * before its command has ended, there is no record, so the next machine runs the command again.
  *
- * The loss of the lock interrupts `work`, but not the record of its end.
+ * Losing the lock interrupts `work`. Once `work` has ended, the record is written even without the
+ * lock.
  */
 export const runIn = <E, R>(held: Held, call: Call, work: Effect.Effect<number, E, R>) =>
   Effect.gen(function*() {

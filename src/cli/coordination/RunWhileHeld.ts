@@ -1,6 +1,7 @@
 /**
- * Runs a command while a lock, a leadership or a job is held, and ends it before others can get
- * that.
+ * Runs a command while this program holds a lock, a leadership or a job. If the program loses it,
+ * the command is ended before another program can take over. A separate process, the watchdog
+ * (`child/Watchdog.ts`), ends the command if this program is killed or paused.
  */
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -34,26 +35,29 @@ const informPart = 1 / 20
 /** The longest such pause, because Node's timers are limited. */
 const informMsMax = 60_000
 
-/** The time that is kept for SIGKILL, relative to the time to live. */
+/** SIGKILL is sent when only this fraction of the time to live is left. */
 const killPart = 1 / 20
 
-/** The watchdog acts this much later than a healthy `titan lock`. */
+/**
+ * The watchdog sends SIGTERM later than a healthy `titan lock` would, by this fraction of the time
+ * to live.
+ */
 const watchdogDelayPart = 1 / 40
 
-/** The pause between two looks at processes that have to end. */
+/** The interval for checking whether the processes have ended after SIGTERM. */
 const lookMs = 20
 
-/** The pause between two looks at background jobs. */
+/** The interval for checking whether the command's background jobs have ended. */
 const jobLookMs = 200
 
 /** Background jobs that end within this time are not mentioned. */
 const jobNoticeMs = 2000
 
-/** The purpose of a command. */
+/** The lock or the job for which a command runs. */
 export interface Purpose {
   /** Variables of its environment. */
   readonly environment: Readonly<Record<string, string>>
-  /** The variable of these that no other command has. */
+  /** The name of a variable in `environment` whose value identifies this command's processes. */
   readonly mark: string
   /** The time after which others may get the lock or the job. */
   readonly remainingMs: Effect.Effect<number>
@@ -109,7 +113,8 @@ const end = Effect.fnUntraced(function*(child: Child, { remainingMs }: Purpose, 
   child.terminate()
   const sinceMs = bootTimeMs()
   while (child.isRunning) {
-    // A lock that is still renewed gives no deadline.
+    // While the lock is still renewed, `remainingMs` never runs out, so `graceMs` limits the wait
+    // too.
     const isOver = bootTimeMs() - sinceMs >= graceMs || (yield* remainingMs) <= ttlMs * killPart
     if (isOver) child.signal("SIGKILL")
     yield* Effect.sleep(lookMs)
@@ -168,8 +173,8 @@ export const keepExitCode = (exitCode: number): Effect.Effect<void> =>
   Effect.map(Stopping, (stopping) => void (stopping.exitCode = exitCode))
 
 /**
- * A lock that others hold is expected with `--wait`. It is only mentioned on terminals and with
- * `--json`, because cron would send a mail otherwise.
+ * Converts an error. With `--wait`, it is normal that others hold the lock. That case prints a
+ * message only on a terminal or with `--json`, because cron sends a mail for any output.
  */
 const toFailure = (error: Client.Refusal, { json }: Client.Flags): CommandFailed | CommandExited => {
   if (!(error instanceof LockTimeout)) return Client.toFailed(error)
@@ -182,7 +187,10 @@ const toFailure = (error: Client.Refusal, { json }: Client.Flags): CommandFailed
   })
 }
 
-/** Adds the state of each server to an error that came before the client's own, which has it. */
+/**
+ * Adds to a `NoLeader` error why each server is unreachable. The client's own error lists these
+ * reasons, but an error that was raised before the client gave up has none.
+ */
 const withReasons = <E>(error: E): Effect.Effect<never, E | NoLeader, RaftClient> =>
   Effect.gen(function*() {
     if (!(error instanceof NoLeader) || error.attempts.length > 0) return yield* Effect.fail(error)

@@ -1,6 +1,7 @@
 /**
- * Warns if a restored or recovered cluster begins ahead of the clock (`Succession.ts`). If it is
- * replaced again soon, from older data, revisions and fencing tokens could go backwards.
+ * A restored or recovered cluster derives its first revision from the time (`Succession.ts`). This
+ * module warns if that revision belongs to a time in the future. If the cluster is replaced from
+ * older data before that time, revisions and fencing tokens could go backwards.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"

@@ -11,7 +11,7 @@ import * as SessionContent from "../../services/snapshot-content/SessionContent.
 import type { StorageError } from "../../services/Storage.ts"
 import * as BackupSource from "./BackupSource.ts"
 
-/** Ends the reading of a snapshot. */
+/** A failure that only serves to stop reading a snapshot early. */
 const enough = { _tag: "Enough" } as const
 
 /** Reads a snapshot only up to the first bytes of its first state machine. */
@@ -51,8 +51,9 @@ const openedBy = ({ payload }: Entry): string | undefined => {
 }
 
 /**
- * Returns a source that notes the machines which its entries open. `machines` is complete once the
- * entries have been read. `hasStore` is false for the state of a program without the store.
+ * Wraps a source so that it collects the names of the state machines in its snapshot and its log.
+ * `machines` is complete only after the caller has read all entries. `hasStore` is false if the
+ * state comes from a program without the key-value store.
  */
 export const observe = Effect.fnUntraced(function*(given: Source) {
   const { hasStore, names } = yield* peek(given)

@@ -251,10 +251,16 @@ const snapshotAt = (path: string) =>
 const snapshotsIn = (folder: string): Effect.Effect<ReadonlyArray<string>, StorageError> =>
   Effect.map(File.list(folder), (names) => names.filter((name) => /\.(?:snapshot|received)$/.test(name)))
 
-/** A running server deletes a snapshot, and reuses its pages, so the reading then begins again. */
+/**
+ * A running server may delete a snapshot and reuse its pages while this command reads it. The
+ * command then reads all snapshots again, up to this many times in total.
+ */
 const attemptsMax = 3
 
-/** A server that closes gaps or repairs a page writes a new file of the same name. */
+/**
+ * Returns the file's inode and modification time, to detect that it was replaced. A server writes a
+ * new file of the same name when it closes gaps between pages or repairs a page.
+ */
 const versionOf = (path: string): Effect.Effect<string | undefined> =>
   Effect.try(() => statSync(path)).pipe(
     Effect.map(({ ino, mtimeMs }) => `${ino} ${mtimeMs}`),

@@ -113,9 +113,9 @@ const partJson = (value: unknown): unknown => {
   return typeof value === "object" && value !== null ? toJson(value) : value
 }
 
-/** A line shows so many statements of a command. */
+/** The maximum number of a command's statements that a line shows. */
 const statementsMax = 5
-/** A line shows so many values of a statement. */
+/** The maximum number of a statement's values that a line shows. */
 const valuesMax = 10
 const sqlLengthMax = 200
 
@@ -136,7 +136,10 @@ const statementText = ({ names, sql, values }: Sql.Statement): string => {
   return shown(Buffer.from(sql), sqlLengthMax) + (listed.length === 0 ? "" : ` [${listed.join(", ")}]`)
 }
 
-/** The log has the effect of statements, and with the last part their reply. */
+/**
+ * Describes one part of a SQL write. The log holds the pages that the statements changed, in one or
+ * more parts. The last part also holds the reply.
+ */
 const describePart = (encoded: Uint8Array): Described => {
   const { end, pages } = parts.decode(encoded)
   const outcome = end && Sql.orUndefined(() => Sql.replies.decode(end.reply))

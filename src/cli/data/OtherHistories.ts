@@ -1,4 +1,7 @@
-/** Looks at the histories beside the one that a restore or an export reads. */
+/**
+ * An archive has a folder, called a history, for each cluster that has written to it. A restore or
+ * an export reads one of them. This module checks whether the others may have later writes.
+ */
 import * as Effect from "effect/Effect"
 import { dirname } from "node:path"
 import { type Archive, ArchiveError } from "../../features/archive/Archive.ts"
@@ -13,7 +16,10 @@ import { listed } from "../../services/text/Wording.ts"
 import * as StandardError from "../text/StandardError.ts"
 import * as BackupSource from "./BackupSource.ts"
 
-/** Returns `undefined` for a renamed copy of a history, whose parent is probably no archive. */
+/**
+ * Returns the location of the archive that contains the opened history. Returns `undefined` for a
+ * renamed copy of a history, because its parent folder is probably no archive.
+ */
 export const archiveOf = (location: string, { folder, head, history }: Opened): string | undefined => {
   if (history !== "") return location
   return folder.startsWith(ObjectNames.history(head.clusterId, undefined)) ? dirname(location) : undefined
@@ -29,7 +35,10 @@ export const advisedArchive = (location: string, opened: Opened, used: ReadonlyA
 const unchecked = (what: string) => ({ message }: { readonly message: string }): Effect.Effect<void> =>
   StandardError.warn(`could not look for ${what}, so check the restored data: ${message}`)
 
-/** Servers of earlier versions accept the folder of a history as their archive. */
+/**
+ * Returns the histories inside the folder of another history. They can exist because servers of
+ * earlier versions accept such a folder as their archive.
+ */
 const findNested = Effect.fnUntraced(function*(archive: Archive["Service"]) {
   const folders = yield* Histories.foldersIn(archive)
   if (!folders.includes("base") || folders.every((name) => /^(?:base|log|moved|origin)$/.test(name))) return []
@@ -52,11 +61,17 @@ const refuseNested = Effect.fnUntraced(function*(archive: Archive["Service"]) {
   }
 })
 
-/** Opens an archive, unless the list of its histories would miss one. */
+/**
+ * Opens an archive like `withArchive`, but fails if one history is nested in another, because the
+ * list of histories would miss the inner one.
+ */
 export const withAllHistories: typeof BackupSource.withArchive = (given, use) =>
   BackupSource.withArchive(given, (archive) => Effect.flatMap(refuseNested(archive), () => use(archive)))
 
-/** With earlier versions, a cluster without a timeline continues the folder of its predecessor. */
+/**
+ * Warns if a history has a gap. With earlier versions of Titan, a new cluster without a timeline
+ * writes into its predecessor's folder, so the data after a gap may be another cluster's.
+ */
 const warnOfTakeover = Effect.fnUntraced(function*(archive: Archive["Service"], history: string) {
   const earlier = Periods.of(yield* Histories.list(archive, history)).slice(0, -1)
   if (earlier.length === 0) return
@@ -66,7 +81,10 @@ const warnOfTakeover = Effect.fnUntraced(function*(archive: Archive["Service"], 
   )
 })
 
-/** Warns if the end of the history may be old, because a cluster moves to a fork by itself. */
+/**
+ * Warns if the user restores the end of a history, but later writes may be in a fork of it. A
+ * cluster can move to a fork by itself, so the user may not know about it.
+ */
 export const warnOfForks = Effect.fnUntraced(function*(
   location: string,
   moment: Moment,
@@ -75,7 +93,7 @@ export const warnOfForks = Effect.fnUntraced(function*(
   const whole = archiveOf(location, opened)
   if (moment.index !== undefined || moment.timeMs !== undefined) return
   const own = Forks.parse(opened.folder).location
-  // A timeline in the name of the folder rules that out.
+  // If the folder's name has a timeline, no other cluster can have continued this history.
   if (!/\.[0-9a-f]{16}/.test(own)) {
     yield* Effect.catch(
       BackupSource.withArchive(location, (archive) => warnOfTakeover(archive, opened.history)),
@@ -84,7 +102,7 @@ export const warnOfForks = Effect.fnUntraced(function*(
   }
   if (whole === undefined) return
   const first = ObjectNames.forkedFrom(own) ?? own
-  // A key may be limited to one history.
+  // The S3 access key may be limited to one history, so a failure to list the others is ignored.
   const folders = yield* Effect.orElseSucceed(BackupSource.withArchive(whole, Histories.foldersIn), () => [])
   const forks = folders.filter((name) => name !== own && ObjectNames.forkedFrom(name) === first)
   if (forks.length === 0) return

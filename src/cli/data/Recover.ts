@@ -134,7 +134,10 @@ const describeResult = (found: Exclude<LostQuorum.Found, { readonly _tag: "Alone
   ].join("\n")
 }
 
-/** A verdict that can't be read must not prevent a recovery. */
+/**
+ * Reads the result of the last comparison of this server's state with the majority's. Returns
+ * `null` if it can't be read, because that must not prevent a recovery.
+ */
 const verdictOf = Effect.fnUntraced(function*(found: LostQuorum.Found) {
   // Only the old directory has the verdict, and an interrupted recovery has moved that.
   const isMoved = found._tag === "Interrupted"

@@ -48,16 +48,17 @@ interface Flags extends Moment.Flags {
 const dayMs = 86_400_000
 
 /**
- * Returns the time of the restore, on which all servers must agree. A single server takes it from
- * its clock, and so does the first server from an archive. Several servers from a file have no
- * default, because existing scripts restore each of them separately.
+ * Returns the time of the restore, on which all servers must agree. Without `--restored-at`, the
+ * clock is used for a single server, and for the first server that is restored from an archive.
+ * When several servers are restored from a file, there is no default, because existing scripts
+ * restore each separately, and each would get another time.
  */
 const chooseTime = Effect.fnUntraced(function*({ restoredAt }: Flags, mayUseClock: boolean) {
   const nowMs = yield* Clock.currentTimeMillis
   if (Option.isNone(restoredAt)) return mayUseClock ? nowMs : undefined
   const timeMs = restoredAt.value.getTime()
-  // With a later time, the cluster would use up revisions. With the time of an earlier restore, it
-  // would repeat them.
+  // The first revision follows from this time. A time far in the future would waste revisions, and
+  // the time of an earlier restore would repeat that cluster's revisions.
   const isPossible = termAt(timeMs) > 0 && Math.abs(timeMs - nowMs) < dayMs
   return isPossible
     ? timeMs
@@ -74,7 +75,9 @@ const parseCluster = ({ id, peers, skipRevisions }: Flags): Effect.Effect<Cluste
   return "problem" in parsed ? Effect.fail(usageError(parsed.problem)) : Effect.succeed(parsed.value)
 }
 
-/** Several servers can't agree on a time by themselves. */
+/**
+ * The warning for a restore without a time. Only the operator can give all servers the same one.
+ */
 const repetition = Effect.map(
   Clock.currentTimeMillis,
   (nowMs) =>
@@ -141,9 +144,12 @@ interface Restored {
   readonly skippedIndices: number
   readonly hasStore: boolean
   readonly machines: ReadonlyArray<string>
-  /** Completes "with the …". */
+  /** Describes the restored state, to follow the words "with the" in the output. */
   readonly state: string
-  /** The arguments that choose the same state for the other servers, and a word for them. */
+  /**
+   * The arguments that restore the same state on the other servers. `kind` completes the advice
+   * "from the same …".
+   */
   readonly source: { readonly kind: "file" | "revision"; readonly arguments: string }
   /** The location of the chosen history, and the one that its servers had as `--archive`. */
   readonly history?: string
@@ -168,7 +174,10 @@ const fromFile = Effect.fnUntraced(function*({ directory, file }: Flags, target:
   } satisfies Restored
 })
 
-/** A key may be limited to one history. That must not prevent a restore. */
+/**
+ * Lists the revisions that the archive's histories have used. A failure only causes a warning,
+ * because the S3 access key may be limited to one history, and that must not prevent a restore.
+ */
 const usedRevisions = (location: string): Effect.Effect<ReadonlyArray<UsedRevisions.Used>> =>
   Effect.catch(BackupSource.withArchive(location, UsedRevisions.list), ({ message }) =>
     Effect.as(

@@ -173,9 +173,10 @@ const roundTrips = (survey: Survey): ReadonlyArray<Finding> => {
 }
 
 /**
- * Returns a row for each problem that `servers` leaves out, and the usual row of a check that has
- * found none. `measured` is this machine's comparison of the clocks, which also covers servers of
- * earlier versions. The worse of both comparisons counts.
+ * Returns a row for each problem of the cluster, except those that the function `servers` reports.
+ * A check that has found no problem gets its usual row. `measured` is this machine's comparison of
+ * the clocks, which also covers servers of earlier versions. The servers compare their clocks too,
+ * and the worse result is shown.
  */
 export const cluster = (survey: Survey, here: string, measured: Finding): ReadonlyArray<Finding> => {
   const statuses = ClusterHealth.answeredStatuses(survey)

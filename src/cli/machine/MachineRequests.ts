@@ -41,7 +41,7 @@ export const pathOf = (...names: ReadonlyArray<string>): Effect.Effect<string, C
     : Effect.fail(usageError(`"${invalid}" is no name of a machine or a procedure; titan machine list shows them`))
 }
 
-/** Sends a `POST` if there is a body. Fails if no whole answer arrives. */
+/** Sends a `GET`, or a `POST` if there is a body. Fails unless a complete answer arrives. */
 export const send = (
   { timeoutMs, tls, token, url }: Server,
   path: string,
@@ -102,7 +102,10 @@ export const refusalOf = ({ json, status }: Answer): CommandFailed | FailedAttem
     : new CommandFailed({ exitCode: exitCodes[status] ?? rowOf(tag)?.exitCode ?? failed, message: reason, tag })
 }
 
-/** A server describes its machines without asking others. If it takes longer, try the next one. */
+/**
+ * The time limit for a `GET`. A server answers it without asking other servers, so after this time
+ * it is better to try the next one.
+ */
 const describeMsMax = 2000
 
 export const get = Effect.fnUntraced(function*<A>(server: Server, path: string, schema: Schema.Codec<A>) {

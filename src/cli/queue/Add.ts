@@ -102,7 +102,10 @@ const readLines = Effect.fnUntraced(function*(flags: Flags) {
   return lines
 })
 
-/** An id that is in use already is only mentioned on terminals, like a lock that others hold. */
+/**
+ * Prints the job's id. If the queue already had a job with the given id, it also warns, but only on
+ * a terminal.
+ */
 const report = Effect.fnUntraced(function*(flags: Flags, { id, isNew }: JobQueue.Added, hasOwnId: boolean) {
   yield* Client.print(flags, { id, isNew }, id)
   if (!isNew && hasOwnId && !flags.json && process.stderr.isTTY) {
@@ -152,7 +155,7 @@ const addLines = Effect.fnUntraced(function*(flags: Flags, options: JobQueue.Add
 
 const add = Effect.fnUntraced(function*(flags: Flags) {
   const { groupLimit, ...options } = yield* Options.parseJobFlags(flags.options)
-  // A refusal would keep existing scripts from adding their jobs.
+  // This is only a warning, because an error would break existing scripts that pass the flag.
   if (groupLimit !== undefined && groupLimit > 0 && options.group === undefined) {
     yield* StandardError.warn("--group-limit has no effect without --group; to limit a worker, use --concurrency")
   }
@@ -163,7 +166,7 @@ const add = Effect.fnUntraced(function*(flags: Flags) {
     return yield* report(flags, added, options.id !== undefined)
   }
   const run = (queue: JobQueue.JobQueue<string, string>) =>
-    // The message of the failure has only the first line.
+    // Print an error of several lines in full, because the final message has only its first line.
     Effect.tapErrorTag(queue.run(payload, options), "JobFailed", ({ error }) =>
       error.includes("\n") && !flags.json ? Console.error(error) : Effect.void)
   const result = yield* Options.write(flags, flags.name, run, { groupLimit })

@@ -8,7 +8,10 @@ export const temporaryFailure = 75
 
 const timePattern = /^\d{4}-\d\d-\d\dT\d\d:\d\d(?::\d\d(?:\.\d+)?)?(?:Z|[+-]\d\d:\d\d)$/
 
-/** Returns the request in the last line of standard error, or the problem with it. */
+/**
+ * Parses `retry in 30s` or `retry at TIME` in the last line of standard error. Returns a message if
+ * the duration or time is invalid, and `undefined` if there is no such line.
+ */
 export const retryIn = (errors: string): RetryLater | string | undefined => {
   const [, kind, text = ""] = /(?:^|\n)retry (in|at) (.*)$/.exec(errors.trimEnd()) ?? []
   if (kind === undefined) return undefined
@@ -20,10 +23,15 @@ export const retryIn = (errors: string): RetryLater | string | undefined => {
   return at >= 0 ? new RetryLater({ at }) : "expected a time with its zone, as in: retry at 2030-01-31T08:00:00Z"
 }
 
-/** A log cuts longer lines anyway, so a line without an end needs no more memory. */
+/**
+ * The most characters that are buffered of an unfinished line. A job's log cuts longer ones anyway.
+ */
 const lineMax = 8192
 
-/** Calls `onLine` for each line of a stream. The returned function passes on the rest. */
+/**
+ * Calls `onLine` for each line of a stream. Call the returned function when the stream has ended,
+ * to pass on a last line that has no line break.
+ */
 export const onLines = (stream: Readable, onLine: (line: string) => void): () => void => {
   const decoder = new TextDecoder()
   let rest = ""

@@ -74,7 +74,10 @@ const listQueues = Effect.fnUntraced(function*(flags: Client.Flags) {
   )
 })
 
-/** `unused` is a message if nobody uses the queue, because its name may be misspelt. */
+/**
+ * Returns whether the queue is paused. If it has no jobs, workers or schedules, `unused` is a
+ * message that says so, because the user may have misspelt its name.
+ */
 const usageOf = Effect.fnUntraced(function*(name: string, queue: JobQueue.JobQueue<string, string>) {
   const { delayed, failed, isPaused, running, waiting, workers } = yield* queue.counts
   const isUsed = waiting + running + delayed + failed + workers > 0

@@ -61,7 +61,10 @@ export const parseJobFlags = Effect.fnUntraced(function*(flags: JobFlags) {
   return options as JobQueue.AddOptions & Jobs.QueueDefaults
 })
 
-/** The problem with a number begins with the name of its option in programs. */
+/**
+ * Replaces the option's name at the start of a message by its flag, such as `groupLimit` by
+ * `--group-limit`.
+ */
 const withFlag = (message: string): string =>
   withoutOutcome(message).replace(
     /^\w+(?= must be (?:a whole number|one of))/,

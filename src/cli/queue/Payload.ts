@@ -10,8 +10,9 @@ import * as JsonText from "../../services/text/JsonText.ts"
 const withoutLineBreak = (text: string): string => text.replace(/\r?\n$/, "")
 
 /**
- * Returns the JSON of a payload. Text that is not JSON becomes a string of JSON, unless it begins
- * like an object, a list or a string. That is a mistake, such as quotes that the shell has removed.
+ * Returns the JSON of a payload. Text that is not JSON becomes a JSON string. But invalid JSON that
+ * begins with `{`, `[` or `"` is an error, because it was probably meant as JSON, and the shell may
+ * have removed its quotes.
  */
 export const toJson = (text: string): Result.Result<string, string> => {
   const trimmed = text.trim()

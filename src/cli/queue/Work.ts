@@ -119,12 +119,16 @@ const childrenVariable = Effect.fnUntraced(function*({ children }: RunningJob) {
   return { TITAN_JOB_CHILDREN_FILE: file }
 })
 
-/** The part of the ttl that is always left, because a worker renews its lease after a third. */
+/**
+ * The fraction of the lease's time to live that is always left, because a worker renews its lease
+ * when a third has passed.
+ */
 const certainPart = 0.6
 
 /**
- * Returns the time after which others may get the job if this program is paused now. It stays 0
- * after a longer pause. It ignores failed renewals, because jobs go on while the cluster is down.
+ * Returns an Effect that tells how soon others could get the job if this program were paused now.
+ * Once the program has been paused for longer than that, the result stays 0. Failed renewals don't
+ * shorten the time, because jobs go on while the cluster is down.
  */
 const timeLeft = (ttlMs: number): Effect.Effect<number> => {
   let endMs = Infinity
@@ -194,7 +198,7 @@ const work = Effect.fnUntraced(function*(flags: Flags) {
   )
   const options = yield* Options.parseJobFlags(flags.options)
   const limit = Option.isNone(flags.limit) ? undefined : yield* Options.parseRate("--limit", flags.limit.value)
-  // A service manager that stops this program gets a success.
+  // Exit with 0 after a signal, so that a service manager doesn't take the stop for a failure.
   const stopping = yield* Stopping
   stopping.exitCode = 0
   const working = Effect.gen(function*() {

@@ -1,8 +1,8 @@
 /**
- * Runs a server with fewer turns of Node's event loop. By default, each handoff from one fiber to
- * another waits for the next turn, and each turn costs system calls. Here, a task can run in the
- * same turn as the task that has scheduled it, a few times in a row. Then timers and connections
- * follow.
+ * A scheduler for fibers that needs fewer turns (iterations) of Node's event loop. By default, each
+ * handoff from one fiber to another waits for the next turn, and each turn costs system calls. This
+ * scheduler runs the waiting tasks, then the tasks that those have scheduled, and so on for a few
+ * rounds. Only then does it let Node handle timers and connections.
  */
 import * as Effect from "effect/Effect"
 import * as Scheduler from "effect/Scheduler"
@@ -11,8 +11,9 @@ import * as Scheduler from "effect/Scheduler"
 const roundsMax = 4
 
 /**
- * After this time, in milliseconds, no new tasks run in the same turn. Otherwise long work, which
- * gives way to heartbeats every few milliseconds, would delay them four times as long.
+ * No new round begins once a turn has lasted this long. Long work yields every few milliseconds so
+ * that heartbeats get through. Without this limit, it would resume in each of the four rounds, and
+ * delay heartbeats four times as long.
  */
 const turnMsMax = 2
 
@@ -37,7 +38,8 @@ export const makeSchedule = (nowMs = () => performance.now()): (run: () => void)
         for (const end = waiting.length; begun < end;) waiting[begun++]?.run?.()
       }
     } finally {
-      // Removes them together. With 100,000 tasks, each single removal would move all others.
+      // Remove the tasks that have run all at once. Removing them one by one would move the rest of
+      // the array each time, which is slow with 100,000 tasks.
       waiting.splice(0, begun)
       begun = 0
       isScheduled = waiting.length > 0
@@ -53,7 +55,7 @@ export const makeSchedule = (nowMs = () => performance.now()): (run: () => void)
   }
 }
 
-/** Runs an effect, and all fibers that it starts, in this way. */
+/** Runs an effect, and all fibers that it starts, with this scheduler. */
 export const inFewTurns = <A, E, R>(effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
   Effect.suspend(() =>
     Effect.provideService(effect, Scheduler.Scheduler, new Scheduler.MixedScheduler("async", makeSchedule()))

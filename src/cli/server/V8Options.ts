@@ -1,7 +1,7 @@
 /** Adapts V8's garbage collector and compiler to the work of a server. */
 import { setFlagsFromString } from "node:v8"
 
-/** The V8 of Node 24. Versions without an option would print an error. */
+/** Only the V8 of Node 24 gets the options, because a V8 that lacks one would print an error. */
 const isSupported = process.versions.v8.startsWith("13.6.")
 
 /** Each option, with the one that restores V8's default. */
@@ -14,8 +14,8 @@ const options = [
   // Limits this proportion. Otherwise a server with short values would take 550 instead of 340 MB,
   // and be slower, because new memory costs more time than memory that was used before.
   ["--heap-growing-percent=40", "--heap-growing-percent=0"],
-  // Requests under way survive one collection, so V8 would create later ones among the old objects,
-  // which are expensive to free.
+  // The objects of requests in flight survive one collection. V8 would conclude that such objects
+  // live long, and allocate later ones in the old generation, where they are expensive to free.
   ["--no-allocation-site-pretenuring", "--allocation-site-pretenuring"],
   // By default, V8 optimizes a function only after about 500 calls, which can take a quiet server
   // minutes. So lower the threshold of Maglev, its quick optimizer. That of TurboFan stays: with
@@ -29,7 +29,8 @@ export const configureV8 = (): void => {
   if (!isSupported) return
   for (const [option, usual] of options) {
     setFlagsFromString(option)
-    // The next start accepts the compiled code of this process only if the options are the same.
+    // Restore the default before the compiled code is cached at exit. The next process starts with
+    // the defaults, and V8 rejects cached code that was saved under other options.
     process.prependOnceListener("exit", () => setFlagsFromString(usual))
   }
 }

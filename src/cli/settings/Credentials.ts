@@ -32,8 +32,8 @@ export const flags = {
 }
 
 /**
- * Refuses text that isn't a valid header value, because the error of an HTTP library would quote
- * it.
+ * Refuses a token that isn't a valid header value. Otherwise the HTTP library would refuse it, with
+ * an error that quotes the secret.
  */
 const valid = (token: Redacted.Redacted, from: string): Effect.Effect<Redacted.Redacted, CommandFailed> => {
   const text = Redacted.value(token).trim()
@@ -63,7 +63,7 @@ export const token = Effect.fnUntraced(function*({ tokenFile }: Pick<Given, "tok
   return said === undefined ? undefined : yield* valid(said, "TITAN_TOKEN")
 })
 
-/** Reads the files. */
+/** Reads the token and the CA file, and returns them as options for a client. */
 export const read = (given: Given): Effect.Effect<RaftClientHttp.Security, CommandFailed> =>
   Effect.gen(function*() {
     const ownToken = yield* token(given)

@@ -2,8 +2,8 @@
 import { serverUrlProblem } from "../../layers/http/RequestUrl.ts"
 
 /**
- * Splits lists at commas and trims spaces. Keeps a value that contains nothing else, so that it is
- * refused instead of ignored.
+ * Splits lists at commas and trims spaces. A value that has only commas and spaces is kept as it
+ * is, so that the check of URLs refuses it instead of ignoring it.
  */
 export const split = (given: ReadonlyArray<string>): ReadonlyArray<string> =>
   given.flatMap((text) => {

@@ -99,7 +99,9 @@ export const unknownVariables = (environment: Opened["environment"]): Array<stri
   })
 }
 
-/** For the given command line. */
+/**
+ * Returns the sources of settings for a command line, and reads its settings file if it has one.
+ */
 export const open = Effect.fnUntraced(function*(
   args: ReadonlyArray<string>,
   environment: Opened["environment"]
@@ -126,7 +128,10 @@ const invalid = (setting: Setting.Setting, value: string): CliError.InvalidValue
 
 const keep = (found: Found) => Effect.map(Sources, (sources) => void sources.found.set(found.setting.name, found))
 
-/** Kept before it is read: an error has to say where it comes from. */
+/**
+ * Parses the text of a flag or a variable. It records the origin even of an invalid value, so that
+ * the error can say where that value comes from.
+ */
 const ofText = Effect.fnUntraced(function*<A>(
   type: Setting.Type<A>,
   text: string,
@@ -146,7 +151,7 @@ const elsewhere = Effect.fnUntraced(function*<A>(setting: Setting.Setting, type:
   if (text !== undefined) {
     const value = yield* ofText(type, text, { setting, source: "variable", from: setting.variable })
     if (typeof value !== "string" || !value.endsWith("\r")) return value
-    // The text may be a key instead of the name of its file.
+    // The variable may hold a private key instead of a path, and the error must not print that.
     const shown = PemText.textIn(text) === undefined ? text : "PEM text"
     return yield* new CliError.InvalidValue({ option: setting.name, value: shown, expected: unixLines, kind: "flag" })
   }
@@ -184,8 +189,9 @@ const declare = (name: string, type: Setting.Type<unknown>, about: About, hasFla
 }
 
 /**
- * A flag that falls back to the other sources. Where they say nothing it is missing:
- * `Flag.optional` and `Flag.withDefault` say what then, and `about` says the same in words.
+ * Declares a setting, and returns a flag that falls back to the environment and the file. If no
+ * source has a value, the flag is missing, so callers add `Flag.optional` or `Flag.withDefault`.
+ * The default in `about` is only shown to users, and must match what the caller adds.
  */
 const makeFlag = <A>(name: string, type: Setting.Type<A>, about: About): Flag.Flag<A> => {
   const setting = declare(name, type, about)
@@ -218,7 +224,7 @@ export const size = (name: string, about: About): Flag.Flag<number> =>
 /** On or off: `--name` and `--no-name`, and `true` or `false` in the other sources. */
 export const boolean = (name: string, about: About): Flag.Flag<boolean> => makeFlag(name, Setting.onOff, about)
 
-/** One of a few words, the first of them where nobody says anything. */
+/** One of a few words. The first is the default. */
 export const word = <const W extends readonly [string, ...ReadonlyArray<string>]>(
   name: string,
   words: W,
@@ -230,7 +236,8 @@ export const word = <const W extends readonly [string, ...ReadonlyArray<string>]
   )
 
 /**
- * A flag that may be repeated, with its plural name in the other sources. Empty when it is nowhere.
+ * A flag that may be repeated. The environment and the file use the name `plural`. The list is
+ * empty if no source has a value.
  */
 export const list = (flag: string, plural: string, about: About): Flag.Flag<ReadonlyArray<string>> => {
   const setting = declare(flag, Setting.list, { ...about, key: plural })

@@ -38,7 +38,10 @@ export interface Options {
 
 const pieceBytes = 1 << 20
 
-/** Stores and verifies the source as content for a replay, which reads it more than once. */
+/**
+ * Downloads and verifies the snapshot and its log, and stores them at `path`, because a replay
+ * reads them more than once. Returns a stream of that file.
+ */
 const download = Effect.fnUntraced(function*(source: Restore.Source, path: string, skipped: SkippedMachines) {
   const { entries = Stream.empty, last = source.snapshot.last } = source.log ?? {}
   const seen = Stream.tap(entries, (batch) => Effect.sync(() => batch.forEach((entry) => skipped.see(entry))))
@@ -73,8 +76,9 @@ const withProgram = "restore a server from the archive, start your program in th
 const refuseCall = (name: string) => ({ problem: `it needs your program's function ${name}(), so ${withProgram}` })
 
 /**
- * Writes a plain file. SQLite needs a definition of each function in the schema, although it calls
- * none for a copy.
+ * Copies a database into a plain SQLite file. SQLite needs a definition of each function in the
+ * schema, although it calls none for a copy. So each function that it reports as missing gets a
+ * stub, and the copy starts again.
  */
 const copy = (from: string, to: string, missing: ReadonlyArray<string> = []): void => {
   const functions = missing.map((name) => ({ name, deterministic: true }))

@@ -38,7 +38,7 @@ export function* statementsOf(chunks: Iterable<Uint8Array>): Generator<ReadonlyA
   for (const chunk of chunks) {
     decoder ??= new TextDecoder(TextFile.detectEncoding(chunk), { fatal: true })
     const text = rest + decoder.decode(chunk, { stream: true })
-    // The end of a chunk within a line could cut a comment.
+    // Split only whole lines, because a chunk may end in the middle of a SQL comment.
     const lines = text.slice(0, text.lastIndexOf("\n") + 1)
     const pieces = split(lines)
     const unfinished = pieces.at(-1)?.isEnded === false ? pieces.pop() : undefined

@@ -48,7 +48,11 @@ export const checkTarget = Effect.fnUntraced(function*(file: string, mayOverwrit
   )
 })
 
-/** Unlike `rename`, `link` fails if a file has appeared meanwhile. Some file systems lack it. */
+/**
+ * Gives a file its final name. Returns false if that name is taken and may not be overwritten. It
+ * tries `link` first, because `rename` would replace a file that has appeared meanwhile. Some file
+ * systems have no links, so `rename` is the fallback.
+ */
 const install = async (from: string, to: string, mayOverwrite: boolean): Promise<boolean> => {
   if (!mayOverwrite && await link(from, to).then(() => true, () => false)) return true
   if (!mayOverwrite && existsSync(to)) return false
@@ -64,7 +68,7 @@ export const publish = Effect.fnUntraced(function*(temporary: string, path: stri
 
 const notWritten = (file: string) => (error: Client.Refusal): CommandFailed => {
   const { message, ...others } = Client.toReadFailure(error)
-  // The advice of a subscription is for programs.
+  // The error of an interrupted subscription has advice for programmers, so replace that advice.
   const problem = interruptionIn(message)
   const cause = problem === undefined ? message : `${problem}; run the command again`
   return new CommandFailed({ ...others, message: `${file} was not written: ${cause}` })

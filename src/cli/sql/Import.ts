@@ -88,7 +88,8 @@ export const run = Effect.fnUntraced(
   function*(client: Access.Client, name: string, opened: Opened, mayOverwrite: boolean) {
     const { extensions, file, path } = opened
     const byRows = Effect.gen(function*() {
-      // A missing database takes no uploads either, and then the file is not to blame.
+      // A database that doesn't exist also refuses uploads. Report that first, so that the error
+      // doesn't blame the file.
       yield* Effect.mapError(Database.make(client, name).all("select 1"), ResultFormats.toFailed)
       const source = yield* RowImport.open(file, path, extensions)
       yield* LocalFile.checkQuotes(opened, path)
@@ -110,7 +111,7 @@ export const openDump = Effect.fnUntraced(function*(file: string, input: DumpTex
   const origin = { file, extensions: [] }
   let isMigration = false
   let hasDrops = false
-  // A script must fit into a string, and may not write the schema.
+  // A dump can't run as a script if it exceeds the longest string, or inserts into `sqlite_schema`.
   let needsImport = (typeof input === "string" ? statSync(input).size : input.length) > constants.MAX_STRING_LENGTH
   const accepts = (piece: Piece): boolean => {
     isMigration ||= turnsOffKeys(piece)
@@ -136,7 +137,8 @@ export const runDump = Effect.fnUntraced(function*(client: Access.Client, name: 
   const present = yield* Database.make(client, name).all<{ name: string }>("select name from sqlite_schema")
   // With `if not exists`, a script adds to the tables that are there.
   if (present.some((one) => dump.names.has(one.name.toLowerCase()))) return false
-  // With foreign keys on, a script checks each statement, and prints its results.
+  // Upload only a dump that turns foreign keys off. Any other must run as a script, which checks
+  // the foreign keys of each statement and prints its results.
   if (dump.isMigration && (yield* upload(client, name, dump, false)) !== undefined) return true
   return yield* Effect.as(LocalFile.checkQuotes(dump, dump.path), false)
 })

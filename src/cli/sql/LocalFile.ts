@@ -1,4 +1,7 @@
-/** Prepares the SQLite file that an import uploads: a database of one moment, or a loaded dump. */
+/**
+ * Prepares the SQLite file that an import uploads. That is either a consistent state of the user's
+ * database file, or a temporary database into which a dump was loaded.
+ */
 import * as Effect from "effect/Effect"
 import { closeSync, fstatSync, mkdtempSync, openSync, readSync, realpathSync, rmSync, statSync } from "node:fs"
 import { tmpdir } from "node:os"
@@ -18,7 +21,7 @@ import { cannotRead, reading, refusal } from "./ImportErrors.ts"
 export const opened = (path: string, options: DatabaseSyncOptions, extensions: ReadonlyArray<string>): DatabaseSync =>
   openWith(path, options, { extensions, functions: [], call: () => ({ value: null }) })
 
-/** `file` is the name for messages. */
+/** The file to import, as messages name it, and the SQLite extensions that it needs. */
 export interface Origin {
   readonly file: string
   readonly extensions: ReadonlyArray<string>
@@ -113,7 +116,8 @@ class Loader {
     if (control !== undefined) return void (this.begunAt = control === "begin" ? line : undefined)
     const isTuning = keyword === "vacuum" ||
       (keyword === "pragma" && !/\b(?:writable_schema|user_version|application_id)\b/i.test(sql))
-    // A file keeps this table after its last table with `autoincrement` is dropped.
+    // A dump may clear `sqlite_sequence` although no table in it creates that table, because the
+    // original file keeps it after its last table with `autoincrement` is dropped.
     const clearsNothing = /^delete from "?sqlite_sequence\b/i.test(sql) && !hasTable(this.#database, "sqlite_sequence")
     if (!isTuning && !clearsNothing) this.#database.exec(sql)
     this.statements++
@@ -164,7 +168,7 @@ export const load = Effect.fnUntraced(
           : refusal(file, `line ${piece.line} does more than create and fill tables; use --import`)
         if (failure !== undefined) return yield* failure
       }
-      // Lets signals through.
+      // Yield after each chunk, so that Ctrl-C can interrupt a long load.
       yield* Effect.yieldNow
     }
     if (loader.begunAt !== undefined) {

@@ -52,7 +52,10 @@ const skipping = Layer.succeed(StateMachine)({
   levels: { supported: Number.MAX_SAFE_INTEGER, neededFor: () => 0 }
 })
 
-/** A database applies commands without its file, and builds that only once it has a node. */
+/**
+ * Wraps a database whose file isn't needed. A database can apply commands without its file, and
+ * builds the file only once it is attached to a node, so this disables `attach`.
+ */
 const withoutFile = Layer.effect(
   StateMachine,
   Effect.map(

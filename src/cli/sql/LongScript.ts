@@ -12,7 +12,10 @@ import type { Statement, StatementResult } from "../../features/sql/model/Messag
 const requestBytes = 256 << 10
 const requestStatements = 5000
 
-/** The leader takes the statements back when it changes, or when the next request is late. */
+/**
+ * The number of attempts at a script. The open transaction is rolled back if the leader changes, or
+ * if the next request arrives too late.
+ */
 const attemptsMax = 3
 
 export type Requests = ReadonlyArray<ReadonlyArray<Statement>>
@@ -31,7 +34,7 @@ export const toRequests = (statements: ReadonlyArray<Statement>): Requests => {
   return requests
 }
 
-/** Returns `undefined` if the leader has taken the statements back. */
+/** Runs the script once. Returns `undefined` if the leader has rolled the transaction back. */
 const attempt = Effect.fnUntraced(function*(access: Access, requests: Requests, isMigration: boolean) {
   const given = { ...yield* access.circumstances, isMigration }
   const results: Array<StatementResult> = []

@@ -21,7 +21,10 @@ It reads a snapshot. From its first write, or from begin immediate, other writes
 .quit           leave, as does Ctrl-D
 Ctrl-C drops the input, or stops waiting for a statement.`
 
-/** Includes the habits from other prompts, which would otherwise wait for a semicolon. */
+/**
+ * Matches a command of the prompt. It includes those of other SQL shells, such as `\q` and `exit`,
+ * which would otherwise be taken for the start of a statement and wait for a semicolon.
+ */
 const command = /^[.\\]|^(?:help|quit|exit);?$/
 
 const ofUsers = "from sqlite_schema where name not glob 'sqlite_*' and name not glob '_titan*'"

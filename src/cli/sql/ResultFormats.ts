@@ -60,7 +60,10 @@ const field = (value: Value): string => {
 export const summary = (changes: number, revision: number): string =>
   `${counted(changes, "row")} changed${revision === 0 ? "" : `, revision ${revision}`}`
 
-/** Prints the rows of each result. A table without any is replaced by a summary. */
+/**
+ * Prints the rows of each result. In the format `table`, it prints the number of changed rows
+ * instead if no statement has returned columns.
+ */
 export const print = Effect.fnUntraced(function*(format: Format, results: ReadonlyArray<Result>) {
   for (const result of results) {
     if (format === "json") yield* Console.log([...SqlJson.resultText(result, result.revision)].join(""))

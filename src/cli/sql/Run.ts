@@ -81,7 +81,7 @@ export const run = Effect.fnUntraced(function*(
   if (pieces.length > 1 && values !== undefined) {
     return yield* usageError(`values are for one statement, but there are ${pieces.length}`)
   }
-  // A batch would need the leader, and the role `write`.
+  // Send reads one by one, because a batch would need the leader and a token with the role `write`.
   if (pieces.length === 1 || pieces.every(isRead)) {
     for (const piece of pieces) {
       const place = pieces.length === 1 ? "" : `line ${piece.line}: `

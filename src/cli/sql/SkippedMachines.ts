@@ -1,9 +1,11 @@
 /**
- * Finds out whether a database can be replayed without the state machines of the cluster's program.
+ * Finds out whether a database can be replayed correctly without the user's own state machines,
+ * whose code `titan` doesn't have.
  *
- * Such a machine reaches a database in one way only: it may write to the store (`storeCommandOf`),
- * and the store may then refuse the keys, jobs or conditions of a transaction, and with them its
- * rows.
+ * Such a machine can affect a database in one way only. It may write to the store
+ * (`storeCommandOf`), and that write may make the store refuse the keys, jobs or conditions of a
+ * later SQL transaction. The transaction's rows are then refused too, but a replay that skips the
+ * machine would keep them.
  */
 import type { Entry, LogIndex } from "../../domain/Entry.ts"
 import { orUndefined, storeCommandOf } from "../../features/sql/model/Messages.ts"

@@ -30,7 +30,7 @@ const withAdvice = (error: CommandFailed): CommandFailed =>
     })
     : error
 
-/** Makes an import refuse the output, unless a person reads it. */
+/** Ends a failed export with a line that makes `titan import` refuse it, except on a terminal. */
 const markIncomplete = Effect.fnUntraced(function*({ message }: CommandFailed) {
   const { stdoutIsTerminal } = yield* Stdio.Stdio
   if (!(yield* stdoutIsTerminal)) yield* Console.log(ExportLine.incomplete(message))

@@ -55,7 +55,8 @@ export const split = (items: ReadonlyArray<Item>): ReadonlyArray<ReadonlyArray<I
 type State = "missing" | "same" | "other"
 
 /**
- * Compares the keys with those in the store. A key that is attached to a lease counts as another.
+ * Returns for each key whether the store lacks it, has the same value, or has another value. A key
+ * that is attached to a lease counts as having another value.
  */
 const compare = Effect.fnUntraced(function*(store: Store, items: ReadonlyArray<Item>) {
   const { results: pages } = yield* store.txn(
@@ -80,7 +81,8 @@ export const findOther = (store: Store, items: ReadonlyArray<Item>) =>
 const put = Effect.fnUntraced(function*(store: Store, items: ReadonlyArray<Item>, mayReplace: boolean) {
   const [first] = items
   if (first === undefined) return true
-  // The servers' limit on values leaves little room for the rest of a transaction.
+  // Write a single key without a transaction. Its value may be close to the servers' size limit,
+  // which leaves little room for the rest of a transaction.
   if (items.length === 1 && typeof first.key === "string") {
     return yield* store.put(first.key, first.value, mayReplace ? {} : { ifRevision: 0 }).pipe(
       Effect.as(true),

@@ -25,7 +25,10 @@ const toFlag = ({ parameter, text, type }: Options.Option): Flag.Flag<unknown> =
   return flag.pipe(Flag.optional, Flag.withDescription(text), Flag.map(Option.getOrUndefined))
 }
 
-/** The command treats the named options itself, and passes `selection` on to the store. */
+/**
+ * The options that are picked out here get special handling. Each of the others, in `selection`,
+ * becomes a flag whose value goes to the store unchanged.
+ */
 const { after, countOnly: _, keysOnly, limit, revision: __, ...selection } = Options.range
 
 interface Flags extends Client.Flags, Client.Reading {

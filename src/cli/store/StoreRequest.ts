@@ -43,7 +43,7 @@ export const parseReading = Effect.fnUntraced(function*(
   }
 })
 
-/** Refuses a prefix that Node has not decoded completely. */
+/** Refuses a prefix that was not valid UTF-8 on the command line, because Node has altered it. */
 export const validPrefix = (prefix: string): Effect.Effect<string, CommandFailed> => {
   const problem = Client.argumentProblem(prefix)
   return problem === undefined ? Effect.succeed(prefix) : Effect.fail(usageError(`the prefix ${problem}`))

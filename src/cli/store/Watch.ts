@@ -82,7 +82,8 @@ const watch = Effect.fnUntraced(function*(flags: Flags) {
     yield* Effect.forEach(changes.changes, onChange, { discard: true })
   })
   let isWaiting = false
-  // The cluster may start later than this program. Afterwards, the client repeats the watch itself.
+  // Retry until the watch has begun, because the cluster may start later than this program. Once
+  // the watch has begun, the client reconnects by itself.
   const waits = Effect.fnUntraced(function*(error: unknown) {
     if (hasBegun || !(error instanceof SubscriptionFailed) || !error.canRetry) return false
     if (!isWaiting) yield* StandardError.warn(`the watch waits for the cluster: ${error.message}`)

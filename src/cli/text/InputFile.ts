@@ -16,8 +16,8 @@ const fromStdin = Effect.gen(function*() {
 })
 
 /**
- * Reads everything. `content` says what the file should have, for a terminal where nothing was
- * redirected to standard input.
+ * Reads the whole file. It fails if it would have to read standard input from a terminal. `content`
+ * describes the expected input for that error.
  */
 export const read = (file: string, content: string): Effect.Effect<Buffer, CommandFailed, Stdio.Stdio> => {
   if (!isStdin(file)) {

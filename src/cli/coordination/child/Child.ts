@@ -30,17 +30,20 @@ export interface Options {
   readonly command: string
   readonly args: ReadonlyArray<string>
   readonly environment: Readonly<Record<string, string>>
-  /** The variable of `environment` that no other command has. */
+  /** The variable, as `NAME=value`, that identifies this command's processes. */
   readonly mark: string
   readonly graceMs: number
   readonly killMs: number
   /** The time for which the command may go on after this program was asked to stop. */
   readonly finishMs: number
-  /** The time for which the lock is certain when the command starts. */
+  /** The time for which no other program can get the lock, counted from `askedMs`. */
   readonly remainingMs: number
-  /** The boot time at which `remainingMs` was asked for. */
+  /** The moment at which `remainingMs` was measured, as the time since the machine started. */
   readonly askedMs: number
-  /** Gets the command with pipes. Otherwise, it inherits standard input, output and error. */
+  /**
+   * Receives the started process, whose standard input, output and error are then pipes. Without
+   * this callback, the command inherits those of this program.
+   */
   readonly onStart?: ((command: ChildProcess) => void) | undefined
 }
 
@@ -56,7 +59,7 @@ export class Child implements SignalRelay.Recipient {
   #process: ChildProcess | undefined
   #leaveRelay = (): void => {}
   readonly #finishMs: number
-  /** The signal that the command gets when its time to finish is over. */
+  /** The timer that passes on a postponed signal after `finishMs`, and when that signal arrived. */
   #postponed: { readonly timer: NodeJS.Timeout; readonly sinceMs: number } | undefined
 
   constructor({ askedMs, finishMs, graceMs, killMs, mark, remainingMs }: Options) {
@@ -81,7 +84,7 @@ export class Child implements SignalRelay.Recipient {
       if (child.pid === undefined) onEnd({ problem: message })
     })
     child.once(
-      // Has all output, unlike `exit`.
+      // Unlike `exit`, `close` comes only after all output has been read.
       "close",
       (code, signal) => onEnd({ exitCode: code ?? 128 + (signal === null ? 0 : constants.signals[signal]) })
     )
@@ -105,8 +108,9 @@ export class Child implements SignalRelay.Recipient {
   }
 
   /**
-   * Passes on a signal that this program has got. One that asks it to stop only arrives after the
-   * time to finish, or when a second one comes.
+   * Passes on a signal that this program has received, unless the terminal has already sent it to
+   * the command (`isDelivered`). SIGTERM and SIGINT are postponed by `finishMs`, so that the
+   * command can finish its work. A second such signal ends that wait.
    */
   receive(name: NodeJS.Signals, isDelivered: boolean): void {
     const pass = (): void => {

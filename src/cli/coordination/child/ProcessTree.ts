@@ -32,7 +32,10 @@ export interface Target {
   readonly mark: string
 }
 
-/** The name in parentheses may contain spaces and parentheses itself. */
+/**
+ * Parses `/proc/PID/stat`. It reads from the last `)`, because the program's name before it may
+ * itself contain spaces and parentheses.
+ */
 const ofStat = (pid: string): ReadonlyArray<Process> => {
   try {
     const text = readFileSync(`/proc/${pid}/stat`, "latin1")
@@ -118,7 +121,8 @@ const kill = (pid: number, signal: NodeJS.Signals): void => {
 
 /** Sends a signal to each of the command's processes once. */
 export const signal = (target: Target, name: NodeJS.Signals): void => {
-  // Found first, because children of a process that ends are no longer known as its children.
+  // List the processes before sending any signal. Once a parent has ended, its children can no
+  // longer be recognized as its descendants.
   const found = find(target)
   const group = target.isLeader ? target.pid : undefined
   // Reaches the whole group at once, even processes that are just being created.

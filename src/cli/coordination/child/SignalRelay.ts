@@ -1,6 +1,6 @@
 /**
- * Passes signals on to the commands that this process runs. While there is one, a signal is for the
- * commands. Otherwise, it ends this program.
+ * Passes signals on to the commands that this process runs. While at least one command runs, a
+ * signal goes to the commands instead of ending this program.
  */
 import * as Effect from "effect/Effect"
 import { constants } from "node:os"
@@ -20,7 +20,10 @@ export interface Recipient {
 /** Signals that a terminal never sends. */
 const directed = ["SIGTERM", "SIGUSR1", "SIGUSR2"] as const
 
-/** Signals that a terminal sends to its commands itself, too, so they are not passed on there. */
+/**
+ * Signals that a terminal also sends to the command directly. They aren't passed on to a command
+ * that shares the terminal, because it would get them twice.
+ */
 const shared = ["SIGINT", "SIGQUIT", "SIGHUP"] as const
 
 /** Signals that ask a program to stop. */
@@ -78,8 +81,8 @@ export const hasCaused = (exitCode: number): boolean =>
   latest !== undefined && exitCode === 128 + constants.signals[latest]
 
 /**
- * Waits briefly for a signal to this program if one has ended its command. A service manager may
- * signal all processes of a service, in any order.
+ * If a signal such as SIGTERM has ended the command, waits briefly for this program to get one too.
+ * A service manager may signal all processes of a service, in any order.
  */
 export const awaitSameSignal = (exitCode: number): Effect.Effect<void> =>
   latest === undefined && [...stops].some((name) => exitCode === 128 + constants.signals[name])
@@ -90,7 +93,7 @@ export const awaitSameSignal = (exitCode: number): Effect.Effect<void> =>
 export const isStopAsked = (): boolean => mustStop
 
 /**
- * Stops this program if it was asked to while the last command ran. For a program that would wait
- * for the lock again.
+ * Stops this program if a signal asked for that while the last command ran. That signal went to the
+ * command, so `titan elect` would otherwise wait for the leadership again.
  */
 export const stopIfAsked: Effect.Effect<void> = Effect.sync(() => void (mustStop && process.emit("SIGTERM")))

@@ -46,7 +46,10 @@ class Watchdog {
     else this.#orders.set(mark, { ...order, isTerminated })
   }
 
-  /** Gives the commands the same time to end as if the lock had been lost, but no more. */
+  /**
+   * Handles the end of the parent process. Each command gets SIGTERM now, and at most its grace
+   * period to end, as if the lock had been lost.
+   */
   leave(): void {
     this.#isAlone = true
     const nowMs = bootTimeMs()
@@ -79,7 +82,8 @@ class Watchdog {
 
 /** Runs the watchdog in this process. */
 export const run = (): void => {
-  // Signals for everybody, such as those of a service that stops, are not for the watchdog.
+  // A service manager may signal all processes of a service. The watchdog must outlive the
+  // commands, so it ignores these signals.
   for (const name of ["SIGTERM", "SIGINT", "SIGHUP"] as const) process.on(name, () => {})
   const watchdog = new Watchdog()
   let rest = ""

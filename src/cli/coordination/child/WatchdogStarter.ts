@@ -48,8 +48,8 @@ export const forget = ({ target: { mark } }: Watchdog.Order): void => {
 }
 
 /**
- * Lets the watchdog run between two commands until the returned function is called, because it
- * starts more slowly than many commands.
+ * Keeps the watchdog running even without a command, until the returned function is called. This
+ * saves a new watchdog for each command, whose start takes longer than many commands run.
  */
 export const keep = (): () => void => {
   keepers++

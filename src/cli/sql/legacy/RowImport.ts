@@ -1,6 +1,7 @@
 /**
- * Imports a SQLite file into a cluster of feature level 4, which takes no uploads. It needs many
- * commands, so it first checks whatever could be refused.
+ * Imports a SQLite file row by row, for a cluster of feature level 4, which accepts no upload of a
+ * whole file. The import takes many commands and can stop halfway, so it first checks everything
+ * that the cluster could refuse.
  */
 import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"
@@ -54,7 +55,7 @@ export class RowImport {
     this.#write = Writes.make(this.#access)
   }
 
-  /** Lets the leader run statements, and take them back. */
+  /** Makes the leader run statements and roll them back, to see whether they would succeed. */
   #try(statements: ReadonlyArray<Statement>) {
     return Effect.flatMap(
       this.#access.circumstances,
@@ -82,7 +83,9 @@ export class RowImport {
     return yield* refusal(this.#file, nameTaken(first))
   })
 
-  /** Lets the leader run the whole schema, and take it back. */
+  /**
+   * Makes the leader create the whole schema and roll it back. Fails if it refuses a definition.
+   */
   readonly #checkSchema = Effect.fnUntraced(function*(this: RowImport, drops: ReadonlyArray<Statement>) {
     const definitions = (["table", "index", "view", "trigger"] as const).flatMap((type) => this.#source.ofType(type))
     const statements = [...drops, ...definitions.map(create)]
@@ -96,13 +99,16 @@ export class RowImport {
     )
   })
 
-  /** Only the leader knows the limit of commands. It gets a command of the largest row's size. */
+  /**
+   * Checks that the largest rows fit into a command. Only the leader knows the size limit, so this
+   * sends it an insert of each table's largest row, which is rolled back.
+   */
   readonly #checkSizes = Effect.fnUntraced(function*(this: RowImport) {
     let acceptedBytes = 0
     for (const table of this.#source.ofType("table")) {
       const [largest] = yield* reading(this.#file, () => [...this.#source.inserts(table, true)])
       if (largest === undefined || largest[2] <= acceptedBytes) continue
-      // Its table may be missing. That is an outcome, and no error.
+      // The table may not exist yet. That is reported in the result, which is ignored here.
       const proposed = this.#try([largest[0]])
       yield* Effect.catchTag(proposed, "TooLarge", ({ limitBytes, sizeBytes }) =>
         refusal(

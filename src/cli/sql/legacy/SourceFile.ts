@@ -44,7 +44,10 @@ class Insert {
   readonly values: Array<Value> = []
   bytes = 0
 
-  /** Returns the expression for a value. Messages can't tell 1.0 from 1, and have only UTF-8. */
+  /**
+   * Binds a value, and returns its SQL expression. Some values need a cast, because a request can't
+   * tell the real 1.0 from the integer 1, and can carry text only as valid UTF-8.
+   */
   #bind(value: SQLOutputValue, isSwapped: boolean): string {
     if (value === null) return "null"
     if (Object.is(value, -0)) return "-0.0"
@@ -68,8 +71,9 @@ class Insert {
 export class SourceFile {
   readonly #database: DatabaseSync
   /**
-   * Node replaces invalid UTF-8 in text. So text is read as a blob, and a blob as hexadecimal text.
-   * This is not possible in a UTF-16 file, whose text needs a conversion.
+   * True if text is read as a blob, and a blob as hexadecimal text. This keeps the exact bytes of
+   * text, in which Node would replace invalid UTF-8. It is false for a UTF-16 file, whose text
+   * needs a conversion.
    */
   readonly #isSwapped: boolean
   /** All but the tables of SQLite, its modules and Titan, in the order of creation. */
