@@ -114,7 +114,7 @@ export const sentence = (run: Run, event: number): string => {
 /** Returns a time or duration such as "1.204 s" or "12.5 ms". */
 export const duration = (ms: number): string =>
   ms >= 60_000
-    ? `${Math.floor(ms / 60_000)} min ${Math.round(ms / 1000) % 60} s`
+    ? `${Math.floor(Math.round(ms / 1000) / 60)} min ${Math.round(ms / 1000) % 60} s`
     : ms >= 1000
     ? `${(ms / 1000).toFixed(ms >= 10_000 ? 1 : 2)} s`
     : `${Number(ms.toPrecision(ms >= 100 ? 3 : 2))} ms`

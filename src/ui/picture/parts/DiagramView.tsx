@@ -29,7 +29,8 @@ const describeHit = (run: Run, { _tag, index }: Hit): string => {
   if (_tag === "Call") return `${calls[index]?.client ?? ""}: ${calls[index]?.text ?? ""}`
   const message = messages[index]
   if (message === undefined) return ""
-  const end = message.fate === "Delivered" ? `, ${moment(message.endMs - message.sentMs)} on the way` : ", lost"
+  const undelivered = message.fate === "UnderWay" ? ", still on the way" : ", lost"
+  const end = message.fate === "Delivered" ? `, ${moment(message.endMs - message.sentMs)} on the way` : undelivered
   return `${message.kind} from ${nodes[message.from] ?? "?"} to ${nodes[message.to] ?? "?"}: ${message.text}${end}`
 }
 
