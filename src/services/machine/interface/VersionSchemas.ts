@@ -46,7 +46,7 @@ export interface ServedSchemas extends VersionSchemas {
    * Rewrites a repeated command so that it matches its stored idempotency key (`KeyMatching.ts`).
    * Returns `undefined` if the command needs no change.
    */
-  readonly matchKey?: ((command: Uint8Array, isConverted: boolean) => Matched | undefined) | undefined
+  readonly matchKey?: ((command: Uint8Array, isOfLaterVersion: boolean) => Matched | undefined) | undefined
 }
 
 /** The members of a machine that decide how its requests are checked. */

@@ -24,8 +24,6 @@ import * as Layouts from "./Layouts.ts"
 
 export interface Translated {
   readonly command: Uint8Array
-  /** True if the client has sent a command of an earlier version. */
-  readonly isConverted?: boolean
   /** The reply to a command that must not be applied. */
   readonly refusal?: Uint8Array
   /**
@@ -160,7 +158,7 @@ export class Translator {
     const { matchKey } = this.#versionSchemas
     // With a wrapper, the leader can't decode the command, and so can't compute its key.
     if (matchKey === undefined || translated.refusal !== undefined || !this.#seesClientBytes.command) return translated
-    const matched = matchKey(translated.command, translated.isConverted === true)
+    const matched = matchKey(translated.command, (Envelope.versionOf(head) ?? 1) > this.#running.version)
     return matched === undefined ? translated : joined(matched, translated)
   }
 
@@ -206,7 +204,7 @@ export class Translator {
     try {
       const converted = this.#versionSchemas.convert(command, reader.version, running.version)
       checkName(offer, running, reader, converted)
-      return { command: converted, finish, isConverted: true }
+      return { command: converted, finish }
     } catch (cause) {
       const what =
         `version ${running.version} of the state machine cannot take this command of version ${reader.version}`

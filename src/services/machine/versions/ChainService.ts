@@ -159,8 +159,10 @@ const keyRecordsOf = (chain: Chain): Delivery["keyRecordOf"] => {
 }
 
 const servedSchemasOf = (running: RunningVersion, chain: Chain, matching: KeyMatching): ServedSchemas => {
-  const matchKey: ServedSchemas["matchKey"] = (command, isConverted) =>
-    running.current.held.rules.hasKeys ? matching.match(running.current.definition, command, isConverted) : undefined
+  const matchKey: ServedSchemas["matchKey"] = (command, isOfLaterVersion) =>
+    running.current.held.rules.hasKeys
+      ? matching.match(running.current.definition, command, isOfLaterVersion)
+      : undefined
   const hasKeys = chain.some((one) => one.schemas[KeyedCommands.rule]?.keyOf !== undefined)
   return { ...versionSchemasOf(chain), running: () => running.number, ...(hasKeys && { matchKey }) }
 }

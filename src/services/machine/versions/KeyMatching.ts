@@ -150,11 +150,15 @@ export class KeyMatching {
    * Returns the command with the key and the fingerprint under which the table knows it, or
    * `undefined` if it needs no change. The command must be one of the running version.
    */
-  match(contract: Contract, command: Uint8Array, isConverted: boolean): Matched | undefined {
-    const { isSupplied, keepSeconds = 0, keyOf } = contract.schemas[rule] ?? {}
+  match(contract: Contract, command: Uint8Array, isOfLaterVersion: boolean): Matched | undefined {
+    const { keepSeconds = 0, keyOf } = contract.schemas[rule] ?? {}
     const procedure = procedureIn(command)
     if (keyOf === undefined || this.#withoutKey.get(procedure) === contract) return undefined
     const isKeyed = KeyEntries.isKeyed(command)
+    // A later version may have lost the key by mistake, and the running version's promise still
+    // holds. But a client from before the key may send the same value in all its calls, such as a
+    // default. If the leader made a key of that, only the first call would run.
+    if (!isKeyed && !isOfLaterVersion) return undefined
     const isKnown = isKeyed && this.#keys.has(command)
     if (isKnown && !this.#keys.isReused(command)) return undefined
     let value: unknown
@@ -162,14 +166,8 @@ export class KeyMatching {
     try {
       value = contract.codecs.command.decode(command)
       key = keyOf(value as never)
-      // The client has sent no key, so add one only if it comes from the client's own values. A
-      // conversion or a default may give all calls of an older client the same key, and only the
-      // first of them would then run.
-      if (!isKeyed && key !== undefined && (isConverted || isSupplied?.(value as never) !== true)) return undefined
     } catch {
-      // Leave the command as it is. If it doesn't decode, the leader's later check refuses it. If
-      // `primaryKey` throws, an older client may have sent an empty field, and the command runs
-      // without a key.
+      // Leave the command as it is. If it doesn't decode, the leader's later check refuses it.
       return undefined
     }
     if (key === undefined) {

@@ -1,27 +1,26 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import * as Option from "effect/Option"
 import * as Rpc from "effect/rpc/Rpc"
 import * as Schema from "effect/Schema"
 import * as TestCluster from "../../../../src/testing/TestCluster.ts"
-import { a, call, deploy, fields, following, keyed, release, running, unkeyed } from "../keys/releases.ts"
+import { a, call, deploy, following, keyed, release, running, unkeyed } from "../keys/releases.ts"
 
 const first = release({ commands: [keyed("Pay")] })
 const reasonOf = (...given: Parameters<typeof call>) => Effect.map(Effect.flip(call(...given)), ({ reason }) => reason)
 
 describe("the leader", () => {
-  it.effect("adds the key for a client whose definition lacks it", () =>
+  it.effect("adds the key for a client of the next version, which has lost it", () =>
     Effect.gen(function*() {
-      const older = release({ commands: [unkeyed("Pay"), unkeyed("Tip")] })
-      for (let i = 0; i < 2; i++) yield* call(older, "Tip", { ...a, cents: 0 })
-      for (const till of [older, older, first]) assert.strictEqual(yield* call(till, "Pay", a), 100)
-      assert.strictEqual(yield* reasonOf(older, "Pay", { ...a, cents: 1 }), "KeyReused")
-      // A function of the program gets no envelope.
-      const { client } = yield* TestCluster.TestCluster
-      const access = older.on({ propose: (bytes) => client.propose(bytes), read: client.read }, "till")
-      yield* access.propose({ _tag: "Pay", ...a })
-      assert.strictEqual(yield* call(first, "Total"), 100)
-    }).pipe(running(release({ commands: [keyed("Pay"), unkeyed("Tip")] }))))
+      const next = following(first, { commands: [unkeyed("Pay")] })
+      for (const till of [next, next, first]) assert.strictEqual(yield* call(till, "Pay", a), 100)
+      assert.strictEqual(yield* reasonOf(next, "Pay", { ...a, cents: 1 }), "KeyReused")
+    }).pipe(running(first)))
+
+  it.effect("adds no key for a client from before the key, which may send one value in all calls", () =>
+    Effect.gen(function*() {
+      const older = release({ commands: [unkeyed("Pay")] })
+      for (const total of [100, 200]) assert.strictEqual(yield* call(older, "Pay", { ...a, order: "none" }), total)
+    }).pipe(running(first, 1)))
 
   it.effect("adds no key to a converted command, whose field may be the same for all calls", () => {
     const older = release({ commands: [unkeyed("Pay")] })
@@ -33,41 +32,6 @@ describe("the leader", () => {
       for (const total of [200, 300]) assert.strictEqual(yield* call(older, "Pay", a), total)
     }).pipe(running(older, 1))
   })
-
-  const optional = { key: Schema.optionalKey(Schema.String) }
-  const byKey = (payload: object) => `${Reflect.get(payload, "order")}/${Reflect.get(payload, "key")}`
-  it.effect.each([
-    { field: "an optional field", Pay: keyed("Pay", optional, byKey), total: 200 },
-    { field: "the whole payload", Pay: keyed("Pay", optional, JSON.stringify), total: 200 },
-    {
-      field: "a field with a default",
-      Pay: keyed("Pay", { key: Schema.String.pipe(Schema.withDecodingDefaultKey(Effect.succeed("none"))) }, byKey),
-      total: 200
-    },
-    { field: "a required field beside an optional one", Pay: keyed("Pay", optional), total: 100 }
-  ])("adds a key only if every client sends its parts: $field", ({ Pay, total }) =>
-    Effect.gen(function*() {
-      const older = release({ commands: [unkeyed("Pay")] })
-      yield* call(older, "Pay", a)
-      assert.strictEqual(yield* call(older, "Pay", a), total)
-    }).pipe(running(release({ commands: [Pay] }), 1)))
-
-  it.effect.each([
-    {
-      field: "a constructor's default",
-      key: Schema.String.pipe(Schema.withConstructorDefault(Effect.succeed("none")))
-    },
-    { field: "null", key: Schema.NullOr(Schema.String), given: { key: null } },
-    { field: "an Option", key: Schema.Option(Schema.String), given: { key: Option.none() } },
-    { field: "a record", key: Schema.Record(Schema.String, Schema.String), given: { key: {} } }
-  ])(
-    "adds no key from a field that an older client has, but may not fill: $field",
-    ({ given, key }) =>
-      Effect.gen(function*() {
-        const older = release({ commands: [Rpc.make("Pay", { payload: { ...fields, key }, success: Schema.Int })] })
-        for (const total of [100, 200]) assert.strictEqual(yield* call(older, "Pay", { ...a, ...given }), total)
-      }).pipe(running(release({ commands: [keyed("Pay", { key }, byKey)] }), 1))
-  )
 
   it.effect("leaves a client its key if each server computes another one", () =>
     Effect.gen(function*() {
