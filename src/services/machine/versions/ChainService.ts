@@ -46,17 +46,21 @@ const clockOf = (running: RunningVersion, usesTime: boolean): MachineClock => ({
   sampleDue: (timeMs) => running.current.timers.sampleDue(timeMs)
 })
 
-const idleTimers = "the state machine has waiting timers, which never fire without usesTime. "
+/** A machine with events keeps its clock, so its timers fire even without `usesTime`. */
+const leftTimers = (hasEvents: boolean): string =>
+  (hasEvents
+    ? "the state machine has waiting timers, which still fire, but without usesTime no handler gets timeMs or can cancel them. "
+    : "the state machine has waiting timers, which never fire without usesTime. ")
   + "Give it usesTime: true again, and keep that until all timers have fired or are cancelled"
 
 /**
- * Warns after a restore that finds timers which will never fire. It only warns, because programs of
- * earlier releases may have such timers, and must still start.
+ * Warns after a restore that finds timers in a machine without `usesTime`. It only warns, because
+ * programs of earlier releases may have such timers, and must still start.
  */
-const warningOfTimers = (running: RunningVersion): Service["restore"] => (content) =>
+const warningOfTimers = (running: RunningVersion, hasEvents: boolean): Service["restore"] => (content) =>
   Effect.tap(running.restore(content), () => {
     const timers = running.current.timers.size
-    return timers === 0 ? Effect.void : Effect.annotateLogs(Effect.logWarning(idleTimers), { timers })
+    return timers === 0 ? Effect.void : Effect.annotateLogs(Effect.logWarning(leftTimers(hasEvents)), { timers })
   })
 
 const purityOf = (running: RunningVersion): NonNullable<NodeHooks["purity"]> => {
@@ -225,7 +229,7 @@ export const make = (chain: Chain, running: RunningVersion = new RunningVersion(
         history.renumber(renumbering)
       }),
     snapshot: running.snapshot,
-    restore: usesTime ? running.restore : warningOfTimers(running),
+    restore: usesTime ? running.restore : warningOfTimers(running, hasEvents),
     ...(usesTime && { limits: () => running.current.timers.limits() }),
     ...(levels && { levels }),
     ...admissionOf(running, hasEvents),

@@ -172,23 +172,25 @@ it("a snapshot has the released bytes for timers at any time", () => {
   assert.deepStrictEqual([...timers.capture()][1], StateMachine.codec(released).encode(all))
 })
 
-it.effect("a program that has dropped usesTime warns of the timers in its snapshot", () => {
+it.effect.each([false, true])("a program without usesTime warns truly of old timers (events: %s)", (hasEvents) => {
   const lines: Array<unknown> = []
   const logger = Logger.layer([Logger.make(({ message }) => lines.push(message))])
   const schemas = { command: Schema.Int, result: Schema.Int, query: Schema.Void, answer: Schema.Int, state: Schema.Int }
-  const common = { ...schemas, initial: 0, respond: (state: number) => state }
+  const common = { ...schemas, ...(hasEvents && { event: Schema.Int }), initial: 0, respond: (state: number) => state }
   const timed = StateMachine.make({
     ...common,
     usesTime: true,
-    apply: (state, command, { timeMs }) => ({ state, result: 0, timers: { due: { atMs: timeMs + 600_000, command } } })
+    apply: (state, command, { timeMs }) => ({ state, result: 0, timers: { due: { atMs: timeMs + 60_000, command } } })
   })
-  const untimed = StateMachine.make({ ...common, apply: (state) => ({ state, result: 0 }) })
+  const untimed = StateMachine.make({ ...common, apply: (state) => ({ state: state + 1, result: 0 }) })
   return Effect.gen(function*() {
     const cluster = yield* TestCluster.TestCluster
     yield* timed.on(cluster.client).propose(1)
     yield* cluster.client.takeSnapshots
     yield* cluster.crash("n1")
     yield* cluster.restartWith("n1", { stateMachine: untimed.layer })
-    assert.include(lines.join(), "has waiting timers, which never fire")
+    assert.include(lines.join(), `has waiting timers, which ${hasEvents ? "still" : "never"} fire`)
+    yield* TestClock.adjust(61_000)
+    assert.strictEqual(yield* untimed.on(cluster.client).read(undefined), hasEvents ? 1 : 0)
   }).pipe(Effect.provide(Layer.provideMerge(TestCluster.layer({ size: 1, stateMachine: timed.layer }), logger)))
 })
