@@ -2,11 +2,15 @@ import { assert, it } from "@effect/vitest"
 import * as Config from "effect/Config"
 import * as ConfigProvider from "effect/ConfigProvider"
 import * as Effect from "effect/Effect"
+import * as Logger from "effect/Logger"
 import { once } from "node:events"
+import { writeFileSync } from "node:fs"
 import { createServer } from "node:http"
+import { join } from "node:path"
 import * as RaftClientHttp from "../../../src/layers/client-protocol/RaftClientHttp.ts"
 import { RaftClient } from "../../../src/services/RaftClient.ts"
 import { freePorts } from "../../processes/LocalCluster.ts"
+import { temporaryDirectory } from "../../processes/withCluster.ts"
 
 const failureOf = (variables: Record<string, string>, options?: RaftClientHttp.ConfigOptions) =>
   RaftClient.use((client) => client.read(Uint8Array.of(1))).pipe(
@@ -43,4 +47,24 @@ it.live("layerConfig prefers options to variables, and names a wrong variable", 
     assert.include(yield* failureOf({}), "TITAN_ENDPOINTS")
     assert.include(yield* failureOf({ ...variables, TITAN_TIMEOUT_MS: "soon" }), "TITAN_TIMEOUT_MS")
     assert.include(yield* failureOf({ ...variables, TITAN_CA: "missing.crt" }), "missing.crt")
+  }))
+
+it.live.each([
+  { name: "reads the file", text: "filed\n", sent: "Bearer filed" },
+  { name: "prefers TITAN_TOKEN", text: "filed\n", others: { TITAN_TOKEN: "given" }, sent: "Bearer given" },
+  { name: "warns of a missing file", warning: "its file cannot be read (ENOENT)" },
+  { name: "warns of two tokens", text: "one\ntwo\n", warning: "its file must hold one token, and nothing else" }
+])("with TITAN_TOKEN_FILE, layerConfig $name", ({ others, sent, text, warning }) =>
+  Effect.gen(function*() {
+    const { server, url } = yield* silent
+    const path = join(yield* temporaryDirectory, "token")
+    if (text !== undefined) writeFileSync(path, text)
+    const lines: Array<string> = []
+    const logger = Logger.layer([Logger.make(({ message }) => lines.push(String(message)))])
+    const request = once(server, "request")
+    const failure = failureOf({ TITAN_ENDPOINTS: url, TITAN_TOKEN_FILE: path, ...others })
+    yield* Effect.forkChild(Effect.provide(failure, logger))
+    const [{ headers }] = yield* Effect.promise(() => request)
+    assert.strictEqual(headers.authorization, sent)
+    assert.strictEqual(lines[0]?.split("TITAN_TOKEN_FILE is unusable: ")[1], warning)
   }))

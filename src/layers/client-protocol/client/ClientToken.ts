@@ -1,5 +1,6 @@
 /** Reads the token of a client. */
 import * as Redacted from "effect/Redacted"
+import * as TextFile from "../../wire/TextFile.ts"
 
 /**
  * A `Redacted` can only be read by the copy of Effect that created it, and `titan-raft/promise`
@@ -27,5 +28,17 @@ export const read = (
   return {
     problem: "token: this Redacted has no text that Titan can read, for example because the program is bundled with "
       + "another copy of Effect; pass Redacted.value(token) instead"
+  }
+}
+
+/** Returns the token in a file. The problem omits the path, where a token may stand by mistake. */
+export const readFile = (path: string): { readonly text: string } | { readonly problem: string } => {
+  try {
+    const text = TextFile.decode(process.getBuiltinModule("node:fs").readFileSync(path)).trim()
+    return /^[!-~]+$/.test(text) ? { text } : { problem: "its file must hold one token, and nothing else" }
+  } catch (error) {
+    return {
+      problem: `its file cannot be read (${error instanceof Error && "code" in error ? error.code : "unknown"})`
+    }
   }
 }
