@@ -37,6 +37,8 @@ export const firstLevel = {
   eventPositions: 9,
   /** The log records how a machine computes its idempotency keys (`KeyRecords.ts`). */
   keyRecords: 9,
+  /** The reply to a command names the procedure whose result doesn't fit its schema. */
+  namedUnfitResults: 9,
 
   // The key-value store
 

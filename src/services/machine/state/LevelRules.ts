@@ -18,6 +18,7 @@ export interface Rules {
   readonly hasKeyRecords: boolean
   readonly hasConsumers: boolean
   readonly hasEventPositions: boolean
+  readonly namesUnfitResults: boolean
   readonly encodings: Encodings
 }
 
@@ -48,5 +49,6 @@ export const rulesAt = (level: number): Rules => ({
   hasKeyRecords: level >= firstLevel.keyRecords,
   hasConsumers: level >= firstLevel.consumers,
   hasEventPositions: level >= firstLevel.eventPositions,
+  namesUnfitResults: level >= firstLevel.namedUnfitResults,
   encodings: encodingsAt(level)
 })

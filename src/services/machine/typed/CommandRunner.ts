@@ -26,7 +26,7 @@ import type { EventHistory } from "../subscriptions/EventHistory.ts"
 import { excusedWarning, type LeaderTrust, type Lenient } from "./LeaderTrust.ts"
 import type { ResultSum } from "./ResultSum.ts"
 import type { Timers } from "./Timers.ts"
-import { decoded, shortOfResources } from "./TypedMachine.ts"
+import { decoded, describeUnfit, shortOfResources } from "./TypedMachine.ts"
 import { UnfitReport } from "./UnfitReport.ts"
 
 interface Failure {
@@ -41,7 +41,7 @@ interface Failure {
  */
 const placeOf = (cause: unknown): { readonly at?: string } => {
   try {
-    const at = cause instanceof Error ? /^ +at (.+)$/m.exec(cause.stack ?? "")?.[1] : undefined
+    const at = cause instanceof Error ? /^ +at (?!\[)(.+)$/m.exec(cause.stack ?? "")?.[1] : undefined
     return at === undefined ? {} : { at }
   } catch {
     return {}
@@ -195,11 +195,14 @@ export class CommandRunner<S, C, R> {
     }
     const before = this.state
     const place = usesTime ? { index, term, timeMs: timers.timeMs ?? 0 } : at
+    let unencoded: unknown
     try {
       const next: Applied<S, C, R> = this.audit === undefined || trust.isTrusting
         ? apply(before, command.value, place)
         : this.#audited(this.audit, command.value, bytes, place)
+      unencoded = next.result
       const reply = Reply.of(lenient.result, next.result)
+      unencoded = undefined
       const events = next.events === undefined || !this.rules.hasTimersAndEvents
         ? undefined
         : history.encode(next.events)
@@ -221,8 +224,9 @@ export class CommandRunner<S, C, R> {
       return reply
     } catch (cause) {
       if (Reply.isLocal(cause)) throw shortOfResources(`apply at entry ${index}`, cause)
-      const message = Reply.describe(cause)
-      failures.push({ index, message, cause })
+      const logged = describeUnfit(command.value, unencoded, cause)
+      failures.push({ index, message: logged, cause })
+      const message = this.rules.namesUnfitResults ? logged : Reply.describe(cause)
       const reply = Reply.failure(`the state machine failed at this command, and its state is unchanged: ${message}`)
       this.runs?.push(this.#runOf(bytes, at, { before, command: command.value, reply, outcome: { error: message } }))
       return reply

@@ -1,0 +1,53 @@
+import { assert, it } from "@effect/vitest"
+import * as Arr from "effect/Array"
+import * as Effect from "effect/Effect"
+import * as Logger from "effect/Logger"
+import * as Result from "effect/Result"
+import * as Rpc from "effect/rpc/Rpc"
+import * as Schema from "effect/Schema"
+import * as Machine from "../../../../src/services/Machine.ts"
+import * as Reply from "../../../../src/services/machine/encoding/Reply.ts"
+import { chainOf } from "../../../../src/services/machine/typed/Definition.ts"
+import * as ChainService from "../../../../src/services/machine/versions/ChainService.ts"
+
+const chain = chainOf(
+  Machine.make("desk", {
+    commands: [Rpc.make("Open", { success: Schema.Int })],
+    queries: [Rpc.make("Count", { success: Schema.Int })]
+  }).implement({ state: Schema.Int, initial: 0 })({
+    Open: (id) => Result.succeed({ state: id + 1, result: JSON.parse(`{ "id": ${id} }`) as number }),
+    Count: () => Result.succeed(0.5)
+  })
+)
+const { codecs } = Arr.headNonEmpty(chain)
+
+const messageOf = (reply: Uint8Array) =>
+  Effect.map(Effect.flip(Reply.read(reply, codecs.result)), ({ message }) => message)
+
+const named = "the result of Open doesn't fit its schema success: "
+
+it.effect.each([[8, ""], [9, named]] as const)(
+  "reports an unfit result at level %s",
+  ([level, prefix]) =>
+    Effect.gen(function*() {
+      const { apply, nodeHooks } = ChainService.make(chain)
+      nodeHooks?.onTitanLevel?.(level, 1)
+      const lines: Array<string> = []
+      const logger = Logger.layer([Logger.map(Logger.formatJson, (line) => lines.push(line))])
+      const command = codecs.command.encode({ _tag: "Open" })
+      const [reply = assert.fail()] = yield* Effect.provide(apply([{ index: 2, term: 1, command }]), logger)
+      assert.strictEqual(
+        yield* messageOf(reply),
+        "not applied: the state machine failed at this command, and its state is unchanged: "
+          + `${prefix}SchemaError(Expected number\n  at ["value"])`
+      )
+      assert.include(lines.join(), named)
+      assert.notInclude(lines.join(), `"at":"[`)
+    })
+)
+
+it.effect("names a query whose result is unfit", () =>
+  Effect.gen(function*() {
+    const reply = yield* ChainService.make(chain).query(codecs.query.encode({ _tag: "Count" }))
+    assert.include(yield* messageOf(reply), "the result of Count doesn't fit its schema success")
+  }))
