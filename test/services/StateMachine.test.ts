@@ -171,7 +171,7 @@ describe("restoring", () => {
       for (const content of contents) {
         assert.match(
           yield* defectOf(machine.restore(piecesOf(content, 8))),
-          /the snapshot holds no state of this state machine; was it taken by another version of it\?/
+          /this program's schema can't read the state in the snapshot; was it taken by another version/
         )
         assert.deepStrictEqual(yield* machine.state, state)
       }

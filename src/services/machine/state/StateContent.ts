@@ -232,7 +232,8 @@ const decodeTree = (bytes: Uint8Array): TreeReader => {
 
 const explained = <A>(decoding: Effect.Effect<A>): Effect.Effect<A> =>
   Effect.catchDefect(decoding, (cause) => {
-    const problem = "the snapshot holds no state of this state machine; was it taken by another version of it?"
+    const problem =
+      "this program's schema can't read the state in the snapshot; was it taken by another version of the state machine?"
     return Effect.die(new Error(`${problem} ${String(cause)}`, { cause }))
   })
 

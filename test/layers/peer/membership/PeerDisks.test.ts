@@ -63,7 +63,8 @@ for (const [kind, layer] of layers) {
               assert.include(why, "titan member replace n1 NEW=URL")
               assert.include(
                 why,
-                "If it must keep its id, and all servers run 0.7.0 or later, run titan member remove n1"
+                "If it must keep its id, and all servers run 0.7.0 or later, run titan member remove n1 first, "
+                  + "start it with an empty data directory, and then run titan member add n1 URL"
               )
             }
             // n2 also calls n1, which is refused as well. Each line is logged once.
