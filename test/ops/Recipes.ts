@@ -39,8 +39,11 @@ const page = pageOf("docs/operations/deploy.md")
 const blockWith = (part: string): string =>
   page.fences.find(({ text }) => text.includes(part))?.text.replaceAll("\\\n", "") ?? assert.fail(part)
 
+/** The value that the operator puts in the place of each `RANDOM`. */
+export const random = "0123456789abcdef".repeat(2)
+
 const savedAs = (name: string): string =>
-  page.fences.find((fence) => valueOf(fence, "file") === name)?.text ?? assert.fail(name)
+  page.fences.find((fence) => valueOf(fence, "file") === name)?.text.replaceAll("RANDOM", random) ?? assert.fail(name)
 
 const first = (pattern: RegExp, text: string): string => pattern.exec(text)?.[1] ?? assert.fail(String(pattern))
 

@@ -46,7 +46,7 @@ const secondImage = Effect.map(RecipeServers.buildImage, (app) => {
 /** Signs in and opens a lot, as a browser does. Returns the lot's id. */
 const openLot = (site: string, key: string) =>
   Effect.tryPromise(async (signal): Promise<number> => {
-    const body = new URLSearchParams({ user: "ada", password: "PASSWORD-OF-ADA" })
+    const body = new URLSearchParams({ user: "ada", password: Recipes.random })
     const login = await fetch(`${site}/login`, {
       method: "POST",
       redirect: "manual",
@@ -113,6 +113,9 @@ describe.each(Recipes.all)("the recipe for $name", (recipe) => {
       cluster.start(first, app, { TITAN_TLS_KEY: "missing.key" })
       assert.strictEqual(yield* cluster.ended(first), 1)
       assert.include(cluster.logOf(first), "TITAN_TLS_KEY")
+      cluster.start(first, app, { AUCTION_SECRET: "RANDOM" })
+      assert.strictEqual(yield* cluster.ended(first), 1)
+      assert.include(cluster.logOf(first), "AUCTION_SECRET")
 
       for (const server of servers) cluster.start(server, app)
       yield* ready

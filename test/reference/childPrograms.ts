@@ -16,7 +16,7 @@ The other copies get the next ports. \`Server.layerConfig\` reads the variables 
 | event | effect |
 | --- | --- |
 | you save a file under \`titan dev -- node --watch main.ts\` | Node restarts every copy with its data. A copy that fails waits for your next edit |
-| you type \`fresh\` and press Enter | all copies stop, and start again without their data. \`--fresh\` deletes the data before the start |
+| you type \`fresh\` and press Enter | all copies stop, and start again without their data. This needs a terminal, and doesn't work through a pipe. \`--fresh\` deletes the data before the start |
 | a copy ends | the others keep running, and \`titan dev\` prints the command that starts it again. When all have ended, it exits with 1 |
 | Ctrl-C, or \`titan dev\` is killed | all processes of the copies get SIGTERM, and SIGKILL if they don't end |
 
