@@ -13,6 +13,7 @@ import * as Logger from "effect/Logger"
 import * as NodeRuntime from "../layers/http/platform/NodeRuntime.ts"
 import * as NodeServices from "../layers/http/platform/NodeServices.ts"
 import { version } from "../services/status/ServerStatus.ts"
+import { propertiesOf } from "../support/Properties.ts"
 import type * as Commands from "./Commands.ts"
 import * as CommandSuggestions from "./CommandSuggestions.ts"
 import * as Completions from "./Completions.ts"
@@ -185,7 +186,7 @@ const ended = (args: ReadonlyArray<string>, exitCode: number, onExit: (exitCode:
 }
 
 const describeDefect = (cause: Cause.Cause<unknown>): string => {
-  const { code, message, name } = Object(Cause.squash(cause))
+  const { code, message, name } = propertiesOf(Cause.squash(cause))
   if (name === "NotCapable") return `Deno denies a permission: ${message}`
   if (code === "ERR_ACCESS_DENIED") return `node --permission denies an access: ${message}`
   return `a defect, which is a mistake in Titan itself: ${StackTraces.toSources(Cause.pretty(cause))}`

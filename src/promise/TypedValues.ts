@@ -15,6 +15,7 @@ import type {
   TypedEntry,
   WatchOptions
 } from "../layers/kv/KeyValueClient.ts"
+import { propertiesOf } from "../support/Properties.ts"
 import type { Abortable, Promises } from "./Runner.ts"
 
 /**
@@ -88,7 +89,8 @@ const problemOf = (error: unknown): TypedValues.Problem => error instanceof Erro
 export type Given<In, Out> = StandardSchema<In, Out> | ((value: unknown) => Out)
 
 /** The schemas of ArkType are functions too. */
-const isStandard = <In, Out>(given: Given<In, Out>): given is StandardSchema<In, Out> => "~standard" in Object(given)
+const isStandard = <In, Out>(given: Given<In, Out>): given is StandardSchema<In, Out> =>
+  "~standard" in propertiesOf(given)
 
 /** Returns a function that checks a parsed value, and may convert it. */
 const parserOf = <In, Out>(given: Given<In, Out>): (value: unknown) => Out | Promise<Out> => {

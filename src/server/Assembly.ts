@@ -6,6 +6,7 @@ import { machinePrefix } from "../features/sql/model/Limits.ts"
 import { keyBytesMax } from "../layers/kv/model/Limits.ts"
 import * as RaftNode from "../services/RaftNode.ts"
 import * as ByteSize from "../support/ByteSize.ts"
+import { messageOf } from "../support/Properties.ts"
 import { invalid } from "./ServerError.ts"
 import type { Complete, Values } from "./settings/ServerSettings.ts"
 
@@ -59,7 +60,7 @@ export const commandBytes = (
 ): Effect.Effect<number | undefined, RaftNode.SettingsError> =>
   Effect.try({
     try: () => ByteSize.ofOption("commandBytesMax", size),
-    catch: (error) => invalid(Object(error).message)
+    catch: (error) => invalid(messageOf(error))
   })
 
 /** Returns the reason why the server can't have these databases beside its own machines. */

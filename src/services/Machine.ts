@@ -13,6 +13,7 @@ import type * as RpcGroup from "effect/rpc/RpcGroup"
 import type * as Schema from "effect/Schema"
 import type * as Scope from "effect/Scope"
 import { isNodeId, nodeIdRule } from "../domain/NodeId.ts"
+import { propertiesOf } from "../support/Properties.ts"
 import * as LocalNodes from "./client/LocalNodes.ts"
 import { layerPer } from "./composition/LayerPerService.ts"
 import * as KeyedCommands from "./machine/keys/KeyedCommands.ts"
@@ -132,6 +133,8 @@ export interface Implementation<Id, S, C extends Procedure, Q extends Procedure,
  */
 export interface Previous<C> {
   readonly name?: string
+  /** The latest version up to this one that has `convert`. Programs don't use it. */
+  readonly convertedAt?: number | undefined
   readonly "~versions"?: { readonly chain: Previous<C>; readonly options?: UntypedOptions }
   readonly reducer?: { readonly apply: (state: never, command: C, at: never) => unknown }
 }
@@ -214,7 +217,7 @@ const sharedOf = (name: string, options: UntypedOptions): Shared & { readonly co
   if (problem !== undefined) throw new TypeError(`the machine ${JSON.stringify(name)}: ${problem}`)
   // Read each option by its name, because a spread would lose inherited options.
   const { commands, convert, event, isKnown, keepKeys, levels, previous, queries, version = 1 } = options
-  const convertedAt: number | undefined = convert === undefined ? Object(previous).convertedAt : version
+  const convertedAt = convert === undefined ? previous?.convertedAt : version
   const client: Untyped["client"] = Context.Service(`titan/Machine/${name}/${version}`)
   return {
     name,
@@ -266,7 +269,7 @@ const versionsOf = (options: UntypedOptions, schemas: Schemas = schemasOf(option
 }
 
 const define = (shared: Shared): Untyped => {
-  if (Object(shared)["~versions"]?.options === undefined) {
+  if (propertiesOf(propertiesOf(shared)["~versions"]).options === undefined) {
     throw new TypeError(
       "fromContract needs a result of Machine.contract; for a machine with handlers, use its field definition"
     )
@@ -453,7 +456,7 @@ export const upgrade = <S1, C1, R1, Q1, A1, E1, Id, S, C extends Procedure, Q ex
     : [conversions: NoInfer<Conversions<S1, S, E1, E>> & { readonly state: {} }]
 ): Implementation<Id, S, C, Q, E> => {
   KnownOptions.check<object>(given ?? {}, { state: true, event: true }, "Machine.upgrade")
-  if ("~versions" in Object(previous) || !("definition" in Object(next))) throw withoutHandlers("upgrade")
+  if ("~versions" in propertiesOf(previous) || !("definition" in propertiesOf(next))) throw withoutHandlers("upgrade")
   const { definition } = next
   const { conversions } = definition["~versions"]
   if (conversions === undefined) {
@@ -506,7 +509,7 @@ export const serve = <M extends AnyImplementation, A, E, R>(
   implementations: ReadonlyArray<M>,
   host: (machines: Readonly<Record<string, AnyImplementation>>) => Layer.Layer<A | RaftClient, E, R>
 ): Layer.Layer<A | RaftClient | Layer.Success<ReturnType<M["definition"]["layerClient"]>>, E, R> => {
-  if (!implementations.every((one) => "definition" in Object(one))) throw withoutHandlers("serve")
+  if (!implementations.every((one) => "definition" in propertiesOf(one))) throw withoutHandlers("serve")
   const machines = Object.fromEntries(implementations.map((one) => [one.definition.name, one]))
   const hidden = implementations.find((one) => machines[one.definition.name] !== one)
   if (hidden !== undefined) {
@@ -552,7 +555,7 @@ export const serveAlone = <Id, S, C extends Procedure, Q extends Procedure, Even
   implementation: Implementation<Id, S, C, Q, Event>,
   node: Layer.Layer<A | RaftNode, E, R> & WithoutMachine<R>
 ): Layer.Layer<A | Id | RaftClient | RaftNode, E, Exclude<R, StateMachine.StateMachine> | Storage> => {
-  if (!("definition" in Object(implementation))) throw withoutHandlers("serveAlone")
+  if (!("definition" in propertiesOf(implementation))) throw withoutHandlers("serveAlone")
   const served = implementation.definition.layerClient({ alone: true }).pipe(
     Layer.provideMerge(layerNode()),
     Layer.provideMerge(Layer.provide(node, implementation.layer))

@@ -5,6 +5,7 @@ import * as Effect from "effect/Effect"
 import type * as HttpClientResponse from "effect/http/HttpClientResponse"
 import * as Result from "effect/Result"
 import type { Security } from "../../layers/client-protocol/RaftClientHttp.ts"
+import { propertiesOf } from "../../support/Properties.ts"
 import * as Client from "../Client.ts"
 import { CommandFailed, failed, unavailable } from "../ExitCodes.ts"
 
@@ -19,7 +20,7 @@ const pauseMs = 250
 export const readRefusal = Effect.fnUntraced(function*(response: HttpClientResponse.HttpClientResponse) {
   const text = yield* Effect.orElseSucceed(response.text, () => "")
   const { _tag, message }: { readonly _tag?: string; readonly message?: string } = yield* Effect.try({
-    try: () => Object(JSON.parse(text)),
+    try: () => propertiesOf(JSON.parse(text)),
     catch: () => new FailedAttempt({ reason: `it answered ${response.status}`, isPassing: false })
   })
   if (response.status === 401 || response.status === 403) {

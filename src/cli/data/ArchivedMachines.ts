@@ -9,6 +9,7 @@ import * as NamedRequests from "../../services/machine/encoding/NamedRequests.ts
 import * as NamedContent from "../../services/named-machines/NamedContent.ts"
 import * as SessionContent from "../../services/snapshot-content/SessionContent.ts"
 import type { StorageError } from "../../services/Storage.ts"
+import { messageOf } from "../../support/Properties.ts"
 import * as BackupSource from "./BackupSource.ts"
 
 /** A failure that only serves to stop reading a snapshot early. */
@@ -34,7 +35,7 @@ const peek = Effect.fnUntraced(function*({ content, path }: Source) {
       })
   ).pipe(
     Effect.catchTag("Enough", () => Effect.succeed({ isInitial: false })),
-    Effect.catchDefect((defect) => Effect.fail(BackupSource.unsupported(path, String(Object(defect).message))))
+    Effect.catchDefect((defect) => Effect.fail(BackupSource.unsupported(path, messageOf(defect))))
   )
   return { names, hasStore: isInitial === true || beginning?.startsWith(Content.magic) === true }
 })

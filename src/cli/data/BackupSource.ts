@@ -9,6 +9,7 @@ import * as Forks from "../../features/archive/reading/Forks.ts"
 import * as Histories from "../../features/archive/reading/Histories.ts"
 import { notReplayed, summarize } from "../../layers/kv/store/Summary.ts"
 import * as BackupFile from "../../layers/storage/backups/BackupFile.ts"
+import { propertiesOf } from "../../support/Properties.ts"
 import { CommandFailed, failed, usageError } from "../ExitCodes.ts"
 import { toFailed } from "./SnapshotSave.ts"
 import * as WrongFileTypes from "./WrongFileTypes.ts"
@@ -28,7 +29,7 @@ export const kindOf = (path: string): Effect.Effect<"archive" | "file" | "missin
   })
 
 const isAbsent = (path: string): Effect.Effect<boolean> =>
-  Effect.promise(() => stat(path).then(() => false, (error) => Object(error).code === "ENOENT"))
+  Effect.promise(() => stat(path).then(() => false, (error) => propertiesOf(error).code === "ENOENT"))
 
 /**
  * Reads the whole backup: verifies its checksum, and decodes every session and key like a server

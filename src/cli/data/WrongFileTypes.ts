@@ -6,6 +6,7 @@ import * as Effect from "effect/Effect"
 import { Buffer } from "node:buffer"
 import { open, stat } from "node:fs/promises"
 import type { Readable } from "node:stream"
+import { propertiesOf } from "../../support/Properties.ts"
 
 /** Longer than any error that a server sends. */
 const beginningBytes = 16 << 10
@@ -71,7 +72,9 @@ const saveAgain = "Save it again, with titan snapshot save or curl --fail"
 /** Returns the error of a Titan server if `text` is one, as saved by `curl`. */
 const errorIn = (text: string): string | undefined => {
   try {
-    const { _tag: tag, message }: { readonly _tag?: unknown; readonly message?: unknown } = Object(JSON.parse(text))
+    const { _tag: tag, message }: { readonly _tag?: unknown; readonly message?: unknown } = propertiesOf(
+      JSON.parse(text)
+    )
     return typeof tag === "string" ? `${tag}${typeof message === "string" ? `: ${message}` : ""}` : undefined
   } catch {
     return undefined

@@ -10,6 +10,7 @@ import { MachineList, machinesPath } from "../../server/api/MachinesApi.ts"
 import { prefixes, safeRepeat } from "../../services/errors/OutcomePrefix.ts"
 import * as JsonText from "../../services/text/JsonText.ts"
 import { visible } from "../../services/text/VisibleText.ts"
+import { propertiesOf } from "../../support/Properties.ts"
 import * as Client from "../Client.ts"
 import type { FailedAttempt } from "../data/AnyServer.ts"
 import { CommandFailed, failed, notMet, usageError } from "../ExitCodes.ts"
@@ -73,7 +74,7 @@ const sendCommand = Effect.fnUntraced(function*(server: MachineRequests.Server, 
     MachineRequests.send(server, path, payload),
     (error) => error.obstacle === "NotListening" ? MachineRequests.toAttempt(error) : unconfirmed(error.reason)
   )
-  const { message, outcome } = Object(answer.json)
+  const { message, outcome } = propertiesOf(answer.json)
   if (isReply(answer) || outcome === "not-applied") return answer
   return yield* outcome === "unknown" && typeof message === "string"
     ? unknown(message)

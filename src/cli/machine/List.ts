@@ -5,6 +5,7 @@ import * as Effect from "effect/Effect"
 import type * as Schema from "effect/Schema"
 import { MachineDescription, MachineList, type ProcedureDescription } from "../../server/api/MachinesApi.ts"
 import { visible } from "../../services/text/VisibleText.ts"
+import { propertiesOf } from "../../support/Properties.ts"
 import * as Client from "../Client.ts"
 import * as Table from "../text/Table.ts"
 import * as MachineRequests from "./MachineRequests.ts"
@@ -18,9 +19,10 @@ const machinesText = ({ machines }: typeof MachineList.Type): string =>
   ])
 
 const fieldsOf = ({ payload }: ProcedureDescription): string => {
-  const { $defs, $ref } = Object(payload)
-  const { properties = {}, required = [] } = Object($defs?.[String($ref).slice("#/$defs/".length)] ?? payload)
-  return Object.keys(properties).map((name) => required.includes(name) ? name : `${name}?`).join(", ") || "-"
+  const { $defs, $ref } = propertiesOf(payload)
+  const { properties, required } = propertiesOf(propertiesOf($defs)[String($ref).slice("#/$defs/".length)] ?? payload)
+  const isRequired = (name: string): boolean => Array.isArray(required) && required.includes(name)
+  return Object.keys(properties ?? {}).map((name) => isRequired(name) ? name : `${name}?`).join(", ") || "-"
 }
 
 const proceduresText = ({ procedures }: typeof MachineDescription.Type): string =>

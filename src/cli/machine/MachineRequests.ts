@@ -13,6 +13,7 @@ import { type Explanation, fromSystem, isRefusal } from "../../services/errors/O
 import { withoutOutcome } from "../../services/errors/OutcomePrefix.ts"
 import * as JsonText from "../../services/text/JsonText.ts"
 import { visible } from "../../services/text/VisibleText.ts"
+import { propertiesOf } from "../../support/Properties.ts"
 import type { Flags } from "../Client.ts"
 import { askInTurn, FailedAttempt } from "../data/AnyServer.ts"
 import { CommandFailed, failed, notMet, usage, usageError } from "../ExitCodes.ts"
@@ -93,7 +94,7 @@ const exitCodes: Readonly<Record<number, number>> = { 400: usage, 404: notMet, 5
  * caller try the next server.
  */
 export const refusalOf = ({ json, status }: Answer): CommandFailed | FailedAttempt => {
-  const { _tag: tag, message = tag } = Object(json)
+  const { _tag: tag, message = tag } = propertiesOf(json)
   const isPassing = status === 307 || (status >= 502 && status <= 504)
   if (typeof tag !== "string") return new FailedAttempt({ reason: `it answered ${status}`, isPassing })
   const reason = visible(withoutOutcome(String(message)))

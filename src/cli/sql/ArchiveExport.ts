@@ -21,6 +21,7 @@ import * as Restore from "../../layers/storage/backups/Restore.ts"
 import { databaseOf } from "../../services/status/MachineStatus.ts"
 import type { StorageError } from "../../services/Storage.ts"
 import { byteSize, listed } from "../../services/text/Wording.ts"
+import { messageOf } from "../../support/Properties.ts"
 import { warnOfForks, withAllHistories } from "../data/OtherHistories.ts"
 import { type CommandFailed, failed, notMet } from "../ExitCodes.ts"
 import * as StandardError from "../text/StandardError.ts"
@@ -86,7 +87,7 @@ const copy = (from: string, to: string, missing: ReadonlyArray<string> = []): vo
   try {
     exporter.copyTo(to)
   } catch (error) {
-    const [, name] = /^no such function: (.+)$/.exec(Object(error).message) ?? []
+    const [, name] = /^no such function: (.+)$/.exec(messageOf(error)) ?? []
     if (name === undefined || missing.includes(name)) throw error
     truncateSync(to)
     copy(from, to, [...missing, name])

@@ -11,6 +11,7 @@ import { exportHeads } from "../../features/sql/model/Messages.ts"
 import * as BackupTarget from "../../layers/storage/backups/BackupTarget.ts"
 import { interruptionIn } from "../../services/errors/ReleasedTexts.ts"
 import { byteSize } from "../../services/text/Wording.ts"
+import { messageOf } from "../../support/Properties.ts"
 import * as Client from "../Client.ts"
 import { CommandFailed, failed, notMet, unavailable, usageError } from "../ExitCodes.ts"
 
@@ -23,7 +24,7 @@ const exists = (file: string): CommandFailed =>
 export const io = <A>(file: string, operation: () => Promise<A>): Effect.Effect<A, CommandFailed> =>
   Effect.uninterruptible(Effect.tryPromise({
     try: operation,
-    catch: (error) => failure(failed, "StorageError", `cannot write ${file}: ${Object(error).message}`)
+    catch: (error) => failure(failed, "StorageError", `cannot write ${file}: ${messageOf(error)}`)
   }))
 
 /** Returns the path that the export may take, after symbolic links. */

@@ -14,6 +14,7 @@ import { openWith } from "../../features/sql/engine/UserFunctions.ts"
 import { ignoreSchemaErrors } from "../../features/sql/model/Sqlite.ts"
 import { codeOf, keywordOf } from "../../features/sql/model/SqlText.ts"
 import { controlOf, type Piece } from "../../features/sql/model/StatementSplitter.ts"
+import { messageOf, propertiesOf } from "../../support/Properties.ts"
 import { CommandFailed, failed, usageError } from "../ExitCodes.ts"
 import * as DumpText from "./DumpText.ts"
 import { cannotRead, reading, refusal } from "./ImportErrors.ts"
@@ -33,7 +34,7 @@ const noScratch = (error: unknown): CommandFailed =>
     tag: "StorageError",
     outcome: "not-applied",
     message: `not applied: cannot write a copy in ${tmpdir()} (${
-      Object(error).message
+      messageOf(error)
     }); set TMPDIR to a folder with enough room`
   })
 
@@ -131,7 +132,7 @@ class Loader {
       return undefined
     } catch (error) {
       if (errorCodeOf(error) === fullCode) return noScratch(error)
-      const problem = `line ${piece.line}: ${Object(error).message}`
+      const problem = `line ${piece.line}: ${messageOf(error)}`
       if (this.statements > 0) return refusal(this.#file, problem)
       return cannotRead(this.#file, {
         message: `it is no SQLite file or dump (${problem}); for other statements, use --file`
@@ -155,7 +156,7 @@ export const load = Effect.fnUntraced(
     const read = Effect.try({
       try: () => batches.next(),
       catch: (error) =>
-        Object(error).code === "ERR_ENCODING_INVALID_ENCODED_DATA"
+        propertiesOf(error).code === "ERR_ENCODING_INVALID_ENCODED_DATA"
           ? usageError(
             `${file} is no SQLite file, and is not UTF-8; unpack it, save it as UTF-8, or import the file of its database`
           )

@@ -9,8 +9,8 @@
  */
 import type { Entry, LogIndex } from "../../domain/Entry.ts"
 import { orUndefined, storeCommandOf } from "../../features/sql/model/Messages.ts"
+import { commandIn } from "../../services/machine/encoding/EntryCommand.ts"
 import * as NamedRequests from "../../services/machine/encoding/NamedRequests.ts"
-import { commandIn } from "../../services/machine/encoding/SchemaNotes.ts"
 import { databaseOf } from "../../services/status/MachineStatus.ts"
 
 /** A transaction that uses the store, after a command of a skipped machine. */

@@ -18,6 +18,7 @@ import type { Entry, Key } from "../../layers/kv/KeyValueClient.ts"
 import { describeSchemaError } from "../../server/api/SchemaProblem.ts"
 import { Base64, decodeBase64, encodeBase64, keyJson } from "../../server/api/store/KeyRanges.ts"
 import * as JsonText from "../../services/text/JsonText.ts"
+import { propertiesOf } from "../../support/Properties.ts"
 
 const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true })
 
@@ -75,7 +76,7 @@ const formAdvice = ". Each line needs one complete JSON object, as titan export 
 export const parse = (line: string): Result.Result<Item, string> => {
   const json = JsonText.parse(line, formAdvice)
   if (Result.isFailure(json)) return Result.fail(json.failure)
-  const { incomplete: reason }: { readonly incomplete?: unknown } = Object(json.success)
+  const { incomplete: reason }: { readonly incomplete?: unknown } = propertiesOf(json.success)
   if (reason !== undefined) return Result.fail(`the export has failed: ${String(reason)}`)
   // Refuses unknown fields, because a misspelled one may have been meant as the value.
   const decoded = decode(json.success, { onExcessProperty: "error" })

@@ -4,6 +4,7 @@
  *
  * @since 0.3.0
  */
+import { messageOf, propertiesOf } from "../../support/Properties.ts"
 
 /**
  * SQLite's extended result codes, by the words in its error message. libSQL's client drops these
@@ -12,10 +13,10 @@
 const codes: Readonly<Record<string, number>> = { "UNIQUE": 2067, "FOREIGN KEY": 787, "NOT NULL": 1299, "CHECK": 275 }
 
 const throwWithCode = (error: unknown): never => {
-  const failure = Object(error)
+  const failure = propertiesOf(error)
   if (failure.code === "SQLITE_CONSTRAINT") {
-    const kind = /^(?:SQLITE_\w+: )*([A-Z ]+) constraint failed/.exec(failure.message)?.[1]
-    failure.rawCode ??= codes[kind ?? ""]
+    const kind = /^(?:SQLITE_\w+: )*([A-Z ]+) constraint failed/.exec(messageOf(error))?.[1]
+    Object.assign(failure, { rawCode: failure.rawCode ?? codes[kind ?? ""] })
   }
   throw error
 }

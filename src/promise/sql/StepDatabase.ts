@@ -1,4 +1,5 @@
 /** The databases that `job.transaction` takes. This module loads no SQL library, and no Effect. */
+import { propertiesOf } from "../../support/Properties.ts"
 import type { Database, Transaction } from "./Database.ts"
 
 /** The shape of a `Kysely` whose transactions have the type `T`. */
@@ -53,15 +54,22 @@ export const transactKey: unique symbol = Symbol.for("titan-raft/sql/transact")
 
 const ofTitan: Transact<Database> = (database, body) => database.transaction((tx) => body(tx, tx))
 
+/** The members that `transactOf` looks for. A database of Drizzle or Kysely has some of them. */
+interface Candidate<D extends StepDatabase> {
+  readonly [transactKey]?: Transact<D>
+  readonly isTransaction?: boolean
+  readonly getExecutor?: () => { readonly adapter?: Candidate<D> } | undefined
+}
+
 /**
  * Returns the function that runs a transaction on `database`. Returns `undefined` if it is no
  * `StepDatabase`, because an unknown method `transaction` could mean anything.
  */
 export const transactOf = <D extends StepDatabase>(database: D): Transact<D> | undefined => {
-  const given = Object(database)
-  const has = (method: string): boolean => typeof given[method] === "function"
+  const given = propertiesOf(database) as Candidate<D>
+  const has = (method: string): boolean => typeof propertiesOf(database)[method] === "function"
   // A `Kysely` exposes only its dialect's adapter, so the function is stored there. Open
   // transactions have the same adapter, and must be refused.
-  if (has("getExecutor")) return given.isTransaction ? undefined : given.getExecutor()?.adapter?.[transactKey]
+  if (has("getExecutor")) return given.isTransaction ? undefined : given.getExecutor?.()?.adapter?.[transactKey]
   return given[transactKey] ?? (["transaction", "begin", "migrate"].every(has) ? ofTitan as never : undefined)
 }

@@ -6,7 +6,6 @@ import * as Schema from "effect/Schema"
 import type { LogIndex } from "../../domain/Entry.ts"
 import type { Previous } from "../../services/Machine.ts"
 import * as Reply from "../../services/machine/encoding/Reply.ts"
-import { areSame } from "../../services/machine/encoding/SchemaNotes.ts"
 import type { VersionSchemas } from "../../services/machine/interface/VersionSchemas.ts"
 import { latestEncodings } from "../../services/machine/state/LevelRules.ts"
 import { type Encoding, encodingOf, eventConverter } from "../../services/machine/subscriptions/EventHistory.ts"
@@ -17,6 +16,8 @@ import { calling } from "../../services/machine/versions/VersionConversion.ts"
 import { failedTag } from "../../services/procedures/Procedures.ts"
 import { withFrames } from "../../services/procedures/ShortTraces.ts"
 import * as SlicedWork from "../../services/scheduling/SlicedWork.ts"
+import { areSame } from "../../support/Bytes.ts"
+import { propertiesOf } from "../../support/Properties.ts"
 import { unreadable } from "./HistoryError.ts"
 
 /** The fields that all steps share. `MachineHistory.ts` declares the others. */
@@ -35,7 +36,7 @@ type Decode = (error: unknown) => unknown
 /** Returns the decoders of the declared errors, by version and tag. */
 function* decodersOf(machine: Previous<never> | undefined): Generator<[string, Decode]> {
   // The previous version may be an implementation, which holds its definition in this field.
-  const definition: Previous<never> | undefined = Object(machine).definition ?? machine
+  const definition: Previous<never> | undefined = propertiesOf(machine).definition ?? machine
   const options = definition?.["~versions"]?.options
   if (options === undefined) return
   for (const one of options.commands) {
@@ -125,7 +126,7 @@ export class Steps {
    */
   resultOf({ outcome, version }: Run): unknown {
     if (!("result" in outcome)) return undefined
-    const { _tag, error } = Object(outcome.result)
+    const { _tag, error } = propertiesOf(outcome.result)
     const decode = this.#errors.get(`${version} ${_tag}`)
     if (decode === undefined) return outcome.result
     return { _tag, error: Result.getOrElse(Result.try(() => decode(error)), () => Redacted.make(error)) }

@@ -10,6 +10,7 @@ import type { SettingsError } from "../../services/errors/RaftErrors.ts"
 import * as Durations from "../../services/options/Durations.ts"
 import * as KnownOptions from "../../services/options/KnownOptions.ts"
 import * as ByteSize from "../../support/ByteSize.ts"
+import { messageOf, propertiesOf } from "../../support/Properties.ts"
 import { invalid } from "../ServerError.ts"
 import { complete, type Values } from "./ServerSettings.ts"
 import { SettingNames } from "./SettingNames.ts"
@@ -55,7 +56,7 @@ const functionProblem = (name: string, given: unknown): string | undefined => {
     } is no name of a function; use up to 100 of a-z A-Z 0-9 _, and begin with a letter`
   }
   if (typeof given === "function") return undefined
-  const { call, deterministic = false, ...others } = Object(given)
+  const { call, deterministic = false, ...others } = propertiesOf(given)
   return typeof call === "function" && typeof deterministic === "boolean" && Object.keys(others).length === 0
     ? undefined
     : `functions.${name}: expected a function, or { deterministic: true, call } with a function as call`
@@ -184,7 +185,7 @@ const loadAdditions = Effect.fnUntraced(function*(options: DatabaseOptions, sett
   const { make } = yield* Effect.promise(() => import("../../features/sql/server/UserFunctions.ts"))
   return yield* Effect.try({
     try: () => ({ additions: make(options) }),
-    catch: (error) => invalid(`${setting}: ${Object(error).message}`)
+    catch: (error) => invalid(`${setting}: ${messageOf(error)}`)
   })
 })
 

@@ -7,6 +7,7 @@ import { shown } from "../../layers/kv/Arguments.ts"
 import * as Durations from "../../services/options/Durations.ts"
 import * as ByteSize from "../../support/ByteSize.ts"
 import type { Names } from "../../support/KnownOptions.ts"
+import { propertiesOf } from "../../support/Properties.ts"
 import { describe, type Key, keys, type settings, type Values } from "./ServerSettings.ts"
 import * as ValidValues from "./ValidValues.ts"
 
@@ -84,7 +85,7 @@ export const sharedNames = outerNames(keys.filter((key) => !realKeys.some((one) 
 >
 
 const valueAt = (options: object, name: string): unknown =>
-  name.split(".").reduce<unknown>((outer, part) => Reflect.get(Object(outer), part), options)
+  name.split(".").reduce<unknown>((outer, part) => propertiesOf(outer)[part], options)
 
 /**
  * Options whose type is not checked, because existing programs may pass other types, such as 1 for

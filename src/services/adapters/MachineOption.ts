@@ -1,12 +1,13 @@
 /** The option `stateMachine` of servers and test clusters. */
 import * as Layer from "effect/Layer"
+import { propertiesOf } from "../../support/Properties.ts"
 import type { StateMachine } from "../machine/interface/MachineService.ts"
 
 type MachineLayer = Layer.Layer<StateMachine>
 
 /** Returns `undefined` without the option, and for a value that `problem` refuses. */
 export const layerOf = (given: unknown): MachineLayer | undefined =>
-  [given, Object(given).layer].find((one): one is MachineLayer => Layer.isLayer(one))
+  [given, propertiesOf(given).layer].find((one): one is MachineLayer => Layer.isLayer(one))
 
 export const problem = (given: unknown): string | undefined =>
   given === undefined || layerOf(given) !== undefined

@@ -3,6 +3,7 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { NodeId } from "../../domain/NodeId.ts"
+import { propertiesOf } from "../../support/Properties.ts"
 import { bound } from "../composition/BoundService.ts"
 import { SettingsError } from "../errors/RaftErrors.ts"
 import { Storage, type StorageError } from "../Storage.ts"
@@ -60,7 +61,7 @@ export const checked =
       const context = yield* Layer.build(Layer.fresh(layer))
       const service = Context.getOrUndefined(context, key)
       if (service === undefined) return yield* invalid(name, `the Layer must provide the service ${key.key}`)
-      const missing = Object.keys(required).filter((member) => Object(service)[member] === undefined)
+      const missing = Object.keys(required).filter((member) => propertiesOf(service)[member] === undefined)
       if (missing.length > 0) {
         return yield* invalid(name, `the service lacks required members; add ${missing.join(", ")}`)
       }

@@ -4,6 +4,7 @@
  * `{ ...machine, apply }`. The replacement has no marks, so it is called in the ordinary way. No
  * type shows a mark, which makes them easy to overlook, so don't add further ones.
  */
+import { propertiesOf } from "../../support/Properties.ts"
 
 interface Mark {
   readonly has: (member: object) => boolean
@@ -16,7 +17,7 @@ const registered = (name: string): Mark => {
   const key = Symbol.for(name)
   return {
     has: (member) => key in member,
-    get: (member) => Reflect.get(Object(member), key),
+    get: (member) => propertiesOf(member)[key],
     set: (member, value) => void Object.defineProperty(member, key, { value })
   }
 }

@@ -5,6 +5,7 @@ import * as Schema from "effect/Schema"
 import * as SchemaTransformation from "effect/SchemaTransformation"
 import * as Stream from "effect/Stream"
 import { firstLevel } from "../../support/Features.ts"
+import { propertiesOf } from "../../support/Properties.ts"
 import { wrapping } from "../machine/audit/KnownOutcomes.ts"
 import * as DeepJson from "../machine/json/DeepJson.ts"
 import { guard } from "../machine/json/InheritedFunctions.ts"
@@ -143,7 +144,7 @@ export const problem = (given: object): string | undefined => {
   }
 }
 
-const finished = (state: object, name: string): object => Object(JsonDraft.finish(state, name))
+const finished = (state: object, name: string): object => propertiesOf(JsonDraft.finish(state, name))
 
 interface Mode {
   isLegacy: boolean

@@ -8,6 +8,7 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as Tracer from "effect/Tracer"
+import { propertiesOf } from "../../support/Properties.ts"
 
 /** Returns the tracer that the program has given to a fiber, unless tracing is turned off. */
 export const tracerOf = ({ cache }: Fiber.Fiber<unknown, unknown>): Tracer.Tracer | undefined =>
@@ -16,7 +17,7 @@ export const tracerOf = ({ cache }: Fiber.Fiber<unknown, unknown>): Tracer.Trace
 /** Returns the attribute `error.type` of OpenTelemetry's conventions, if `exit` has an error. */
 export const errorType = (exit: Exit.Exit<unknown, unknown>): string | undefined => {
   if (Exit.isSuccess(exit) || Cause.hasInterruptsOnly(exit.cause)) return undefined
-  const { _tag, name } = Object(Cause.squash(exit.cause))
+  const { _tag, name } = propertiesOf(Cause.squash(exit.cause))
   return [_tag, name].find((one) => typeof one === "string") ?? "_OTHER"
 }
 

@@ -5,6 +5,7 @@ import type * as Scope from "effect/Scope"
 import type * as Stream from "effect/Stream"
 import type { LogIndex } from "../../domain/Entry.ts"
 import { isNodeId, nodeIdRule } from "../../domain/NodeId.ts"
+import { propertiesOf } from "../../support/Properties.ts"
 import type { OnEachNode } from "../client/LocalNodes.ts"
 import type { RaftNode } from "../node/NodeService.ts"
 import * as KnownOptions from "../options/KnownOptions.ts"
@@ -58,7 +59,8 @@ export interface Consumer<R> extends ConsumerOptions {
 
 export const check = (name: string, options: ConsumerOptions, handler: unknown): void => {
   if (!isNodeId(name)) throw new TypeError(`the name of a consumer needs ${nodeIdRule}`)
-  if (!["oldest", "now"].includes(Object(options).start) || typeof handler !== "function") {
+  const { start } = propertiesOf(options)
+  if ((start !== "oldest" && start !== "now") || typeof handler !== "function") {
     throw new TypeError(`the consumer ${name} needs the option start, "oldest" or "now", and then its handler`)
   }
   KnownOptions.check(options, { start: true }, "a consumer")

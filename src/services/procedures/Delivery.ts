@@ -9,6 +9,7 @@ import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 import * as Stream from "effect/Stream"
 import type { LogIndex } from "../../domain/Entry.ts"
+import { propertiesOf } from "../../support/Properties.ts"
 import { Compacted } from "../errors/Compacted.ts"
 import * as ConsumerEntries from "../machine/encoding/ConsumerEntries.ts"
 import type { LocalConsumer } from "../machine/interface/LocalConsumers.ts"
@@ -61,9 +62,9 @@ const causesMax = 4
  * leaves out a cause that is no `Error`, because that may be an object with secrets.
  */
 const causesOf = (error: unknown, left = causesMax): string => {
-  const { cause } = Object(error)
+  const { cause } = propertiesOf(error)
   if (!(cause instanceof Error) || left === 0) return ""
-  return `; ${cause.name}: ${cause.message || (Object(cause).code ?? "")}${causesOf(cause, left - 1)}`
+  return `; ${cause.name}: ${cause.message || (propertiesOf(cause).code ?? "")}${causesOf(cause, left - 1)}`
 }
 
 const textOf = (cause: Cause.Cause<unknown>): string => {

@@ -2,6 +2,7 @@
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import type { LogIndex, Term } from "../../domain/Entry.ts"
+import { propertiesOf } from "../../support/Properties.ts"
 import type { Role } from "../errors/RaftErrors.ts"
 import * as KnownOptions from "../options/KnownOptions.ts"
 import type { Applied, NeededRoles, Reducer } from "../StateMachine.ts"
@@ -151,10 +152,10 @@ export const rulesOf = <S>(
       const outcome = call(state, command, at)
       if (Result.isFailure(outcome)) return { state, result: outcome.failure }
       const { _tag } = command
-      const next: Applied<S, AnyRequest, unknown> = Object(outcome.success)
+      const next = propertiesOf(outcome.success) as Partial<Applied<S, AnyRequest, unknown>>
       if (!("state" in next)) throw new TypeError(`the handler ${_tag} must succeed with { state, result }`)
       checkFields(_tag, next, options)
-      return { state: next.state, result: { _tag, value: next.result }, events: next.events, timers: next.timers }
+      return { state: next.state as S, result: { _tag, value: next.result }, events: next.events, timers: next.timers }
     },
     respond: (state, query) => {
       const outcome = call(state, query)

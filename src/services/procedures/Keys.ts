@@ -1,5 +1,6 @@
 /** Derives idempotency keys from the option `primaryKey` of `Rpc.make`. */
 import * as PrimaryKey from "effect/PrimaryKey"
+import { propertiesOf } from "../../support/Properties.ts"
 import { keepSecondsMax } from "../machine/encoding/KeyEntries.ts"
 import type { KeyRule } from "../machine/keys/KeyedCommands.ts"
 import * as Durations from "../options/Durations.ts"
@@ -44,11 +45,13 @@ export const problem = (options: Options): string | undefined => {
     : "keepKeys must be a time from a second to 136 years, such as \"24 hours\""
 }
 
+/** Effect keeps a `primaryKey` as a method of the payload's class. */
+const keyMethodOf = ({ payloadSchema }: Procedure): () => unknown =>
+  (propertiesOf(payloadSchema).prototype as PrimaryKey.PrimaryKey)[PrimaryKey.symbol]
+
 export const ruleOf = ({ commands, dropKeys = [], keepKeys: keep, sharedKeys = {} }: Options): KeyRule => {
   const firstNames = new Map(Object.entries(sharedKeys))
-  const methods = new Map<string, () => unknown>(
-    commands.filter(hasKey).map(({ _tag, payloadSchema }) => [_tag, Object(payloadSchema).prototype[PrimaryKey.symbol]])
-  )
+  const methods = new Map(commands.filter(hasKey).map((one) => [one._tag, keyMethodOf(one)]))
   const keyOf = ({ _tag, ...payload }: AnyRequest): string | undefined => {
     const method = methods.get(_tag)
     if (method === undefined) return undefined

@@ -15,6 +15,7 @@ import * as RpcSchema from "effect/rpc/RpcSchema"
 import * as Schema from "effect/Schema"
 import type * as SchemaAST from "effect/SchemaAST"
 import * as SchemaGetter from "effect/SchemaGetter"
+import { propertiesOf } from "../../support/Properties.ts"
 import { allParts } from "../machine/encoding/SchemaLayout.ts"
 import * as FilledFields from "../machine/keys/FilledFields.ts"
 
@@ -61,7 +62,7 @@ export const failedTag = ({ _tag }: Procedure): `${string}.Failed` => `${_tag}.F
  * a class, which this recognizes by its identifier. A program's own class doesn't count.
  */
 export const hasKey = ({ payloadSchema }: Procedure): boolean => {
-  const { identifier, prototype } = Object(payloadSchema)
+  const { identifier, prototype } = propertiesOf(payloadSchema)
   return PrimaryKey.isPrimaryKey(prototype) && String(identifier).startsWith("effect/rpc/Rpc/")
 }
 
@@ -150,7 +151,9 @@ export const countedTag = (tag: string): string =>
 
 const keyChecksIn = (check: SchemaAST.Check<object>): ReadonlyArray<SchemaAST.Filter<object>> => {
   if (check._tag === "FilterGroup") return check.checks.flatMap(keyChecksIn)
-  return /^effect\/schema\/is(\w+Properties|PropertyNames)$/.test(Object(check.annotations?.representation).id)
+  return /^effect\/schema\/is(\w+Properties|PropertyNames)$/.test(
+      String(propertiesOf(check.annotations?.representation).id)
+    )
     ? [check]
     : []
 }

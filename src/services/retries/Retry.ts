@@ -1,6 +1,7 @@
 /** Repeats requests beyond the deadline of a client, for work that must outlast an outage. */
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
+import { propertiesOf } from "../../support/Properties.ts"
 import { isTransient } from "../errors/ErrorTable.ts"
 import * as Backoff from "../time/Backoff.ts"
 import { monotonicMs } from "../time/MonotonicClock.ts"
@@ -45,9 +46,11 @@ export const waitWarning = (subject: string): Warn => {
     })
 }
 
+export const isTagged = (error: unknown): error is Parameters<Warn>[0] => typeof propertiesOf(error)._tag === "string"
+
 /** Like `isPassing`, for any value, because a typed machine's request can fail with anything. */
-const passes = (error: unknown): boolean => isPassing(Object(error))
+const passes = (error: unknown): error is Parameters<Warn>[0] => isTagged(error) && isPassing(error)
 
 /** Repeats a request until the cluster has answered it. A write must be safe to apply twice. */
 export const untilAnswered = <A, E, R>(request: Effect.Effect<A, E, R>, warn?: Warn): Effect.Effect<A, E, R> =>
-  retrying(request, passes, warn && ((error) => passes(error) ? warn(Object(error)) : Effect.void))
+  retrying(request, passes, warn && ((error) => passes(error) ? warn(error) : Effect.void))

@@ -6,6 +6,7 @@ import { SettingsError } from "../../services/errors/RaftErrors.ts"
 import * as Durations from "../../services/options/Durations.ts"
 import * as KnownOptions from "../../services/options/KnownOptions.ts"
 import type { TestHooks, Timetable } from "../../services/time/TestHooks.ts"
+import { propertiesOf } from "../../support/Properties.ts"
 import { type TestedLayers, testedLayers } from "../cluster/ClusterOptions.ts"
 import * as ServerProgram from "../cluster/Program.ts"
 import { seededClient, seededHooks } from "../cluster/SeededHooks.ts"
@@ -130,7 +131,7 @@ const problemOf = <W, S>(service: Service<W, S>, options: ServiceOptions): strin
 }
 
 const misplaced = (given: object, others: object, place: string): string | undefined => {
-  const name = Object.keys(others).find((one) => Reflect.get(Object(given), one) !== undefined)
+  const name = Object.keys(others).find((one) => propertiesOf(given)[one] !== undefined)
   return name && `${name} belongs in ${place}`
 }
 

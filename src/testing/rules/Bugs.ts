@@ -3,6 +3,7 @@
  * state unchanged.
  */
 import type { LogIndex } from "../../domain/Entry.ts"
+import { propertiesOf } from "../../support/Properties.ts"
 import { lineOf } from "../Values.ts"
 import { Violation } from "./Violation.ts"
 
@@ -30,7 +31,7 @@ export const bugIn = (
 ): Violation | undefined => {
   const isOnPurpose = isTimer ? error instanceof Error && isRefusal?.(error) : !isBug(isRefusal, error)
   if (isOnPurpose) return undefined
-  const place = /^ +(at .+)$/m.exec(Object(error).stack ?? "")?.[1]
+  const place = /^ +(at .+)$/m.exec(String(propertiesOf(error).stack))?.[1]
   const lines = [
     `${isTimer ? "a timer at " : ""}entry ${index} throws ${String(error)}`,
     ...place === undefined ? [] : [place],

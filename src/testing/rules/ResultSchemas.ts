@@ -4,9 +4,9 @@
  */
 import * as Result from "effect/Result"
 import { understood } from "../../services/machine/encoding/Reply.ts"
-import { areSame } from "../../services/machine/encoding/SchemaNotes.ts"
 import { codec } from "../../services/machine/encoding/ValueCodec.ts"
 import type { AnySchema } from "../../services/machine/interface/VersionSchemas.ts"
+import { areSame } from "../../support/Bytes.ts"
 
 /** A reply, with the schema of results in the program that has computed it. */
 export interface Computed {

@@ -6,6 +6,7 @@ import { SettingsError } from "../../services/errors/RaftErrors.ts"
 import { codec, textProblem } from "../../services/machine/encoding/ValueCodec.ts"
 import * as KeyedCommands from "../../services/machine/keys/KeyedCommands.ts"
 import { definitionsOf } from "../../services/machine/typed/Definition.ts"
+import { propertiesOf } from "../../support/Properties.ts"
 import type { Draws } from "../Draws.ts"
 import { attempted } from "../history/Replay.ts"
 
@@ -54,7 +55,7 @@ interface Requests {
 
 /** Adds the functions that `given` lacks. Other kinds of machines must bring their own. */
 export const complete = (machine: unknown, given: Requests): Requests => {
-  const schemas = "definition" in Object(machine) ? definitionsOf(machine)?.at(-1)?.schemas : undefined
+  const schemas = "definition" in propertiesOf(machine) ? definitionsOf(machine)?.at(-1)?.schemas : undefined
   if (schemas === undefined) return given
   const {
     command = drawing(schemas.command, "command", schemas[KeyedCommands.rule]),

@@ -1,6 +1,7 @@
 /** Warns of the commands of a `Machine` that never succeed, because no rule sees their effect. */
-import type { Procedure } from "../../services/procedures/Procedures.ts"
+import type { Previous } from "../../services/Machine.ts"
 import type { Change } from "../../services/StateMachine.ts"
+import { propertiesOf } from "../../support/Properties.ts"
 import { rulesOf } from "../rules/StateInvariants.ts"
 import type { WorkloadOptions } from "./ReducerWorkload.ts"
 
@@ -8,7 +9,8 @@ export class UntestedCommands {
   readonly #tags: Set<string>
 
   constructor(machine: unknown) {
-    const commands: ReadonlyArray<Procedure> = Object(machine).definition?.["~versions"]?.options?.commands ?? []
+    const definition = propertiesOf(machine).definition as Previous<never> | undefined
+    const commands = definition?.["~versions"]?.options?.commands ?? []
     this.#tags = new Set(commands.map(({ _tag }) => _tag))
   }
 
@@ -20,7 +22,7 @@ export class UntestedCommands {
     if (this.#tags.size === 0) return workload
     const note = (_: S, { result }: Change<S, C, R>): boolean => {
       // A declared error has the tag `Name.Failed`, so only a success removes the name.
-      this.#tags.delete(Object(result)._tag)
+      this.#tags.delete(String(propertiesOf(result)._tag))
       return true
     }
     const rules = workload.invariant === undefined ? [] : rulesOf(workload.invariant)

@@ -13,6 +13,7 @@ import { encodeWork, type Statement } from "../../../features/sql/model/Messages
 import { quoted } from "../../../features/sql/model/SqlText.ts"
 import { withoutOutcome } from "../../../services/errors/OutcomePrefix.ts"
 import { counted } from "../../../services/text/Wording.ts"
+import { propertiesOf } from "../../../support/Properties.ts"
 import type * as Client from "../../Client.ts"
 import { CommandFailed } from "../../ExitCodes.ts"
 import * as StandardError from "../../text/StandardError.ts"
@@ -138,7 +139,8 @@ export class RowImport {
     // Full-text tables can have views as their content.
     yield* Effect.tapError(
       this.#write([...drops, ...[...tables, ...source.ofType("view")].map(create)], unchecked),
-      (error) => Effect.sync(() => void (this.#step = Object(error).outcome === "not-applied" ? undefined : this.#step))
+      (error) =>
+        Effect.sync(() => void (this.#step = propertiesOf(error).outcome === "not-applied" ? undefined : this.#step))
     )
     for (const table of tables) yield* this.#copy(table)
     for (const one of [...tables, ...source.ofType("index")]) {

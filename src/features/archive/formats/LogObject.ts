@@ -15,6 +15,7 @@ import { Buffer } from "node:buffer"
 import { crc32 } from "node:zlib"
 import type { Entry, LogIndex } from "../../../domain/Entry.ts"
 import * as EntryCodec from "../../../layers/wire/EntryCodec.ts"
+import { messageOf } from "../../../support/Properties.ts"
 import { type Archive, ArchiveError } from "../Archive.ts"
 import * as Objects from "../Objects.ts"
 import * as ObjectNames from "./ObjectNames.ts"
@@ -158,7 +159,7 @@ export const get = Effect.fnUntraced(function*(
       const decoded = decode(bytes, part.proof)
       return typeof decoded === "string" || matches(decoded, part) ? decoded : "its entries do not match its name"
     },
-    catch: (error) => damaged(String(Object(error).message))
+    catch: (error) => damaged(messageOf(error))
   })
   return typeof content === "string" ? yield* damaged(content) : content
 })

@@ -4,6 +4,7 @@ import * as Exit from "effect/Exit"
 import * as Option from "effect/Option"
 import * as Tracer from "effect/Tracer"
 import * as Spans from "../../../services/observation/Spans.ts"
+import { propertiesOf } from "../../../support/Properties.ts"
 import { keywordOf, withoutLiterals } from "../model/SqlText.ts"
 import { DatabaseError } from "./DatabaseError.ts"
 import type { Database, OpenTransaction, Statement, Statements, Transaction } from "./Service.ts"
@@ -25,7 +26,7 @@ const ofStatement = (sql: unknown): Call => {
 }
 
 const ofBatch = (statements: ReadonlyArray<Statement>): Call => {
-  const all: ReadonlyArray<unknown> = Array.isArray(statements) ? statements.map((one) => Object(one).sql) : []
+  const all: ReadonlyArray<unknown> = Array.isArray(statements) ? statements.map((one) => propertiesOf(one).sql) : []
   if (all.length === 1) return ofStatement(all[0])
   const texts = new Set([...new Set(all)].slice(0, textsMax).map((sql) => ofStatement(sql).text))
   return { operation: "BATCH", text: [...texts].join("; ").slice(0, charactersMax), batchSize: all.length }

@@ -1,5 +1,6 @@
 /** Lets SQLite copy the WAL of a server's file into the main file, and sync both. */
 import { closeSync, fsyncSync, openSync } from "node:fs"
+import { propertiesOf } from "../../../support/Properties.ts"
 import { type DatabaseSync, openPlain } from "../model/Sqlite.ts"
 
 /** The longest wait for reads to end. Newer commits are hidden meanwhile. */
@@ -24,7 +25,7 @@ export class Checkpointer {
     try {
       fsyncSync(wal)
     } catch (error) {
-      throw Object.assign(Object(error), { name: "FailedSync" })
+      throw Object.assign(propertiesOf(error), { name: "FailedSync" })
     } finally {
       closeSync(wal)
     }

@@ -1,4 +1,5 @@
 /** Tells errors that a statement has caused from errors of the host, such as a full disk. */
+import { propertiesOf } from "../../../support/Properties.ts"
 import type { Failure } from "../model/Messages.ts"
 
 /** A statement that Titan refuses. */
@@ -45,7 +46,7 @@ export const exhausted =
 export const syncCodes: ReadonlySet<number> = new Set([1034, 1290])
 
 /** Returns SQLite's extended result code, or 0 for another error. */
-export const codeOf = (error: unknown): number => Number(Reflect.get(Object(error), "errcode") ?? 0)
+export const codeOf = (error: unknown): number => Number(propertiesOf(error).errcode ?? 0)
 
 /**
  * Returns the failure of the statement at `position`. Throws errors that other servers may not

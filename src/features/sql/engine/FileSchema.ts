@@ -1,4 +1,5 @@
 /** Reads the definitions of a SQLite file. */
+import { messageOf } from "../../../support/Properties.ts"
 import type { DatabaseSync } from "../model/Sqlite.ts"
 import { codeOf, nameLacksPrefix, quoted, wordAfter } from "../model/SqlText.ts"
 
@@ -67,7 +68,7 @@ export const problemOf = (use: () => unknown): string | undefined => {
     use()
     return undefined
   } catch (error) {
-    return String(Object(error).message)
+    return messageOf(error)
   }
 }
 

@@ -2,6 +2,7 @@
  * Counts the rows that violate foreign keys. An imported file may have such rows, so a later change
  * is refused only if it adds some.
  */
+import { messageOf } from "../../../support/Properties.ts"
 import type { Connection } from "./Connection.ts"
 import { missingRow } from "./Failures.ts"
 import { folded } from "./FileSchema.ts"
@@ -46,7 +47,7 @@ export const findViolations = (
         counted.push({ table, parent: String(parent), rows: Number(rows) })
       }
     } catch (error) {
-      if (!isMismatch(Object(error).message)) throw error
+      if (!isMismatch(messageOf(error))) throw error
       mismatches.set(folded(table), error)
     }
   }

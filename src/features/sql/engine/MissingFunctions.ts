@@ -3,6 +3,7 @@
  * SQLite tolerates an unknown function until a statement calls it. But it refuses the whole schema
  * if the name belongs to a function that the schema can't use, such as the built-in `total()`.
  */
+import { messageOf } from "../../../support/Properties.ts"
 import { type DatabaseSync, ignoreSchemaErrors } from "../model/Sqlite.ts"
 import { Refusal } from "./Failures.ts"
 import { define } from "./UserFunctions.ts"
@@ -48,7 +49,7 @@ export const withSchema = <A>(database: DatabaseSync, load: () => A, replaced: R
     return load()
   } catch (error) {
     // SQLite has one code for all kinds of damage, so only its message tells them apart.
-    const [, object, problem = ""] = /^malformed database schema \(([^]*)\) - (.*)$/.exec(Object(error).message) ?? []
+    const [, object, problem = ""] = /^malformed database schema \(([^]*)\) - (.*)$/.exec(messageOf(error)) ?? []
     if (object === undefined) throw error
     const suspects = problem.startsWith("non-deterministic")
       ? findChanging(database, object)

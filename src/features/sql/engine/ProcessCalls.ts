@@ -1,6 +1,7 @@
 /** The calls with which a server uses a connection, and their frames between two processes. */
 import { Buffer } from "node:buffer"
 import { deserialize, serialize } from "node:v8"
+import { propertiesOf } from "../../../support/Properties.ts"
 import { syncCodes, TimeLimitReached } from "./Failures.ts"
 
 export interface Call {
@@ -44,7 +45,9 @@ export const perform = (target: () => object, { method, values }: Call): Answer 
     return { value: Reflect.apply(Reflect.get(object, method), object, values) }
   } catch (error) {
     if (error instanceof TimeLimitReached) return { trouble: timedOut }
-    const { errcode = 0, message = String(error), name } = Object(error)
+    const { errcode: code = 0, message: text = error, name } = propertiesOf(error)
+    const errcode = Number(code)
+    const message = String(text)
     if (name === "FailedSync" || syncCodes.has(errcode)) {
       return { trouble: { message, isFatal: true, isFailedSync: true } }
     }

@@ -8,6 +8,7 @@
  */
 import { Buffer } from "node:buffer"
 import { closeSync, fstatSync, openSync, statSync } from "node:fs"
+import { messageOf, propertiesOf } from "../../../support/Properties.ts"
 import { orUndefined } from "../model/Messages.ts"
 import { type DatabaseSync, openPlain } from "../model/Sqlite.ts"
 import { applyPatch, checksumOf, newPage, pageBytes, partPages, type Patch, stampAt, zeros } from "./ChangedPages.ts"
@@ -233,8 +234,8 @@ export class PageFile {
       write()
       this.problem = undefined
     } catch (error) {
-      this.problem = Object(error).message
-      this.isUnreadable ||= damagedCodes.has(Object(error).errcode & 0xff)
+      this.problem = messageOf(error)
+      this.isUnreadable ||= damagedCodes.has(Number(propertiesOf(error).errcode) & 0xff)
     }
     return this.problem === undefined
   }

@@ -2,6 +2,7 @@
 import { resolve } from "node:path"
 import { shown } from "../../../layers/kv/Arguments.ts"
 import { SettingsError } from "../../../services/errors/RaftErrors.ts"
+import { messageOf } from "../../../support/Properties.ts"
 import { valueProblem } from "../client/Statements.ts"
 import { type Additions, openWith, type Returned } from "../engine/UserFunctions.ts"
 import type { DatabaseOptions, SqlFunction } from "../model/Options.ts"
@@ -43,7 +44,7 @@ export const make = ({ extensions = [], functions = {} }: DatabaseOptions): Addi
       openWith(":memory:", {}, { ...additions, extensions: additions.extensions.slice(0, i + 1) }).close()
     } catch (error) {
       const advice = "give the path of a SQLite extension that is built for this system"
-      throw new SettingsError({ message: `cannot load the extension ${path} (${Object(error).message}); ${advice}` })
+      throw new SettingsError({ message: `cannot load the extension ${path} (${messageOf(error)}); ${advice}` })
     }
   }
   return additions

@@ -7,6 +7,7 @@ import { SettingsError } from "../../../services/errors/RaftErrors.ts"
 import { initialBytesMax } from "../../../services/machine/Limits.ts"
 import * as PlainMachine from "../../../services/named-machines/PlainMachine.ts"
 import { StateMachine } from "../../../services/StateMachine.ts"
+import { propertiesOf } from "../../../support/Properties.ts"
 
 /**
  * Your own state machines beside the key-value store, by name.
@@ -30,7 +31,7 @@ export const storeLayers = new WeakSet<Layer.Layer<StateMachine>>()
 export const problem = (machines: Machines): string | undefined => {
   for (const [name, given] of Object.entries(machines)) {
     if (!isNodeId(name)) return `machines: ${JSON.stringify(name)} is no name; it needs ${nodeIdRule}`
-    if (Layer.isLayer(given) || Layer.isLayer(Reflect.get(Object(given), "layer"))) continue
+    if (Layer.isLayer(given) || Layer.isLayer(propertiesOf(given).layer)) continue
     const problem = typeof given === "object" && given !== null
       ? PlainMachine.problem(given)
       : "expected an object with initial, apply and query"

@@ -28,6 +28,7 @@ import { tmpdir } from "node:os"
 import * as Path from "node:path"
 import type { Snapshot } from "../../../domain/Snapshot.ts"
 import { StorageError } from "../../../services/Storage.ts"
+import { propertiesOf } from "../../../support/Properties.ts"
 import * as EtcdFile from "../../wire/EtcdFile.ts"
 import * as SnapshotFormat from "../../wire/SnapshotFormat.ts"
 import { fileName as pagesName } from "../pages/PageStore.ts"
@@ -135,7 +136,7 @@ const incompleteSend = (path: string, reason: string): StorageError =>
   failed(path, `${path} received an incomplete backup: ${reason}. Discard it`)
 
 const describeError = (error: unknown): string => {
-  const { message, reason } = Object(error) as { readonly message?: unknown; readonly reason?: unknown }
+  const { message, reason } = propertiesOf(error) as { readonly message?: unknown; readonly reason?: unknown }
   return typeof reason === "string" && reason !== "Failed" ? reason : String(message)
 }
 

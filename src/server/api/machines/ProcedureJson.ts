@@ -17,6 +17,7 @@ import {
 } from "../../../services/procedures/Procedures.ts"
 import { listed } from "../../../services/text/Wording.ts"
 import { nearest } from "../../../support/KnownOptions.ts"
+import { propertiesOf } from "../../../support/Properties.ts"
 import * as Errors from "../Errors.ts"
 import * as JsonBody from "../JsonBody.ts"
 import { failureStatus, type ProcedureDescription } from "../MachinesApi.ts"
@@ -86,7 +87,7 @@ const statusOf = ({ ast }: AnySchema, error: unknown): number => {
 
 const decoderOf = (procedure: Procedure, payload: AnySchema | undefined): ProcedureJson["decode"] => {
   const { _tag } = procedure
-  const names = Object.keys(Object(payload).fields ?? {})
+  const names = Object.keys(propertiesOf(payload).fields ?? {})
   const codec = strictCodec(payload ?? Schema.Struct({}))
   const construct = constructorOf(procedure) ?? Effect.succeed
   const mayStall = LongNumbers.areIn(codec.ast)
@@ -98,7 +99,7 @@ const decoderOf = (procedure: Procedure, payload: AnySchema | undefined): Proced
     if (tooLong !== undefined) return yield* bad(tooLong)
     const decoded = yield* JsonBody.decode(codec, json)
     const made = yield* Effect.mapError(
-      construct(Object(decoded)),
+      construct(propertiesOf(decoded)),
       ({ message }) => new Errors.BadRequest({ message: withoutOutcome(message) })
     )
     return FilledFields.tagged(made, _tag)

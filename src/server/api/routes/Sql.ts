@@ -9,6 +9,7 @@ import * as ErrorResponse from "../../../services/errors/ErrorResponse.ts"
 import { withoutOutcome } from "../../../services/errors/OutcomePrefix.ts"
 import { Overloaded } from "../../../services/errors/RaftErrors.ts"
 import type * as RaftNode from "../../../services/RaftNode.ts"
+import { propertiesOf } from "../../../support/Properties.ts"
 import * as AccessControl from "../AccessControl.ts"
 import * as Conditions from "../Conditions.ts"
 import * as Errors from "../Errors.ts"
@@ -51,7 +52,7 @@ const readBody = Effect.fnUntraced(function*(request: Request) {
     return yield* new Errors.TooLarge({ message: body.problem, limitBytes: sqlBodyBytesMax })
   }
   if (body._tag !== "Read") return yield* bad(body.problem)
-  const { statements } = Object(body.value)
+  const { statements } = propertiesOf(body.value)
   if (Array.isArray(statements) && statements.length > batchStatementsMax) {
     return yield* bad(`statements: a batch has at most ${batchStatementsMax}; send several batches`)
   }

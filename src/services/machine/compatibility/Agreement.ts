@@ -12,9 +12,9 @@
  */
 import * as Result from "effect/Result"
 import type { NodeId } from "../../../domain/NodeId.ts"
+import { areSame } from "../../../support/Bytes.ts"
 import { between, type Changes, covers } from "../encoding/SchemaChanges.ts"
 import type { SchemaLayout } from "../encoding/SchemaLayout.ts"
-import { areSame } from "../encoding/SchemaNotes.ts"
 import { UnknownParts } from "../encoding/UnknownParts.ts"
 import { type Codec, isFramed } from "../encoding/ValueCodec.ts"
 import type { Hosted } from "../interface/NodeHooks.ts"

@@ -5,6 +5,7 @@
 import * as Effect from "effect/Effect"
 import type { LogIndex } from "../../../domain/Entry.ts"
 import * as Levels from "../../../domain/Levels.ts"
+import { areSame } from "../../../support/Bytes.ts"
 import type { StorageError } from "../../Storage.ts"
 import { kindOf } from "../encoding/OwnEntryKinds.ts"
 import * as SchemaChanges from "../encoding/SchemaChanges.ts"
@@ -111,7 +112,7 @@ export class Reader implements CommandReader {
     const { command: present, reread } = this.#formatFor(writers)
     const again = reread(command)
     const { content } = CommandLevels.read(command)
-    return again !== undefined && SchemaNotes.areSame(again, command)
+    return again !== undefined && areSame(again, command)
       && writers.every((writer) => !this.mayMisread([writer]) || isConverted(content, writer.form, present))
   }
 
@@ -141,7 +142,7 @@ export class Reader implements CommandReader {
     const again = reread(command) ?? (isTrusted ?? lenient?.isInForce() ? lenient?.reread(command) : undefined)
     const lost = first("lost")
     if (again === undefined) return `cannot be read: ${first("refused") ?? lost ?? "its schema refuses it"}`
-    return lost === undefined || SchemaNotes.areSame(again, command) ? undefined : `would be read only in part: ${lost}`
+    return lost === undefined || areSame(again, command) ? undefined : `would be read only in part: ${lost}`
   }
 
   /** Like `problem`, for all commands that the log holds when the server starts. */
@@ -208,7 +209,7 @@ export class CommandGuard {
   readonly save = Effect.suspend((): Effect.Effect<void, StorageError> => {
     const { save } = this.#options
     const notes = SchemaNotes.notes.encode(this.#notes)
-    if (save === undefined || (this.#stored !== undefined && SchemaNotes.areSame(notes, this.#stored))) {
+    if (save === undefined || (this.#stored !== undefined && areSame(notes, this.#stored))) {
       return Effect.void
     }
     return Effect.andThen(save(notes), Effect.sync(() => void (this.#stored = notes)))

@@ -4,8 +4,8 @@
  */
 import * as Effect from "effect/Effect"
 import type { Recovered, StorageError } from "../../Storage.ts"
+import * as EntryCommand from "../encoding/EntryCommand.ts"
 import * as KeyEntries from "../encoding/KeyEntries.ts"
-import * as SchemaNotes from "../encoding/SchemaNotes.ts"
 import * as VersionEntries from "../encoding/VersionEntries.ts"
 import type { Service } from "../interface/MachineService.ts"
 import { type Versioned, versionedIn } from "../interface/UpgradeTargets.ts"
@@ -16,7 +16,7 @@ const problemOf = ({ commandIn, machine, name, versions }: Versioned, log: Recov
   let record = keys?.record
   let running = versions.running()
   for (const entry of log.entries) {
-    const bytes = entry.index > log.snapshot.last.index ? SchemaNotes.commandIn(entry) : undefined
+    const bytes = entry.index > log.snapshot.last.index ? EntryCommand.commandIn(entry) : undefined
     const command = bytes && commandIn(bytes)
     if (command?.[0] !== 0) continue
     record = KeyEntries.recordIn(command) ?? record

@@ -1,7 +1,7 @@
 /** Refuses to start a program that lacks a version of a machine that the log needs. */
 import * as Effect from "effect/Effect"
 import type { Recovered, StorageError } from "../../Storage.ts"
-import * as SchemaNotes from "../encoding/SchemaNotes.ts"
+import * as EntryCommand from "../encoding/EntryCommand.ts"
 import { isFramed } from "../encoding/ValueCodec.ts"
 import * as VersionEntries from "../encoding/VersionEntries.ts"
 import type { Service } from "../interface/MachineService.ts"
@@ -18,7 +18,7 @@ const problemOf = ({ commandIn, name, versions }: Versioned, log: Recovered): St
     refused(`entry ${index} needs version ${version} of ${machine}, which this program does not have`, advice)
   let running = versions.running()
   for (const entry of log.entries) {
-    const bytes = entry.index > log.snapshot.last.index ? SchemaNotes.commandIn(entry) : undefined
+    const bytes = entry.index > log.snapshot.last.index ? EntryCommand.commandIn(entry) : undefined
     const command = bytes && commandIn(bytes)
     if (command === undefined) continue
     const next = VersionEntries.decode(command)

@@ -12,9 +12,11 @@ import * as Effect from "effect/Effect"
 import * as Configuration from "../../../domain/Configuration.ts"
 import type { LogIndex } from "../../../domain/Entry.ts"
 import * as Levels from "../../../domain/Levels.ts"
+import { areSame } from "../../../support/Bytes.ts"
 import { hasFeature } from "../../../support/Features.ts"
 import { type Recovered, type Storage, StorageError } from "../../Storage.ts"
 import { owning } from "../decorators/OwnedResults.ts"
+import { commandIn } from "../encoding/EntryCommand.ts"
 import * as Reply from "../encoding/Reply.ts"
 import * as SchemaChanges from "../encoding/SchemaChanges.ts"
 import * as SchemaNotes from "../encoding/SchemaNotes.ts"
@@ -65,7 +67,7 @@ function* unappliedIn(
   let version = reader.running
   for (const entry of entries) {
     const { index, term } = entry
-    const command = SchemaNotes.commandIn(entry)
+    const command = commandIn(entry)
     if (command === undefined || index <= snapshot.last.index) continue
     const declared = SchemaNotes.declared(command)
     const switched = VersionEntries.decode(command)
@@ -83,7 +85,7 @@ function* unappliedIn(
 const begin = ({ initial }: Format, noted: Uint8Array | undefined): Uint8Array | undefined => {
   if (initial === undefined) return undefined
   const own = initial.encoded()
-  if (noted === undefined || (own !== undefined && SchemaNotes.areSame(noted, own))) return own
+  if (noted === undefined || (own !== undefined && areSame(noted, own))) return own
   initial.replace(noted)
   return noted
 }
@@ -151,7 +153,7 @@ const openNamed = Effect.fnUntraced(function*<A>(
   const levels = levelsOf(recovered)
   const unapplied = entries.flatMap((entry) => {
     const { index, term } = entry
-    const command = index > last.index ? SchemaNotes.commandIn(entry) : undefined
+    const command = index > last.index ? commandIn(entry) : undefined
     return command === undefined || CommandLevels.isTooNew(machine, Levels.at(levels, index))(command)
       ? []
       : [{ index, term, command }]

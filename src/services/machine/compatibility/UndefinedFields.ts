@@ -6,8 +6,7 @@
  * The field is removed before the command reaches the log. So all programs apply the same command,
  * and an earlier program finds nothing in it that it doesn't know.
  */
-import { concat } from "../../../support/Bytes.ts"
-import { areSame } from "../encoding/SchemaNotes.ts"
+import { areSame, concat } from "../../../support/Bytes.ts"
 import type { UnknownParts } from "../encoding/UnknownParts.ts"
 import type { Codec } from "../encoding/ValueCodec.ts"
 import * as CommandLevels from "./CommandLevels.ts"

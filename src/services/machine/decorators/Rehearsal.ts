@@ -5,8 +5,8 @@
  */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
+import { areSame } from "../../../support/Bytes.ts"
 import { isBookkeeping } from "../encoding/OwnEntryKinds.ts"
-import { areSame } from "../encoding/SchemaNotes.ts"
 import type { CommandReader, Stored } from "../interface/CommandChecks.ts"
 import type { Committed } from "../interface/Requests.ts"
 

@@ -11,8 +11,8 @@ import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import { concat, startsWith } from "../../../support/Bytes.ts"
+import { jsonBytes } from "./JsonBytes.ts"
 import * as Reply from "./Reply.ts"
-import { jsonBytes } from "./SchemaNotes.ts"
 
 export const errorLengthMax = 500
 

@@ -12,8 +12,9 @@
 import * as Schema from "effect/Schema"
 import { concat } from "../../../support/Bytes.ts"
 import * as ShortBytes from "../../../support/ShortBytes.ts"
+import { jsonBytes } from "./JsonBytes.ts"
 import { SchemaLayout } from "./SchemaLayout.ts"
-import { jsonBytes, Version } from "./SchemaNotes.ts"
+import { Version } from "./SchemaNotes.ts"
 
 const requestKind = 5
 const openingKind = 6

@@ -11,11 +11,12 @@
  */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
+import { areSame } from "../../../support/Bytes.ts"
 import type * as SlicedWork from "../../scheduling/SlicedWork.ts"
 import { framed, Incoming } from "../../snapshot-content/ContentFrames.ts"
 import * as SchemaChanges from "./SchemaChanges.ts"
 import type { SchemaLayout } from "./SchemaLayout.ts"
-import { areSame, isSame } from "./SchemaNotes.ts"
+import { isSame } from "./SchemaNotes.ts"
 import type { Codec } from "./ValueCodec.ts"
 
 /** Something that a machine keeps beside its state. */

@@ -8,6 +8,7 @@
  */
 import * as Schema from "effect/Schema"
 import * as SchemaAST from "effect/SchemaAST"
+import { propertiesOf } from "../../../support/Properties.ts"
 
 const Index = Schema.Int
 
@@ -343,7 +344,7 @@ export const partFor = (
   isComplete: boolean
 ): { readonly layout: SchemaLayout; readonly root: number } => {
   const nodes = [...whole.nodes]
-  const given: Readonly<Record<string, unknown>> = Object(value)
+  const given: Readonly<Record<string, unknown>> = propertiesOf(value)
   const narrow = (place: number): number => {
     const node = nodes[place]
     if (node?._tag === "Struct" && isComplete) {

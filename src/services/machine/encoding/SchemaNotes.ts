@@ -8,8 +8,9 @@
  * it, and it changes nothing there.
  */
 import * as Schema from "effect/Schema"
-import type { Entry, LogIndex } from "../../../domain/Entry.ts"
+import type { LogIndex } from "../../../domain/Entry.ts"
 import { concat, startsWith } from "../../../support/Bytes.ts"
+import { jsonBytes } from "./JsonBytes.ts"
 import * as SchemaLayout from "./SchemaLayout.ts"
 
 /** The version of the machine to which a schema belongs. It is absent for version 1. */
@@ -60,17 +61,6 @@ const Notes = Schema.Struct({
 
 export type Notes = typeof Notes.Type
 
-/** Encodes values as JSON in UTF-8. */
-export const jsonBytes = <T>(schema: Schema.Codec<T, unknown>) => {
-  const json = Schema.fromJsonString(schema)
-  const encode = Schema.encodeSync(json)
-  const decode = Schema.decodeUnknownSync(json)
-  return {
-    encode: (value: T): Uint8Array => new TextEncoder().encode(encode(value)),
-    decode: (bytes: Uint8Array): T => decode(new TextDecoder().decode(bytes))
-  }
-}
-
 export const notes = jsonBytes(Notes)
 
 const declarations = jsonBytes(Declaration)
@@ -93,9 +83,6 @@ export const declared = (command: Uint8Array): Pick<Writer, "form" | "version"> 
   }
 }
 
-/** Returns the command of an entry, if it has one. */
-export const commandIn = ({ payload }: Entry): Uint8Array | undefined => "bytes" in payload ? payload.bytes : undefined
-
 /** Returns the schemas that the entry at `index` may have been written with. */
 export const writersAt = (writers: ReadonlyArray<Writer>, index: LogIndex, running = 1): ReadonlyArray<Writer> => {
   // This runs before every `apply`, so avoid new arrays in the usual case of a single writer.
@@ -104,9 +91,6 @@ export const writersAt = (writers: ReadonlyArray<Writer>, index: LogIndex, runni
   const until = writers.filter(({ from, version = 1 }) => from <= index && version === running)
   return until.slice(Math.max(0, until.findLastIndex(({ isAlone }) => isAlone)))
 }
-
-export const areSame = (a: Uint8Array, b: Uint8Array): boolean =>
-  a.length === b.length && a.every((byte, i) => byte === b[i])
 
 export const isSame = (a: SchemaLayout.SchemaLayout, b: SchemaLayout.SchemaLayout): boolean =>
   JSON.stringify(a) === JSON.stringify(b)

@@ -1,7 +1,7 @@
 /** The requests and messages of subscriptions to a machine from `StateMachine.make`. */
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
-import { areSame } from "./SchemaNotes.ts"
+import { areSame } from "../../../support/Bytes.ts"
 import { type Codec, codec, isFramed } from "./ValueCodec.ts"
 
 /** Makes a codec at its first use, because most programs need none. */

@@ -2,6 +2,7 @@
  * Lets a function change a JSON value in place, although the value itself never changes. The
  * function gets a draft, which copies only what is changed.
  */
+import { propertiesOf } from "../../../support/Properties.ts"
 import { Pace } from "../../scheduling/SlicedWork.ts"
 import * as InheritedFunctions from "./InheritedFunctions.ts"
 
@@ -27,7 +28,7 @@ export const isPlain = (value: object): boolean => {
 
 const describe = (value: unknown): string => {
   if (typeof value === "function") return "a function"
-  return isObject(value) ? `an object of the class ${Object(value.constructor).name}` : String(value)
+  return isObject(value) ? `an object of the class ${propertiesOf(value.constructor).name}` : String(value)
 }
 
 /** Returns the error for a part of a value that JSON would change. */

@@ -13,6 +13,7 @@ import { describe, partFor, type SchemaLayout } from "../encoding/SchemaLayout.t
 import { messages, type Request } from "../encoding/SubscriptionMessages.ts"
 import { UnknownParts } from "../encoding/UnknownParts.ts"
 import type { Codec, CodecMaker } from "../encoding/ValueCodec.ts"
+import { tagOf } from "../keys/KeyedCommands.ts"
 import * as Layouts from "./Layouts.ts"
 
 /** Returns the reason why these bytes must not be used, if there is one. */
@@ -164,7 +165,7 @@ const resultCheck = ({ codecs }: Layouts.VersionSchema, { from, name, to }: Dire
   const ofAll = SchemaChanges.obstacle(from, to, name)
   const byProcedure = SchemaChanges.obstaclesByProcedure(from, to)
   if (ofAll !== undefined || byProcedure.size === 0) return () => ofAll
-  return (bytes) => Result.getOrUndefined(Result.try(() => byProcedure.get(Object(codecs.command.decode(bytes))._tag)))
+  return (bytes) => Result.getOrUndefined(Result.try(() => byProcedure.get(tagOf(codecs.command.decode(bytes)))))
 }
 
 const requestCheck = (

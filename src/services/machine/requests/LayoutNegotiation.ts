@@ -5,12 +5,12 @@
  */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
+import { areSame } from "../../../support/Bytes.ts"
 import { OutcomeUnknown } from "../../errors/RaftErrors.ts"
 import * as CommandLevels from "../compatibility/CommandLevels.ts"
 import * as Envelope from "../encoding/Envelope.ts"
 import { isKeyed } from "../encoding/KeyEntries.ts"
 import * as Reply from "../encoding/Reply.ts"
-import { areSame } from "../encoding/SchemaNotes.ts"
 import { requests } from "../encoding/SubscriptionMessages.ts"
 import * as LayoutCheck from "./LayoutCheck.ts"
 import * as Layouts from "./Layouts.ts"

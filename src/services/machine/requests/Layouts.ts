@@ -1,7 +1,7 @@
 /** The layouts with which a server reads a request and writes its reply. */
 import * as Schema from "effect/Schema"
+import { jsonBytes } from "../encoding/JsonBytes.ts"
 import { describe, SchemaLayout } from "../encoding/SchemaLayout.ts"
-import { jsonBytes } from "../encoding/SchemaNotes.ts"
 import type { Codec } from "../encoding/ValueCodec.ts"
 import type { AnySchema, ServedSchemas, VersionSchema, VersionSchemas } from "../interface/VersionSchemas.ts"
 

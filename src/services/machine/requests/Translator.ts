@@ -19,6 +19,7 @@ import type { Service } from "../interface/MachineService.ts"
 import { isComplete, type PromptQuery } from "../interface/PromptQueries.ts"
 import type { ReadContext, RequestKind } from "../interface/Requests.ts"
 import { namedRole } from "../interface/RequiredRoles.ts"
+import { tagOf } from "../keys/KeyedCommands.ts"
 import * as LayoutCheck from "./LayoutCheck.ts"
 import * as Layouts from "./Layouts.ts"
 
@@ -74,7 +75,7 @@ const checkName = (
 ): void => {
   offer.unknown ??= unknownProcedures(Layouts.of("command", running).reply, Layouts.of("command", reader).reply)
   if (offer.unknown.size === 0) return
-  const { _tag } = Object(running.codecs.command.decode(command))
+  const _tag = tagOf(running.codecs.command.decode(command))
   if (offer.unknown.has(_tag)) throw new Error(`it has become ${_tag}, whose result the client cannot read`)
 }
 

@@ -15,9 +15,9 @@ import * as Redacted from "effect/Redacted"
 import * as Schema from "effect/Schema"
 import * as SchemaAST from "effect/SchemaAST"
 import * as SchemaGetter from "effect/SchemaGetter"
+import { areSame } from "../../../support/Bytes.ts"
 import * as Reply from "../encoding/Reply.ts"
 import { allParts, hasTransformation } from "../encoding/SchemaLayout.ts"
-import { areSame } from "../encoding/SchemaNotes.ts"
 import { watchedClass } from "./ClassLosses.ts"
 import {
   absent,

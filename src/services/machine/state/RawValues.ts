@@ -5,6 +5,7 @@
 import * as Redacted from "effect/Redacted"
 import * as Schema from "effect/Schema"
 import * as SchemaAST from "effect/SchemaAST"
+import { propertiesOf } from "../../../support/Properties.ts"
 import { allParts } from "../encoding/SchemaLayout.ts"
 import { isPlain } from "../json/JsonDraft.ts"
 import * as SortedSchema from "../sorted/SortedSchema.ts"
@@ -168,7 +169,7 @@ export const writer = (
         if (result instanceof Task) result = yield result
         if (!(result instanceof Refusal)) return new Box(name, result)
       }
-      throw unstorable(`this object of the class ${Object(value).constructor?.name}`)
+      throw unstorable(`this object of the class ${propertiesOf(value).constructor?.name}`)
     })
   })
 

@@ -4,7 +4,7 @@ import type { LogIndex } from "../../../domain/Entry.ts"
 import { renumbered, type Renumbering } from "../../../domain/Numbering.ts"
 import type { ConsumerStatus, OwnMachine } from "../../status/OwnMachine.ts"
 import * as ConsumerEntries from "../encoding/ConsumerEntries.ts"
-import { jsonBytes } from "../encoding/SchemaNotes.ts"
+import { jsonBytes } from "../encoding/JsonBytes.ts"
 import { type LocalConsumer, LocalConsumers } from "../interface/LocalConsumers.ts"
 import type { EventHistory } from "./EventHistory.ts"
 

@@ -1,4 +1,5 @@
 /** Lets a program state that the switch to its next version may drop the stored events. */
+import { propertiesOf } from "../../../support/Properties.ts"
 
 /** The symbol is in the global registry, because a program may load two copies of this module. */
 const key = Symbol.for("titan/DroppedEvents")
@@ -23,4 +24,4 @@ export const dropEvents = (): never => {
   throw Object.assign(new Error("dropEvents works only in an upgrade; write event: dropEvents"), { [key]: true })
 }
 
-export const isDrop = (thrown: unknown): boolean => key in Object(thrown)
+export const isDrop = (thrown: unknown): boolean => key in propertiesOf(thrown)

@@ -3,7 +3,7 @@ import type * as Effect from "effect/Effect"
 import * as Base64 from "effect/encoding/Base64"
 import * as Exit from "effect/Exit"
 import type { LogIndex } from "../../../domain/Entry.ts"
-import { areSame } from "../encoding/SchemaNotes.ts"
+import { areSame } from "../../../support/Bytes.ts"
 import { isComplete } from "../interface/PromptQueries.ts"
 import type { EventHistory } from "./EventHistory.ts"
 

@@ -7,6 +7,7 @@ import * as Formatter from "effect/Formatter"
 import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
 import type { LogIndex } from "../../../domain/Entry.ts"
+import { areSame } from "../../../support/Bytes.ts"
 import { firstLevel } from "../../../support/Features.ts"
 import { Compacted } from "../../errors/Compacted.ts"
 import { SubscriptionFailed } from "../../errors/RaftErrors.ts"
@@ -15,7 +16,6 @@ import { follow } from "../../retries/Follow.ts"
 import { untilAnswered, waitWarning } from "../../retries/Retry.ts"
 import * as Backoff from "../../time/Backoff.ts"
 import * as Reply from "../encoding/Reply.ts"
-import { areSame } from "../encoding/SchemaNotes.ts"
 import {
   type Message,
   messages,

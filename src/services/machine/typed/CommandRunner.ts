@@ -16,6 +16,7 @@ import type { Applied, Codecs, Reducer } from "../encoding/TypedForms.ts"
 import { isFramed } from "../encoding/ValueCodec.ts"
 import type { Change } from "../interface/Extensions.ts"
 import type { Committed } from "../interface/Requests.ts"
+import { tagOf } from "../keys/KeyedCommands.ts"
 import * as KeyedTimers from "../keys/KeyedTimers.ts"
 import type { KeyTable } from "../keys/KeyTable.ts"
 import { type Rules, rulesAt } from "../state/LevelRules.ts"
@@ -189,7 +190,8 @@ export class CommandRunner<S, C, R> {
     if (command === undefined) return Reply.unreadable
     trust.isTrusting = checked === undefined
     if (
-      keyedTags?.size && bytes === at.command && !KeyEntries.isKeyed(bytes) && keyedTags.has(Object(command.value)._tag)
+      keyedTags?.size && bytes === at.command && !KeyEntries.isKeyed(bytes) &&
+      keyedTags.has(tagOf(command.value))
     ) {
       this.#warnings.add(warnings.keys)
     }

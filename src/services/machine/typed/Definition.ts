@@ -4,6 +4,7 @@
  */
 import * as Arr from "effect/Array"
 import type * as Schema from "effect/Schema"
+import { propertiesOf } from "../../../support/Properties.ts"
 import * as SchemaChanges from "../encoding/SchemaChanges.ts"
 import { describe } from "../encoding/SchemaLayout.ts"
 import type { Reducer } from "../encoding/TypedForms.ts"
@@ -40,7 +41,7 @@ const key = Symbol.for("titan/Definitions")
 export const withDefinitions = <M extends object>(machine: M, chain: Chain): M => ({ ...machine, [key]: chain })
 
 /** Returns the versions of a result of `make`, `reducer` or `upgrade`. */
-export const definitionsOf = (machine: unknown): Chain | undefined => Reflect.get(Object(machine), key)
+export const definitionsOf = (machine: unknown): Chain | undefined => propertiesOf(machine)[key] as Chain | undefined
 
 /** Returns the versions of one side of an upgrade, or throws a `TypeError`. */
 export const chainOf = (machine: object): Chain => {

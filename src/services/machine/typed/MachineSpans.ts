@@ -1,5 +1,6 @@
 /** Makes a span for each command and query of a typed machine, by the conventions for RPCs. */
 import * as Effect from "effect/Effect"
+import { propertiesOf } from "../../../support/Properties.ts"
 import * as Spans from "../../observation/Spans.ts"
 
 type Request<T, A, E> = (value: T, options?: object) => Effect.Effect<A, E>
@@ -8,7 +9,7 @@ type Request<T, A, E> = (value: T, options?: object) => Effect.Effect<A, E>
 export type Method = <T, A, E>(name: string, begin: Request<T, A, E>) => Request<T, A, E>
 
 const spanOf = (method: string, value: unknown) => {
-  const { _tag } = Object(value)
+  const { _tag } = propertiesOf(value)
   const tag = typeof _tag === "string" ? { "titan.tag": _tag } : {}
   const attributes = { "rpc.system.name": "titan", "rpc.method": method, ...tag }
   return { name: method, kind: "client", attributes } as const

@@ -1,7 +1,7 @@
 /** The checksums of the results and states of users' machines, and the note that stores them. */
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
-import { jsonBytes } from "../../machine/encoding/SchemaNotes.ts"
+import { jsonBytes } from "../../machine/encoding/JsonBytes.ts"
 import { comparable, type ReplayHashing, type StateHashing } from "../../machine/interface/StateHashing.ts"
 import { type Copy, digestOf, type Hashed } from "../comparisons/StateHashes.ts"
 

@@ -7,7 +7,7 @@ import * as Equal from "effect/Equal"
 import * as Schema from "effect/Schema"
 import * as Semaphore from "effect/Semaphore"
 import { listPeers, needsSnapshot, type NodeState } from "../../../domain/NodeState.ts"
-import { jsonBytes } from "../../machine/encoding/SchemaNotes.ts"
+import { jsonBytes } from "../../machine/encoding/JsonBytes.ts"
 import type { StateHashing } from "../../machine/interface/StateHashing.ts"
 import {
   adviceFor,

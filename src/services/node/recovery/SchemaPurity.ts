@@ -13,8 +13,8 @@ import * as ImpureSchemas from "../../machine/audit/ImpureSchemas.ts"
 import { isWrapped } from "../../machine/compatibility/AnnouncedLayouts.ts"
 import { leaderChecksFrom } from "../../machine/compatibility/StartupCheck.ts"
 import { refused } from "../../machine/compatibility/StateRestoring.ts"
+import { commandIn } from "../../machine/encoding/EntryCommand.ts"
 import * as NamedRequests from "../../machine/encoding/NamedRequests.ts"
-import * as SchemaNotes from "../../machine/encoding/SchemaNotes.ts"
 import * as VersionEntries from "../../machine/encoding/VersionEntries.ts"
 import { hostedBy } from "../../machine/interface/HostedMachines.ts"
 import type { Service } from "../../machine/interface/MachineService.ts"
@@ -37,7 +37,7 @@ const isNew = ({ isOpen, name }: Hosted, log: Recovered): boolean => {
   if (isEmpty && Configuration.members(log.configuration).length > 1) return false
   if (name === "") return isPristine(log)
   return !isOpen() && !log.entries.some((entry) => {
-    const bytes = SchemaNotes.commandIn(entry)
+    const bytes = commandIn(entry)
     return bytes !== undefined && NamedRequests.isOpening(bytes) && NamedRequests.decodeOpening(bytes).name === name
   })
 }
@@ -87,7 +87,7 @@ const checkCommands = (hosted: Hosted, log: Recovered): Effect.Effect<void, Stor
   const trustedIndex = isWrapped(hosted) ? Infinity : leaderChecksFrom(log, ofTitan)
   let version = versions?.running() ?? 1
   for (const entry of entries) {
-    const bytes = entry.index > snapshot.last.index ? SchemaNotes.commandIn(entry) : undefined
+    const bytes = entry.index > snapshot.last.index ? commandIn(entry) : undefined
     const command = bytes && hosted.commandIn(bytes)
     if (command === undefined) continue
     version = Math.max(version, VersionEntries.decode(command)?.version ?? 1)

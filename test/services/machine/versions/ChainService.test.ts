@@ -9,6 +9,7 @@ import * as SchemaNotes from "../../../../src/services/machine/encoding/SchemaNo
 import * as TimeEntries from "../../../../src/services/machine/encoding/TimeEntries.ts"
 import * as VersionEntries from "../../../../src/services/machine/encoding/VersionEntries.ts"
 import * as StateMachine from "../../../../src/services/StateMachine.ts"
+import { areSame } from "../../../../src/support/Bytes.ts"
 import { Draws } from "../../../../src/testing/Draws.ts"
 import * as TestCluster from "../../../../src/testing/TestCluster.ts"
 import { clientOf, start } from "../../../layers/soleServer.ts"
@@ -43,7 +44,7 @@ const fold = (log: ReadonlyMap<number, Uint8Array>) => {
       version = entry.version
       total = entry.beginning === undefined ? convertTotal(total) : version
       timers = timers.map(({ add, atMs }) => ({ atMs, add: convertAdd(add) }))
-    } else if (SchemaNotes.declared(bytes) === undefined && !SchemaNotes.areSame(bytes, TimeEntries.voided)) {
+    } else if (SchemaNotes.declared(bytes) === undefined && !areSame(bytes, TimeEntries.voided)) {
       const { [`add${version}`]: add = NaN, againMs = 0 } = StateMachine.codec(commandSchemaOf(version)).decode(bytes)
       const id = Math.floor(add / idStep)
       assert.strictEqual(add % idStep, 100 * version, "a command missed a conversion")

@@ -15,6 +15,7 @@
 import { existsSync } from "node:fs"
 import { join } from "node:path"
 import { counted } from "../../../../services/text/Wording.ts"
+import { messageOf } from "../../../../support/Properties.ts"
 import { statementBytes } from "../../model/Limits.ts"
 import { noResult, type Statement, type StatementResult } from "../../model/Messages.ts"
 import { DatabaseSync, ignoreSchemaErrors } from "../../model/Sqlite.ts"
@@ -333,7 +334,7 @@ export const importUpload = (
     return new Importer(connection, recorder, source).run(path, mayOverwrite)
   } catch (error) {
     // Blame the upload for the damage. Otherwise the server would suspect its own file.
-    throw damagedCodes.has(codeOf(error) & 0xff) ? damaged(Object(error).message) : error
+    throw damagedCodes.has(codeOf(error) & 0xff) ? damaged(messageOf(error)) : error
   } finally {
     source?.close()
   }

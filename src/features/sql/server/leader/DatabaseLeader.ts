@@ -7,6 +7,7 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Reply from "../../../../services/machine/encoding/Reply.ts"
 import type { NodeAccess } from "../../../../services/machine/interface/EarlyWork.ts"
+import { messageOf, propertiesOf } from "../../../../support/Properties.ts"
 import { diskFull } from "../../engine/SpaceLimit.ts"
 import type { Answer, Task } from "../../engine/Writer.ts"
 import { briefCallMsMax, failuresMax, firstLockHoldMs, lockHoldMs, migrationMsMax } from "../../model/Limits.ts"
@@ -376,10 +377,11 @@ export class DatabaseLeader {
   /** Handles an error that no request has caused, such as a full disk. */
   readonly #recover = Effect.fnUntraced(function*(this: DatabaseLeader, cause: Cause.Cause<unknown>) {
     const { path, replica } = this.#parts
-    const { isDamaged, message: problem } = Object(Cause.squash(cause))
+    const error = Cause.squash(cause)
+    const problem = messageOf(error)
     this.#chain?.break()
     yield* this.#writer.stop
-    if (isDamaged === true && (yield* replica.pages.checks.suspect)) return
+    if (propertiesOf(error).isDamaged === true && (yield* replica.pages.checks.suspect)) return
     const work = this.events.send({ _tag: "Failed" })
     if (work === undefined) return
     this.problem = problem

@@ -8,6 +8,7 @@ import { dirname, join } from "node:path"
 import * as Reply from "../../../../services/machine/encoding/Reply.ts"
 import type { EarlyCommand, NodeAccess } from "../../../../services/machine/interface/EarlyWork.ts"
 import { byteSize } from "../../../../services/text/Wording.ts"
+import { messageOf } from "../../../../support/Properties.ts"
 import { orUndefined } from "../../model/Messages.ts"
 import {
   type UploadCommand,
@@ -48,7 +49,7 @@ const noRoom = (message: string): UploadReply => ({ _tag: "NoRoom", message })
 
 const onFailure = (cause: Cause.Cause<never>): UploadReply =>
   Cause.hasDies(cause)
-    ? noRoom(`the leader cannot store the file (${Object(Cause.squash(cause)).message}); check its disk`)
+    ? noRoom(`the leader cannot store the file (${messageOf(Cause.squash(cause))}); check its disk`)
     : { _tag: "Lost" }
 
 /** Deletes all uploads of a database. A crash may have left some. */

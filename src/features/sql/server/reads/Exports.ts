@@ -8,6 +8,7 @@ import { Buffer } from "node:buffer"
 import { rmSync } from "node:fs"
 import { type FileHandle, open, rm, statfs } from "node:fs/promises"
 import { SubscriptionFailed } from "../../../../services/errors/RaftErrors.ts"
+import { messageOf } from "../../../../support/Properties.ts"
 import { exportHeads } from "../../model/Messages.ts"
 import { spareBytes } from "../Files.ts"
 import type { Replica } from "../Replica.ts"
@@ -25,7 +26,7 @@ const behindMsMax = 5000
 const unavailable = (message: string): SubscriptionFailed => new SubscriptionFailed({ reason: "Unavailable", message })
 
 const cannotCopy = (error: unknown): SubscriptionFailed =>
-  unavailable(`this server cannot copy its database: ${Object(error).message}`)
+  unavailable(`this server cannot copy its database: ${messageOf(error)}`)
 
 const io = <A>(operation: () => Promise<A>): Effect.Effect<A, SubscriptionFailed> =>
   Effect.tryPromise({ try: operation, catch: cannotCopy })

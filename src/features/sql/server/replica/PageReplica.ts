@@ -14,6 +14,7 @@ import type { NodeAccess } from "../../../../services/machine/interface/EarlyWor
 import { SnapshotPostponed } from "../../../../services/machine/interface/SnapshotPostponed.ts"
 import type { ApplyToStore, Committed } from "../../../../services/StateMachine.ts"
 import { StorageError } from "../../../../services/Storage.ts"
+import { messageOf, propertiesOf } from "../../../../support/Properties.ts"
 import type { Head } from "../../engine/Reader.ts"
 import { keyOf } from "../../model/Changes.ts"
 import { isTransferNotice, replies, storeCommandOf, type Version, withRevision } from "../../model/Messages.ts"
@@ -159,7 +160,7 @@ export class PageReplica implements ReplicaKind {
           if (error instanceof StorageError && error.reason === "Corrupt") {
             return Effect.asVoid(Deferred.die(halted, error))
           }
-          const line = count % attemptsPerLine === 0 ? log(cannotWrite, Object(error).message) : Effect.void
+          const line = count % attemptsPerLine === 0 ? log(cannotWrite, messageOf(error)) : Effect.void
           const paused = Effect.all([line, this.#shrinkPages(), Effect.sleep(pauseMs)])
           return Effect.andThen(paused, () => attempt(count + 1))
         }
@@ -188,7 +189,7 @@ export class PageReplica implements ReplicaKind {
 
   /** Rebuilds the file if an operation on the present one has failed. */
   #lose(copy: ReplicaFile, error: unknown): void {
-    if (copy === this.copy) this.rebuild(Object(error).message)
+    if (copy === this.copy) this.rebuild(messageOf(error))
   }
 
   /** Call it after a new connection was used: without one of the files, it may see old rows. */
@@ -203,7 +204,7 @@ export class PageReplica implements ReplicaKind {
     return Effect.catchCause(Effect.asVoid(work(copy)), (cause) =>
       Effect.sync(() => {
         const error = Cause.squash(cause)
-        if (Cause.hasDies(cause) || Object(error).isFatal === true) this.#lose(copy, error)
+        if (Cause.hasDies(cause) || propertiesOf(error).isFatal === true) this.#lose(copy, error)
       }))
   }
 
@@ -355,9 +356,9 @@ export class PageReplica implements ReplicaKind {
     )
     const pages = Stream.catchCause(all, (cause) => {
       if (!Cause.hasDies(cause)) return Stream.failCause(cause)
-      const error = Object(Cause.squash(cause))
-      if (error.name !== "Error") this.#lose(copy, error)
-      return postponed(error.message)
+      const error = Cause.squash(cause)
+      if (propertiesOf(error).name !== "Error") this.#lose(copy, error)
+      return postponed(messageOf(error))
     })
     return Stream.ensuring(SnapshotContent.write(ledger, this.history, pages), Effect.sync(release))
   })

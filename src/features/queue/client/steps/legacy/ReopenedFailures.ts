@@ -9,6 +9,7 @@ import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import { briefly } from "../../../../../layers/kv/client/ShutdownDeadline.ts"
+import { propertiesOf } from "../../../../../support/Properties.ts"
 import { ownFailure, parsePath, pathOf } from "../../../model/StepRecords.ts"
 import { type Ending, released } from "../../HeldJobs.ts"
 import { RetryLater, Unrecoverable } from "../../JobErrors.ts"
@@ -192,7 +193,7 @@ export class ReopenedFailures implements Failures {
     const hasSlowCalls = sequencer.writer.hasSlowCalls || sequencer.timeline?.hasSlowCalls === true
     const isOwn = this.#thrownBy(cause).length === 0
     const isStuck = isOwn && !sequencer.writer.hasAppended
-    const isTimeout = [...StoredErrors.thrownBy(cause)].some((error) => Object(error).name === "TimeoutError")
+    const isTimeout = [...StoredErrors.thrownBy(cause)].some((error) => propertiesOf(error).name === "TimeoutError")
     // The work may have failed because a timer has won against a step, as it would in each replay.
     const liftsTimers = hasSlowCalls && isOwn && (isStuck || isForGood || isTimeout)
     const write = Effect.isSuccess(Effect.all([

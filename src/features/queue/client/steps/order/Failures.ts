@@ -2,6 +2,7 @@
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import type * as Exit from "effect/Exit"
+import { propertiesOf } from "../../../../../support/Properties.ts"
 import type { Ending, HeldJob } from "../../HeldJobs.ts"
 import { ErrorCopy } from "../records/ErrorCopy.ts"
 import { type Entry, type Failure, reopenedRecords } from "../records/History.ts"
@@ -86,7 +87,7 @@ export class FinalFailures implements Failures {
     const error = Cause.squash(cause)
     this.#given.push({ path, failure, error, isFollowed })
     // Programs tell tagged errors apart without their classes.
-    const warning = missingClass === undefined || "_tag" in Object(error) ? Effect.void : steps.warnOnce(
+    const warning = missingClass === undefined || "_tag" in propertiesOf(error) ? Effect.void : steps.warnOnce(
       `gets the error of a step without its class ${missingClass}, so instanceof is false for it; list the class in the worker's option errors`
     )
     return Effect.andThen(warning, Effect.failCause(cause as Cause.Cause<never>))

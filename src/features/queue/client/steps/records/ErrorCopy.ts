@@ -1,12 +1,13 @@
 /** Rebuilds the error that the handler gets from its stored form. */
 import * as Cause from "effect/Cause"
+import { propertiesOf } from "../../../../../support/Properties.ts"
 import type { ErrorClass } from "../../../model/JobOptions.ts"
 import { classOf, type StoredError, type StoredObject, type StoredValue } from "./StoredErrors.ts"
 
 const copies = new WeakSet<object>()
 
 /** Returns true for a rebuilt error. Titan must pass it on without inspecting it. */
-export const isCopy = (error: unknown): boolean => copies.has(Object(error))
+export const isCopy = (error: unknown): boolean => copies.has(propertiesOf(error))
 
 /** Fills the places of the parts that a copy lacks. */
 export interface Gaps {
@@ -39,7 +40,7 @@ export class ErrorCopy {
     const name = typeof value === "object" && value?.type === "object" ? value.classes[0] : undefined
     this.missingClass = name !== undefined && classOf(name, listed) === undefined ? name : undefined
     const error = this.#toValue(value, "")
-    copies.add(Object(error))
+    copies.add(propertiesOf(error))
     this.cause = isDefect === true ? Cause.die(error) : Cause.fail(error)
   }
 

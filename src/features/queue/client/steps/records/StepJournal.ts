@@ -4,7 +4,7 @@ import * as Semaphore from "effect/Semaphore"
 import { createHash } from "node:crypto"
 import * as Txn from "../../../../../layers/kv/client/Txn.ts"
 import { valueBytesMax } from "../../../../../layers/kv/model/Limits.ts"
-import { isPassing, retrying } from "../../../../../services/retries/Retry.ts"
+import { isPassing, isTagged, retrying } from "../../../../../services/retries/Retry.ts"
 import { firstLevel } from "../../../../../support/Features.ts"
 import { roomMs } from "../../../model/Limits.ts"
 import { decodeStep, encodeOrdered, parsePath, type StepRecord, unreadKey } from "../../../model/StepRecords.ts"
@@ -75,7 +75,10 @@ export class StepJournal {
     const passes = (error: RequestError) =>
       isFull(error) ? Effect.as(this.#lackRoom(error, fullMs ??= this.#queue.clock.elapsedMs), true) : isPassing(error)
     // The end of the attempt sets `isCompleted`. A transaction can fail with any value.
-    return retrying(request, (error) => this.#job.isCompleted === undefined && passes(Object(error)))
+    return retrying(
+      request,
+      (error) => this.#job.isCompleted === undefined && isTagged(error) && passes(error as RequestError)
+    )
   }
 
   /**

@@ -9,6 +9,7 @@ import * as Redacted from "effect/Redacted"
 import { Buffer } from "node:buffer"
 import { types } from "node:util"
 import * as ErrorIdentity from "../../../../../services/errors/ErrorIdentity.ts"
+import { propertiesOf } from "../../../../../support/Properties.ts"
 import type { ErrorClass } from "../../../model/JobOptions.ts"
 import { orElse, publicForm, secretPattern, urlSecrets } from "../../ErrorDetails.ts"
 
@@ -136,7 +137,7 @@ const toObject = (value: object, outer: Walk): StoredValue => {
   const keepsNestedText = isError(value) ? isListed || "_tag" in value : walk.keepsText
   const names = Object.keys(value)
   if (!isThrown && (prototypes.length > 0 || names.length > 4 * walk.width)) return gap
-  const shown: object = orElse(() => Object(publicForm(value)), {})
+  const shown: object = orElse(() => propertiesOf(publicForm(value)), {})
   const toOne = (name: string): StoredValue =>
     !isListed && isConcealed(value, shown, name)
       ? toField(value, name, { ...walk, keepsText: false }, false)
