@@ -20,6 +20,9 @@ export const areEnough = (args: ReadonlyArray<string>, environment: NodeJS.Proce
   isName(args[0] ?? "") && environment["TITAN_CONFIG"] === undefined
   && !args.some((arg) => /^--(?:config|completions)/.test(arg))
 
-/** Returns a name for command lines that run mostly the same code. */
+/**
+ * Names the cache file for the compiled code of this command line. Command lines that run mostly
+ * the same code share a file.
+ */
 export const codeKind = (args: ReadonlyArray<string>): string =>
   args.some((arg) => arg === "--help" || arg === "-h") ? "help" : args[0] ?? ""

@@ -66,7 +66,7 @@ export const leaderNow = (flags: Client.Flags): Effect.Effect<ServerStatus | und
   Effect.gen(function*() {
     const found = findLeader(yield* statuses)
     if (typeof found !== "string") return found
-    // The endpoints don't include members that joined later.
+    // The leader is not among the endpoints, perhaps because it joined later. Ask it at its URL.
     const there = findLeader(yield* Client.atMembers(flags, [found], statuses))
     return typeof there === "string" ? undefined : there
   })

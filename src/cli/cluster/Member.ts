@@ -205,7 +205,8 @@ const reportAdded = (flags: Flags, id: string, learner: boolean, server: ServerS
     const member = status.members.find((one) => one.id === id)
     if (member === undefined) return yield* removedAgain(id)
     const role = sparesIn(status).includes(id) ? "spare, which votes once a voter must be replaced" : member.role
-    // An earlier voter whose server has lost its data stays silent.
+    // The id may have been a voter before it was added. If its server has lost its data, it counts
+    // as a voter but never answers the leader, so tell the operator.
     const isSilent = JoinCheck.isVoter(status, id) && !ClusterChanges.isUp(status, id)
     const silence = isSilent
       ? `, but the leader does not hear from it: start it with its data directory. ${lostDataAdvice(id)}`

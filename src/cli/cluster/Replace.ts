@@ -111,7 +111,8 @@ const replace = Effect.fnUntraced(function*(flags: Flags, successor: Successor) 
   const made = yield* ClusterChanges.change(flags, swap(flags.old, successor), "any").pipe(
     Effect.mapError(withAdvice(flags, successor))
   )
-  // Taken from the change itself, because it may have removed the servers that the flags name.
+  // Use the configuration that the change has returned. A new request could fail, because the
+  // change may have removed the servers that the flags name.
   const tolerance = ClusterChanges.toleranceIn(made)
   const note = ClusterChanges.keepingNote(made, status.keptVoters)
   yield* Client.print(

@@ -113,7 +113,8 @@ export const take = (flags: Client.Flags): Effect.Effect<Survey, CommandFailed> 
     for (let more = notYetAsked(endpoints); more.length > 0; more = notYetAsked(endpoints)) {
       const leftMs = untilMs - (yield* Clock.currentTimeMillis)
       const timeoutMs = Math.min(flags.timeoutMs, Math.max(leastMs, leftMs))
-      // The servers that have answered are asked again, because they know if another one hangs.
+      // Ask the servers that have answered again. If one of the new members hangs, their latest
+      // status reports that.
       const again = endpoints.flatMap(({ _tag, url }) => _tag === "Up" ? [url] : [])
       const found = yield* Client.atMembers({ ...flags, timeoutMs }, [...again, ...more], statuses)
       endpoints = [

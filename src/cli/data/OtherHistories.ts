@@ -28,7 +28,8 @@ export const archiveOf = (location: string, { folder, head, history }: Opened): 
 /** Returns the `--archive` for a restored cluster. `used` lists the result of `archiveOf`. */
 export const advisedArchive = (location: string, opened: Opened, used: ReadonlyArray<Used>): string | undefined => {
   const whole = archiveOf(location, opened)
-  // `whole` may itself be a history, in which no server begins another.
+  // `whole` may itself be the folder of a history. A server refuses to begin a history inside
+  // another one, so advise the parent folder in that case.
   return whole && (used.some(({ history, last }) => history === "" && last > 0) ? dirname(whole) : whole)
 }
 
@@ -83,7 +84,8 @@ const warnOfTakeover = Effect.fnUntraced(function*(archive: Archive["Service"], 
 
 /**
  * Warns if the user restores the end of a history, but later writes may be in a fork of it. A
- * cluster can move to a fork by itself, so the user may not know about it.
+ * cluster that finds a copy's objects in its folder goes on in a new folder, the fork. No operator
+ * is involved in that, so the user may not know about it.
  */
 export const warnOfForks = Effect.fnUntraced(function*(
   location: string,

@@ -139,7 +139,8 @@ const describeResult = (found: Exclude<LostQuorum.Found, { readonly _tag: "Alone
  * `null` if it can't be read, because that must not prevent a recovery.
  */
 const verdictOf = Effect.fnUntraced(function*(found: LostQuorum.Found) {
-  // Only the old directory has the verdict, and an interrupted recovery has moved that.
+  // The result is stored only in the original data directory. If an earlier `titan recover` was
+  // interrupted, it has moved that directory to `found.backup`.
   const isMoved = found._tag === "Interrupted"
   const directory = isMoved ? found.backup : found.directory
   const { identity } = isMoved ? yield* LostQuorum.read(directory) : found.held

@@ -77,7 +77,8 @@ const cluster = (flags: Client.Flags, survey: Survey.Survey, { electionMs, statu
     if (statuses.length === 0) return found
     const places = survey.servers.flatMap(placeOf)
     const offsets = yield* Effect.forEach(places, (place) => ServerProbes.clockOffset(flags, place), all)
-    // No server forwards requests for metrics.
+    // Read metrics only from the servers that this machine reaches directly, because no server
+    // forwards such a request to another one.
     const near = places.filter(({ url }) => Client.isInside(flags, survey.endpoints) || flags.endpoints.includes(url))
     const delays = yield* Effect.forEach(near, (place) => ServerProbes.loopDelayMs(flags, place), all)
     const late = near.flatMap(({ id }, i): ReadonlyArray<Verdict.Delay> => {

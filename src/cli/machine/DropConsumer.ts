@@ -37,7 +37,7 @@ const noConsumer = ({ consumers = [], machine }: OwnMachine, name: string): Comm
 
 const drop = Effect.fnUntraced(function*(flags: Client.Flags, machine: string | undefined, name: string) {
   const leader = yield* ClusterChanges.leader(flags)
-  // A leader that still applies its log may not know the consumer yet.
+  // A leader that is still applying its log may not know the consumer yet, so wait for it.
   const { ownMachines = [] } = leader.failedCheck === "log"
     ? (yield* ClusterChanges.pollLeader(flags, (status) => status.failedCheck === "log" ? undefined : status)) ?? leader
     : leader

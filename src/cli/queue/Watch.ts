@@ -48,7 +48,8 @@ export const command = Command.make(
         Effect.fnUntraced(function*(store) {
           const { name } = yield* Effect.provideService(Options.open(flags.name), KeyValueClient, store)
           const announce = Console.error(`watching the jobs of ${KeyFormatting.text(name)}; Ctrl-C ends it`)
-          // Scripts wait for this line before they add jobs, so the start must be fixed by then.
+          // Print the announcement only once the watch's first revision is fixed. Scripts wait for
+          // this line before they add jobs, and the watch must not miss those jobs.
           const start = Effect.tap(Effect.flatten(WatchStart.begin(store)), flags.json ? Effect.void : announce)
           const all = WatchStart.openAt(start, (from) => JobEvents.events(store, keysOf(name), from))
           yield* Stream.runForEach(all, (event) => Client.print(flags, event, text(event)))

@@ -139,7 +139,10 @@ const timeLeft = (ttlMs: number): Effect.Effect<number> => {
   })
 }
 
-/** Runs one attempt, and returns what the command has printed as JSON. */
+/**
+ * Runs the command for one attempt at a job, and returns the job's result. `Payload.resultToJson`
+ * makes that result, a JSON text, from the command's standard output.
+ */
 const perform = Effect.fnUntraced(function*(flags: Flags, command: Run.Command, payload: string, job: RunningJob) {
   const output = new Kept(valueBytesMax, false)
   const errors = new Kept(errorBytesMax, true)

@@ -100,7 +100,10 @@ const checkPorts = Effect.fnUntraced(function*(directory: string, members: Reado
   }
 })
 
-/** Locks the directory until the scope closes, because each server has its own lock only. */
+/**
+ * Locks the whole directory against another `titan dev` until the scope closes. The servers' own
+ * locks cover only their subdirectories.
+ */
 const lockDirectory = (directory: string): Effect.Effect<void, CommandFailed, Scope.Scope> =>
   Effect.andThen(makeDirectory(directory), lock(directory)).pipe(
     Effect.mapError(({ message, reason }) =>

@@ -113,7 +113,7 @@ const attach = (child: ChildProcess, { id, pidFile }: Server, position: number):
 const spawnServer = (server: Server, position: number): ChildProcess => {
   const child = spawn(process.execPath, server.args, {
     detached: true,
-    // The lines of a normal start would bury the banner.
+    // Log only warnings and errors by default, because the usual lines would bury the banner.
     env: { TITAN_LOG_LEVEL: "warn", ...inherited() },
     stdio: ["ignore", "pipe", "pipe", "ipc"]
   })

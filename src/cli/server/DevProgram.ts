@@ -74,7 +74,8 @@ const watch = ({ command, copies }: Options, children: ReadonlyArray<DevProcesse
     Effect.gen(function*() {
       yield* Console.error(`${copy.id} ${yield* children[i]?.gone ?? Effect.never}`)
       const variables = Object.entries(variablesOf(copy)).map(([name, value]) => `${name}=${shellWord(value)}`)
-      // A mistake in the program ends all copies at once, and these lines would bury it.
+      // Delay this advice. If a mistake in the program ends all copies at once, the advice is then
+      // never printed, and doesn't bury the program's error.
       yield* Console.error(
         `The others keep running. To start ${copy.id} again on its own:\n  ${
           [...variables, ...command.map(shellWord)].join(" ")

@@ -136,7 +136,8 @@ export const serve = Effect.fnUntraced(function*(flags: Flags) {
     const found = yield* run(composition, false)
     if (found === undefined) return
     yield* reportWaiting(cluster, found)
-    // The file has the name of the cluster that this server was about to create.
+    // The server will join an existing cluster, so remove the stored name of the cluster that it
+    // was about to create.
     yield* ClusterName.ifPossible(ClusterName.remove(composition.directory))
     yield* run({ ...composition, clusterId: found.clusterId }, true)
   })

@@ -37,7 +37,8 @@ export const checkTarget = Effect.fnUntraced(function*(file: string, mayOverwrit
     return yield* failure(failed, "StorageError", `cannot write ${file}: create the folder ${dirname(path)} first`)
   }
   if (!mayOverwrite && existsSync(path)) return yield* exists(file)
-  // SQLite would apply the log of the former file to the new one.
+  // Refuse a leftover WAL or journal of an earlier file, because SQLite would apply it to the
+  // export.
   const log = [`${path}-wal`, `${path}-journal`].find((one) =>
     (statSync(one, { throwIfNoEntry: false })?.size ?? 0) > 0
   )

@@ -135,7 +135,8 @@ export const runDump = Effect.fnUntraced(function*(client: Access.Client, name: 
   if (dump.hasDrops) return yield* Effect.as(LocalFile.checkQuotes(dump, dump.path), false)
   if (dump.needsImport) return yield* Effect.as(run(client, name, dump, false), true)
   const present = yield* Database.make(client, name).all<{ name: string }>("select name from sqlite_schema")
-  // With `if not exists`, a script adds to the tables that are there.
+  // If the database already has one of the dump's names, run the dump as a script. With
+  // `if not exists`, a script adds to the existing tables.
   if (present.some((one) => dump.names.has(one.name.toLowerCase()))) return false
   // Upload only a dump that turns foreign keys off. Any other must run as a script, which checks
   // the foreign keys of each statement and prints its results.

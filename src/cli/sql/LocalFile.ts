@@ -60,11 +60,13 @@ export const freeze = Effect.fnUntraced(function*(origin: Origin) {
   ignoreSchemaErrors(database)
   if (yield* reading(file, () => 2 * pragma("freelist_count") > pragma("page_count"))) {
     const path = yield* scratchPath
-    // This fails if an index needs a function of the servers. Free pages are then uploaded too.
+    // Copy the file without its free pages. That fails if an index needs a function that only the
+    // servers have, and the free pages are then uploaded too.
     if (problemOf(() => database.prepare("vacuum into ?").run(path)) === undefined) return path
   }
   yield* reading(file, () => database.exec("begin; pragma schema_version"))
-  // A reader that began with an empty WAL keeps checkpoints from changing the main file.
+  // If the WAL is empty, the file needs no copy. The read transaction that has just begun keeps
+  // checkpoints from changing it.
   if ((statSync(`${realpathSync(file)}-wal`, { throwIfNoEntry: false })?.size ?? 0) === 0) return file
   const path = yield* scratchPath
   const { backup } = process.getBuiltinModule("node:sqlite")

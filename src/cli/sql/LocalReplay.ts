@@ -89,7 +89,8 @@ export const run = Effect.fnUntraced(function*({ content, folder, machine: wante
   const replayed = Effect.gen(function*() {
     const machine = yield* StateMachine
     yield* Replay.apply(machine, { content, decodeEntries })
-    // On a full disk, commits stay in memory. A read fails unless the file has all of them.
+    // Check with a read that the file is complete. On a full disk, commits stay in memory, and a
+    // read fails unless the file has all of them.
     if (Reply.isFailure(yield* machine.query(NamedRequests.encode(wanted, anyRead)))) {
       return yield* new StorageError({ reason: "Failed", path: file, message: `cannot write ${file}. Free some space` })
     }

@@ -158,7 +158,8 @@ export const run = Effect.fnUntraced(function*(database: Database, options: Opti
     if (Queue.sizeUnsafe(lines) === 0) prompt()
     const line = yield* Queue.take(lines)
     if (line === undefined) break
-    // The editor shows its prompt again for keys that are typed ahead.
+    // Clear the prompt while the statements run. Otherwise the editor would show it again for keys
+    // that are typed ahead.
     editor.setPrompt("")
     running = yield* Effect.forkChild(
       Effect.catch(session.take(line), (error) => Console.error(`error: ${ResultFormats.toFailed(error).message}`))

@@ -86,7 +86,8 @@ export const parse = (line: string): Result.Result<Item, string> => {
   const { key, keyBase64 = "", lease, text, value = "" } = decoded.success
   const keyBytes = decodeBase64(keyBase64)
   const item: Item = {
-    // A key that is text has only one form here, so that duplicates are found.
+    // Convert a key in base64 to a string if its bytes are text. The same key then looks the same
+    // in both notations, so that duplicates are found.
     key: key ?? (decodeKey(keyBytes) || keyBytes),
     value: text ?? decodeBase64(value),
     isLeased: lease !== undefined

@@ -60,7 +60,8 @@ export const snapshot = Effect.fnUntraced(function*(
 ) {
   const { count, revision: last } = yield* store.range({ prefix }, { ...reading, countOnly: true })
   const revision = reading.revision ?? last
-  // A stale read may go to another server for each page, and that server may lag behind.
+  // A stale read may go to another server for each page, and that server may lag behind. So require
+  // every server to have applied `revision`.
   const reached = reading.consistency === "stale" ? { minIndex: Math.max(revision, reading.minIndex ?? 0) } : {}
   return { count, revision, entries: store.scan({ prefix }, { ...reading, ...reached, revision }) }
 })

@@ -73,7 +73,7 @@ const all = (): ReadonlyArray<Process> => {
     const text = execFileSync("ps", ["-A", "-o", "pid=,ppid=,pgid=,state="], { encoding: "utf8" })
     return text.split("\n").flatMap(ofPs)
   } catch {
-    // Signals to the group work without the list.
+    // Go on without the list, because a signal to the command's process group doesn't need it.
     return []
   }
 }

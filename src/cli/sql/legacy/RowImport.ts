@@ -136,7 +136,7 @@ export class RowImport {
     const source = this.#source
     const tables = source.ofType("table")
     this.#step = "the tables"
-    // Full-text tables can have views as their content.
+    // Create the views with the tables, because a full-text table can have a view as its content.
     yield* Effect.tapError(
       this.#write([...drops, ...[...tables, ...source.ofType("view")].map(create)], unchecked),
       (error) =>

@@ -146,7 +146,7 @@ export class SourceFile {
       quoted(String(name))
     )
     const [[isWithoutRowid] = []] = this.#all("select wr from pragma_table_list(?)", table.name)
-    // Every other primary key has an index.
+    // A primary key without an index is an alias of the rowid. All other primary keys have one.
     const hasAlias = all.some(([, , pk]) => pk !== 0n)
       && this.#all("select 1 from pragma_index_list(?) where origin = 'pk'", table.name).length === 0
     if (isWithoutRowid === 1n || (module === undefined ? hasAlias : module.startsWith("rtree"))) return stored
