@@ -281,7 +281,8 @@ const list = Effect.fnUntraced(function*(place: Place, folder: string, start: st
       const { files, hasVanished } = yield* call("list", path, () => examine(location, names))
       const next = Option.fromUndefinedOr(hasMore || waiting.length > 0 ? names.at(-1) : undefined)
       if (!hasVanished || round === listRoundsMax) return [files, next] as const
-      // The file may have been merged into a new one, without which the list has a gap.
+      // A file has vanished, perhaps because it was merged into a new one. Read the names again,
+      // because the list would have a gap without that new file.
       waiting = []
     }
   })

@@ -315,7 +315,8 @@ export const read = Effect.fnUntraced(function*<A, E, R>(
     state.unverified = undefined
     const exit = yield* Effect.exit(consume(opened))
     if (Exit.isSuccess(exit) || Cause.hasInterruptsOnly(exit.cause)) return yield* exit
-    // Damaged bytes can make the consumer fail before the checksum arrives.
+    // Damaged bytes can make `consume` fail before the checksum arrives. So verify the rest of the
+    // base, to find out whether another base could help.
     if (!isFromDisk(Cause.squash(exit.cause))) yield* Effect.ignore(verifyRest(state))
     if (ruledOut(state) === before) return yield* exit
   }

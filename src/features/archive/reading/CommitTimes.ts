@@ -66,7 +66,8 @@ export const indicesAt = (spans: ReadonlyArray<Span>, range: Range, timeMs: numb
   for (const { first, last, span } of earliest(spans, range)) {
     if (span.latestMs > timeMs) {
       if (!isLater) crossings.push(first - 1)
-      // The latest mark of a span may lie behind this piece.
+      // Use the span's latest time only if this piece reaches the end of the span. Otherwise that
+      // time may belong to an entry after the piece.
       highestMs = Math.max(highestMs, last === span.last ? span.latestMs : span.earliestMs)
     } else if (crossings.length > 0) {
       skewMs = Math.max(skewMs, highestMs - span.earliestMs)

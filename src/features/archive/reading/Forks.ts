@@ -72,7 +72,8 @@ export const side = Effect.fnUntraced(function*(
     return yield* new ArchiveError({ reason: "NotRestorable", message })
   }
   const hidden = new Set(outside(chosen, sides).map(({ name }) => name))
-  // Objects after the tip may have been uploaded since the list.
+  // Also hide the objects after the end of the chosen side. They may have been uploaded since the
+  // folder was listed, so `hidden` can lack them.
   const isShown = ({ name }: Listed): boolean => !hidden.has(name) && !isLater(name, chosen)
   const memory = ArchiveMemory.make()
   const { shared } = chosen

@@ -18,7 +18,8 @@ export const stream = (requests: Requests.Requests, name: string): Stream.Stream
     let scope = Scope.forkUnsafe(outer)
 
     const connect = Effect.gen(function*() {
-      // Another server may replace the object, and the halves of two objects must not be joined.
+      // Resume only if the ETag is unchanged. Another server may have replaced the object, and the
+      // halves of two objects must not be joined.
       const headers = at === 0 ? {} : { range: `bytes=${at}-`, ...etag !== undefined && { "if-match": etag } }
       const answer = yield* requests.open({ method: "GET", name, headers })
       if (at === 0) {

@@ -144,7 +144,8 @@ export const make = (bucket: Bucket.Bucket, keys: Keys, { onOutage }: Options = 
   }, Effect.scoped)
 
   const backOff: Requests["backOff"] = (failure, attempts, isPatient) => {
-    // An endpoint that has never answered is probably wrong, and the operator must hear that soon.
+    // Wait out an outage only if the endpoint has answered before. One that never has is probably
+    // wrong, and the operator must hear that soon.
     const isOutage = failure.isTransient && (hasSucceeded || failure.code !== undefined)
     if (onOutage === undefined || !isOutage) return pause(failure, attempts, isPatient)
     const report = attempts === attemptsMax ? onOutage(failure.problem) : Effect.void

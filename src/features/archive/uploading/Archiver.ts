@@ -174,9 +174,11 @@ class Archiver {
 
   #noteProgress(uploads: Uploads): void {
     const reached = Holdings.restorable(uploads)
-    // A follower can't compare later entries yet, and they may be those of a copy.
+    // Count nothing beyond this server's commit index. A follower can't compare later entries with
+    // its own yet, and a copy of the cluster may have uploaded them.
     this.#restorable = reached && Math.min(reached, this.#parts.watching.state().commitIndex)
-    // Without a base, the archive is still going to need entries that are kept now.
+    // A follower frees no entries while the archive has no base, because the archive will need them
+    // once it gets one.
     if (this.#restorable === undefined && !leads(this.#parts.watching.state())) return
     const stored = (uploads.findMissing()?.first ?? Infinity) - 1
     // Keep the commit times after a gap, because the reported lag is computed from them.
@@ -251,7 +253,8 @@ class Archiver {
   readonly #expire = Effect.fnUntraced({ self: this }, function*(uploads: Uploads) {
     const { clocks, watching } = this.#parts
     const isUrgent = this.#needsBase?.isUrgent === true
-    // Without a timeline, the latest base before a gap may be that of another cluster.
+    // Without a timeline, expire nothing while a base is urgently needed. The latest base before a
+    // gap may then belong to another cluster.
     if (watching.hasTimelines || !isUrgent) yield* uploads.expire()
     const gap = isUrgent ? undefined : yield* uploads.findGap()
     const mayClose = gap !== undefined && gap.afterIndex !== this.#gap?.afterIndex
@@ -339,17 +342,20 @@ class Archiver {
     const { clocks, watching } = this.#parts
     const withoutBaseMs = this.#needsBase?.isUrgent === true ? clocks.now() - this.#needsBase.sinceMs : 0
     const lagMs = Math.max(withoutBaseMs, this.#committed.ageAfter(this.#restorable ?? 0))
-    // A follower learns of the leader's uploads only once a minute, and then waits as long again.
+    // Subtract a follower's normal delay from its lag. It lists the archive only once a minute, and
+    // uploads only entries that have waited for a minute.
     return leads(watching.state()) ? lagMs : lagMs - 2 * Limits.followerEveryMs
   }
 
   readonly status = (): Archiving => {
     const { archive: { location }, clocks, keepMs } = this.#parts
     const { failures = 0, problem } = Object.values(this.#jobs).find((job) => job.failures > 0) ?? {}
-    // Only a server that looks for gaps learns that one has closed.
+    // Only the server in charge reports a gap. The others don't search for gaps, so they would
+    // never learn that it has closed.
     const found = this.#isInCharge ? this.#gap : undefined
     const loss = this.#uploads?.loss
-    // Report the later of the loss and the gap, because the alert ends when that is old enough.
+    // Report the deleted objects (`loss`) or the gap, whichever is more recent, because the alert
+    // must last until both are old enough.
     const known = loss !== undefined && loss.timeMs > (found?.timeMs ?? -Infinity) ? loss : found
     const gap = known && { afterIndex: known.afterIndex, ageMs: Math.max(0, clocks.timeMs() - known.timeMs) }
     return {

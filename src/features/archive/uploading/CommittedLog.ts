@@ -177,7 +177,7 @@ export class CommittedLog {
   release(index: LogIndex, markIndex = index): void {
     while (this.#kept[0] !== undefined && this.#kept[0].last <= index) this.#dropOldest()
     const dropped = this.#marks.findLastIndex((mark) => mark.index <= markIndex)
-    // One mark stands for the others, in case the archive loses these entries.
+    // Keep the latest of these marks, so that the entries have an age if the archive loses them.
     if (dropped > 0) this.#marks.splice(0, dropped)
   }
 }

@@ -79,7 +79,8 @@ export const merge = Effect.fnUntraced(function*(
       }))
   const merges = (run[0]?.merges ?? 0) + 1
   const [range] = ObjectNames.covered(run)
-  // The parts of an earlier merge stay if the archive refuses to delete them.
+  // Reuse the merged log if it exists already. The same small logs come up again if the archive has
+  // refused to delete them after an earlier merge.
   const earlier = logs.find((log) =>
     log.merges === merges && log.first === range?.first && log.last === range.last &&
     log.proof?.chain === run[0]?.proof?.chain
@@ -129,7 +130,8 @@ export const expire = Effect.fnUntraced(function*(
 ): Effect.fn.Return<ReadonlySet<string>, ArchiveError> {
   const oldest = findOldestNeeded(bases, expiry)
   if (oldest === undefined) return new Set()
-  // Earlier bases are needed if an operator has deleted this one since it was listed.
+  // Check that `oldest` still exists. If an operator has deleted it since it was listed, restores
+  // need the earlier bases, so delete nothing.
   const [found] = yield* Stream.runCollect(Stream.take(ObjectNames.bases(archive, history, oldest.index), 1))
   if (found?.index !== oldest.index) return new Set([oldest.name])
   const from = yield* beginning

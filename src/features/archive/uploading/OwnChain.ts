@@ -104,7 +104,8 @@ export class OwnChain {
       for (const object of unknown) {
         if (!("index" in object ? this.#isOwnBase(object, objects) : yield* this.#isOwnLog(object))) return false
       }
-      // This server may no longer have the entries of its own logs.
+      // Also compare the objects with each other. The comparison above can miss a fork, because
+      // this server may no longer have the entries of its own logs.
       if (unknown.length > 0 && (yield* Sides.of(this.#archive, objects)).length > 1) return false
       const settled = objects.filter((one) => endOf(one) <= commitIndex || this.#settled.has(one.name))
       this.#settled = new Set(settled.map(({ name }) => name))

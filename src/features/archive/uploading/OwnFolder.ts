@@ -109,7 +109,8 @@ export class OwnFolder {
       if (this.#left === undefined && !this.#hasWaited(gapCheckMs)) {
         return yield* failed(`${problem}. It begins a new history unless a follower uploads the missing entries`)
       }
-      // The clone of a running machine may draw the same random numbers.
+      // The clone of a running virtual machine may draw the same random numbers. So the fork's id
+      // also depends on the latest committed entry.
       const entry = committed.entryAt(watching.state().commitIndex)
       const id = Proof.add(yield* Random.nextIntBetween(0, 2 ** 47), entry === undefined ? 0 : Proof.ofEntry(entry))
       const uploads = this.#uploadsTo(ObjectNames.ofFork(first, id))

@@ -112,7 +112,7 @@ export class Uploads implements Holdings.Holdings {
       const known = this.bases
       this.#useBases([...bases, ...added(known, bases)])
       this.#listedMs = beganMs
-      // Servers never delete the latest base.
+      // Servers never delete the latest base. So if it is gone, somebody else has deleted objects.
       if ((this.bases.at(-1)?.index ?? 0) < (known.at(-1)?.index ?? 0)) yield* this.#noteLoss(known[0]?.index ?? 0)
       this.logs = [...logs, ...added(this.logs, logs)].filter(({ name }) => !this.#damaged.has(name))
       return "Own"
