@@ -48,7 +48,8 @@ const endMs = 2000
 const sending = (client: Access.Client, name: string): Send =>
   Effect.fnUntraced(function*(command) {
     const proposed = client.propose(NamedRequests.encode(machinePrefix + name, uploadCommands.encode(command)))
-    // An upload has no effect on the database, whatever has become of its command.
+    // An unknown outcome counts as a lost upload, because an upload alone never changes the
+    // database.
     const encoded = yield* Effect.catchTag(proposed, "OutcomeUnknown", () => new UploadLost())
     if (encoded[0] !== Reply.understood) return yield* new NoUploads()
     const reply = uploadReplies.decode(encoded)
@@ -77,7 +78,7 @@ const attempt = Effect.fnUntraced(
     yield* Effect.addFinalizer(() =>
       Effect.ignore(Effect.timeout(Effect.interruptible(send({ _tag: "End", id })), endMs))
     )
-    // The import may have to wait for the write lock.
+    // Send empty pieces, so that the upload doesn't expire while the import waits for the lock.
     const keepAlive = Effect.ignore(send({ _tag: "Piece", id, at: 0, piece: new Uint8Array() }))
     yield* Effect.forkScoped(Effect.forever(Effect.delay(keepAlive, uploadIdleMs / 4)))
     yield* Effect.forEach(

@@ -17,7 +17,8 @@ const again: Outcome = { _tag: "Again" }
 
 const attempt = Effect.fnUntraced(function*(access: Access, work: Work): Effect.fn.Return<Outcome, SqlFailure> {
   const time = work.isMigration === true ? { isLong: true } : {}
-  // Only the commit can have an effect.
+  // If the outcome of this request is unknown, it is safe to try again, because only the later
+  // commit can have an effect.
   const opened = yield* Effect.catchTag(
     access.run({ work: encodeWork(work), skip: 0, holdMs, ...time }, "waiter"),
     ["OutcomeUnknown", "SessionExpired"],

@@ -233,7 +233,8 @@ export class OpenTransaction {
       if (outcome === undefined && ++losses >= lossesMax) return yield* unanswered()
       const { turn } = this.#state.phase
       if (this.#connection !== undefined && turn !== undefined) yield* this.#connection.keep(turn)
-      // SQLite refuses too large a statement before it looks at the snapshot. No retry would help.
+      // Before reporting a conflict, check whether the new statements are too large. No retry would
+      // help then, so the program should get that error instead.
       if (outcome?._tag === "Conflict" && !request.isLast && added.length > 0 && endBytes > repeatedBytes) {
         yield* this.#checkSize(added)
       }
@@ -279,7 +280,7 @@ export class OpenTransaction {
   })
 
   readonly #sendAfterSnapshot = Effect.fnUntraced(function*(this: OpenTransaction, end: End, reads: SnapshotReads) {
-    // A replay with other results would cost a reserved lock.
+    // Avoid a replay that may have other results, because its conflict would lose the lock.
     if (this.lockState === "Held" && !this.transcript.isDeterministic && (yield* reads.isCurrent)) {
       return yield* this.#sendIfCurrent(end, reads)
     }
@@ -309,7 +310,7 @@ export class OpenTransaction {
       return reads?.closeBefore(direct) ?? direct
     }
     const sent = Effect.onError(this.#sendAfterSnapshot(end, reads), (cause) => this.#onError(end, cause, reads))
-    // After a refusal, the transaction still needs its snapshot.
+    // Close the snapshot, unless a refused request has left the transaction reading from it.
     return Effect.onExit(sent, () => this.isReading ? Effect.void : reads.closeBefore(Effect.void))
   }
 

@@ -122,7 +122,7 @@ export class SnapshotReads {
       if (!isSame && !(this.isEager && (yield* this.isCurrent))) return conflict
       if (read.isUnused !== true) this.#revision = read.revision
       const last = outcomes.at(-1)
-      // A snapshot refuses only what the writer refuses too.
+      // A failure in a snapshot is final, because the writer would refuse the statement too.
       return isFinal(last) || (this.isEager && last?._tag === "Failed") ? last : undefined
     }
   )

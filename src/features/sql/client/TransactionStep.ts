@@ -91,7 +91,7 @@ const onOpen = (state: State, outcome: Extract<Outcome, { _tag: "Open" }>, kind:
   return {
     phase: isHeld ? { _tag: "Holding", turn, ran, isRepeatable: canRepeat } : unheld,
     holdMs: isHeld && state.holdMs === 0 ? longHoldMs : state.holdMs,
-    // A tentative reply may come from a deposed leader.
+    // Ignore the revision of a tentative reply, because it may come from a deposed leader.
     revision: kind === "Partial" || kind === "Final" ? outcome.revision : state.revision,
     isWrite: state.isWrite || outcome.isWrite,
     isUnconfirmed: kind === "Tentative" || (state.isUnconfirmed && kind !== "Final")

@@ -109,7 +109,8 @@ class Attempt {
     return this.#order.run((turn) =>
       Effect.andThen(turn, () => {
         if (!isNeeded()) return Effect.void
-        // After the function's own rollback, nothing else would free the lock again.
+        // Confirming can take the lock again. If the function has already rolled back, nothing else
+        // would free that lock, so release it here.
         return this.#isOver ? Effect.ensuring(this.#confirm(), this.#steps.release) : this.#confirm()
       })
     )
@@ -162,12 +163,14 @@ class Attempt {
         if (outcome._tag === "Conflict") return this.#conflict()
         const failure = outcome._tag === "Failed" ? outcome : outcome._tag === "Open" ? outcome.failure : undefined
         if (failure !== undefined) {
-          // The program may go on, and then depends on this failure.
+          // The program may catch the error and go on. Record the failure like a result, so that a
+          // replay must fail in the same way.
           if (outcome._tag === "Open" || isCatchable(failure)) {
             this.#steps.transcript.add(statement, { code: failure.code })
           }
           const error = this.#toError(failure)
-          // Any other violation leaves the transaction open.
+          // A violation with the outcome `Failed` has rolled the transaction back, as
+          // `insert or rollback` does. Other violations have the outcome `Open`.
           this.#isRolledBack ||= outcome._tag === "Failed" && failure.reason === "Constraint"
           return Effect.fail(error)
         }
@@ -219,7 +222,8 @@ class Attempt {
   )
 
   #commit(store: Uint8Array | undefined): Effect.Effect<void, SqlFailure> {
-    // The leader has confirmed all results at one moment, which is enough for reads.
+    // A transaction that has only read needs no commit, because the leader has already confirmed
+    // that all its results were true at one moment.
     if (store === undefined && !this.#steps.needsCommit) return this.#steps.release
     const wasUnconfirmed = this.#steps.isUnconfirmed
     return Effect.flatMap(this.#steps.commit(store), (outcome) => {
@@ -227,7 +231,8 @@ class Attempt {
       if (outcome._tag === "Failed") return Effect.fail(this.#toError(outcome))
       if (outcome._tag !== "StoreRefused") return outcome._tag === "Done" ? Effect.void : unexpected(outcome)
       if (!wasUnconfirmed) return storeRefusal(outcome.reply)
-      // The leader checks conditions on the applied keys, which may be older than tentative rows.
+      // The leader checks conditions on the applied keys, which may be older than the tentative
+      // rows that this transaction has seen. So wait for the log, and try the commit again.
       return Effect.andThen(this.#confirm(), () => this.hasConflict ? this.#conflict() : this.#commit(store))
     })
   }

@@ -178,7 +178,7 @@ export class ChangeRecorder {
     this.#hasSeveral = hasSeveral
     this.#savepoints = []
     this.#isNoted = false
-    // Gives its memory to the next message.
+    // Return the previous record's buffer, so that the next message can reuse it.
     this.#out?.done()
     this.#out = undefined
     this.#spans = []
@@ -226,7 +226,8 @@ export class ChangeRecorder {
     const before = this.#tables()
     const installed = new Map(before)
     if (keyword === "alter") {
-      // Triggers hold on to the columns of their table.
+      // Remove the recorder's triggers from the tables that the statement may name. The triggers
+      // refer to the columns, and could make `alter table` fail.
       const text = plain(compiled.sourceSQL)
       for (const [table, id] of before) if (text.includes(plain(table)) && installed.delete(table)) this.#uninstall(id)
     } else if (keyword === "drop") this.#replacements.turn(false)
@@ -243,7 +244,7 @@ export class ChangeRecorder {
    */
   #adapt(before: ReadonlyMap<string, number>, installed: ReadonlyMap<string, number>): void {
     const after = this.#tables()
-    // A new name also changes the definitions of the tables that refer to it.
+    // Compare all tables, because renaming one also changes the definitions that refer to it.
     for (const [table, id] of installed) if (after.get(table) !== id) this.#uninstall(id)
     for (const [table, id] of after) if (installed.get(table) !== id) this.#install(id)
     for (const table of before.keys()) {

@@ -131,7 +131,8 @@ export class Connection {
     this.authorizer = authorizer
     this.database.enableDefensive(true)
     this.bytesMax = additions?.statementBytesMax ?? answerBytesMax
-    // A lower setting must not make stored rows unreadable.
+    // Limit rows by the highest possible `statementBytesMax`, and not by the present one. Otherwise
+    // lowering that setting would make stored rows unreadable.
     this.#rowBytesMax = additions?.statementBytesMax === undefined ? answerBytesMax : statementBytes.max
     this.database.limits.length = this.#rowBytesMax
     this.database.setAuthorizer(this.authorizer.authorize)

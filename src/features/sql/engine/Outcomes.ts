@@ -20,7 +20,8 @@ export const toOutcome = (executed: Executed, { keepsResults, statements }: Work
   if (executed._tag === "Conflict") return executed
   const { failure, results } = executed
   if (failure === undefined) return { _tag: "Done", revision: 0, results }
-  // A lack of room is the fault of no single statement.
+  // Return no earlier results after `Full`, because a lack of room is the fault of the whole
+  // transaction, and not of the last statement.
   const isKept = keepsResults === true && failure.reason !== "Full"
   const kept = isKept ? results.filter((_, i) => statements[skip + i]?.seen === undefined) : []
   return kept.length === 0 ? { _tag: "Failed", ...failure } : { _tag: "Stopped", ...failure, results: kept }

@@ -112,7 +112,8 @@ export class PageDiff {
   #before(number: number, frame: number): Known {
     const known = this.#known.get(number)
     if (known !== undefined) {
-      // SQLite may have read the frame again. Its damage would then look like a part of the change.
+      // Check that the frame on the disk still equals the page in memory. SQLite may have read it
+      // again, and any damage would then look like a part of the transaction's change.
       if (readPage(this.#files, number, frame, this.#reread).equals(known.page)) return known
       throw new Error(`frame ${frame} of the writer's WAL is damaged`)
     }

@@ -51,7 +51,7 @@ const tightCachePages = 128
 /** The writer's WAL, the log and the server's WAL each get a changed page. */
 const copies = 3
 
-/** A quick transaction can't use so much room, so it needs no check. */
+/** With this much room, a quick transaction needs no check, because it can't use it all. */
 const ampleBytes = 512 << 20
 
 /** SQLite's `max_page_count` is this far beyond the available room, more than its cache holds. */

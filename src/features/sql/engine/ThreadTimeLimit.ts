@@ -62,7 +62,7 @@ export const interruptible = (database: DatabaseSync, original: StatementSync, k
   if (!withCheck.has(database)) defineCheck(database)
   try {
     const copy = database.prepare(withStepCondition(original.sourceSQL, `${checkName}()`))
-    // A column without a name is named after its text.
+    // A column without a name is named after its SQL text, which the added check may have changed.
     return columnsOf(copy) === columnsOf(original) ? copy : original
   } catch {
     return original

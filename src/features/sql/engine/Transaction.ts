@@ -209,7 +209,8 @@ export class Transaction extends Execution {
   #checkCounters({ all, own }: Calls): void {
     const { connection } = this
     if (all.has("total_changes")) throw new Refusal("Refused", totalChanges)
-    // The recorder's triggers would make SQLite flush full-text tables inside the statement.
+    // A savepoint makes full-text tables flush their index now. Otherwise the recorder's triggers
+    // would cause that flush inside the statement, where it changes the counters.
     for (const action of ["savepoint", "release"]) this.#controlSavepoint(action)
     const { lastInsertRowid } = connection.counters()
     if (own.has("last_insert_rowid") && lastInsertRowid === 0n && this.#stream === undefined) {
@@ -224,7 +225,8 @@ export class Transaction extends Execution {
     this.#check(prepared)
     const { keyword, mayWrite, usesTemporary } = prepared
     const { functions } = this.#parts
-    // `drop … if exists` may find nothing now, but a late copy of its request could.
+    // Every change of the schema counts as a write. `drop … if exists` may find nothing now, but a
+    // late copy of the same request could drop something.
     this.mayWrite ||= mayWrite || changingSchema.has(keyword)
     this.#usesTemporary ||= usesTemporary
     // Virtual tables keep options in memory after a rollback, until the schema is loaded again.
@@ -237,7 +239,8 @@ export class Transaction extends Execution {
   }
 
   protected override statement(statement: Statement, budget: Budget): StatementResult {
-    // A limit or a refusal can also stop a statement before it runs.
+    // Assume that the statement has had no effect, in case a limit or a refusal stops it before it
+    // runs.
     this.isUndone = true
     if (this.#checksKeys) this.#violations ??= findViolations(this.connection)
     if (statement.upload === undefined) return countTypes(super.statement(statement, budget), budget)
@@ -284,7 +287,9 @@ export class Transaction extends Execution {
       this.#dropTemporary()
       connection.own("commit").run()
     } catch (error) {
-      // This pragma clears SQLite's count of violations, which only the rollback restores.
+      // Undo the pragma of `#dropTemporary`, and do so before the rollback. Turning it off clears
+      // SQLite's count of deferred violations, and the rollback restores that count. In the other
+      // order, a later commit would accept the violations.
       if (wasDeferred === 0) connection.database.exec("pragma defer_foreign_keys = off")
       this.#controlSavepoint("rollback to")
       this.#controlSavepoint("release")

@@ -281,7 +281,8 @@ export class Writer {
       if (performance.now() > endMs || (sharesCommit && !database.isTransaction)) break
       const { changes: own = [], outcome } = this.#commit(this.#begin(work, true, sharesCommit), work)
       changes.add(own)
-      // Other failures may depend on the group, or make the write wait for migrations.
+      // Only a violated constraint is a final failure. Others may be caused by the group, or have
+      // to wait for migrations. They get an empty reply, so the client sends the write alone.
       const isFinal = !("reason" in outcome) || outcome.reason === "Constraint"
       all.push(isFinal ? replies.encode(outcome) : new Uint8Array())
     }

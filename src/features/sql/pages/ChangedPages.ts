@@ -86,7 +86,8 @@ export class PartWriter {
     for (let i = 0; i < pageWords; i++) {
       if (a[i] === b[i]) continue
       let end = i + 1
-      // One equal word costs as much as the head of another range.
+      // Continue the range across a single unchanged word, because the head of a new range would
+      // take as many bytes as that word.
       while (end < pageWords && (a[end] !== b[end] || (end + 1 < pageWords && a[end + 1] !== b[end + 1]))) end++
       this.#at = out.writeUInt16LE(4 * i, out.writeUInt16LE(4 * (end - i), this.#at))
       if (end - i > shortWords) this.#at += page.copy(out, this.#at, 4 * i, 4 * end)

@@ -125,7 +125,8 @@ export class PageFile {
 
   /** Repairs any damage in the index of the WAL. */
   renewIndex(): void {
-    // A full disk must not cause a rebuild. The next commit reports it.
+    // Ignore errors, because a full disk must not cause a rebuild of the file. The next commit
+    // reports the full disk.
     if (!this.isPaused) orUndefined(() => this.#wal.renewIndex())
   }
 
@@ -276,7 +277,8 @@ export class PageFile {
     const staged = [...copyOf(this.#staged).values()]
     const stagedFrames = this.#stagedFrames
     const firstStaged = this.#wal.frames - this.#stagedFrames + 1
-    // A read keeps a checkpoint that is on its way from copying later commits into the main file.
+    // Hold a read transaction while the view is open. Otherwise a checkpoint that has already been
+    // requested could copy later commits into the main file.
     const reader = orUndefined(() => openPlain(this.#path, { readOnly: true, timeout: busyMs }))
     orUndefined(() => reader?.exec("begin; pragma schema_version"))
     const read = (known: Buffer | undefined, number: number, frame: number, target: Buffer): void => {

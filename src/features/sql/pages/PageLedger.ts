@@ -107,7 +107,7 @@ export class PageLedger {
         staged.pages.push(number)
         staged.checksums.push(checksum)
       }
-      // A view would keep a block of the log in memory.
+      // Copy each piece, because a view of it would keep a whole block of the log in memory.
       for (const piece of changes) staged.changes.push(new Uint8Array(piece))
       return []
     }

@@ -115,7 +115,8 @@ const answering = (
     const outcome = query._tag === "Read" ? replica.readAtOnce(query.statement) : undefined
     const reply = outcome && replies.encode(outcome)
     if (reply !== undefined && gate?.concerns(reply) !== true) return Effect.succeed(usage.count(reply, "reads"))
-    // A read of a later state is linearizable too, because the caller is still waiting.
+    // The database may change before this read runs. Reading a later state is linearizable too,
+    // because the caller is still waiting.
     return Effect.andThen(context?.leave ?? Effect.void, () => {
       const answer = query._tag === "Read"
         ? counted(query.statement)

@@ -94,7 +94,8 @@ export class Replica {
     this.#parts = { ...given, halted, node, present, stopReaders }
     this.pages = new PageReplica(this.#parts)
     this.current = this.pages
-    // The WAL must grow while a snapshot copies the main file.
+    // Reports 0 while no checkpoint can run, as when a snapshot copies the main file. Otherwise
+    // reads would pause for a checkpoint in vain.
     const walBytes = (): number => this.current.canCheckpoint ? orUndefined(() => statSync(`${path}-wal`).size) ?? 0 : 0
     const checkpoint = Effect.suspend(() => this.current.checkpoint)
     const options = { path, additions, seeding: nowMs && seedingOf(nowMs) }

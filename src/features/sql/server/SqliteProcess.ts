@@ -102,7 +102,8 @@ class Process {
 
   #start(): ChildProcess {
     const opening = this.#opening()
-    // The data directory may be the only one that the server can write, and that no build deletes.
+    // The process works and keeps its temporary files beside the database. The data directory may
+    // be the only one that the server can write, and that no build deletes.
     const folder = dirname(opening.options.path)
     // The server's options, such as a debugger's port or preloaded modules, are not for SQLite.
     const env = { ...process.env, NODE_OPTIONS: "", SQLITE_TMPDIR: folder }
@@ -157,7 +158,8 @@ class Process {
       this.#timer = setTimeout(() => this.waiting.length === 0 && this.end(closed), processIdleMs).unref()
     }
     if (this.#sent === 0 || first?.timed === undefined) return
-    // After a pause of the server, the answer may be there already.
+    // Let Node read the pipe once more before the call times out. If the server itself was paused,
+    // the answer may be waiting there.
     const expire = (): void =>
       void setImmediate(() => {
         if (this.waiting[0] === first) this.end(timedOut)

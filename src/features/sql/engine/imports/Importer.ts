@@ -140,11 +140,12 @@ class Importer {
     const name = quoted(definition.name)
     return problemOf(() => {
       this.#connection.prepareFirst(probeOf(this.#database, definition))
-      // Foreign keys are off here, and on for all later writes.
+      // Look for a missing parent table. Foreign keys are off during the import, so only later
+      // writes would fail because of it.
       const parent = this.#connection.own(missingParent).get(definition.name)?.["table"]
       if (parent !== undefined) throw new Error(`no such table: ${parent}`)
       if (definition.type === "table") this.#database.prepare(keyCheckOf(definition.name))
-      // Only a search loads the tokenizer.
+      // Run a search to detect a missing tokenizer, because nothing else loads it.
       if (isFullText(definition)) this.#database.exec(`select 1 from main.${name} where ${name} match 'a' limit 1`)
     })
   }
@@ -189,7 +190,8 @@ class Importer {
     // SQLite ignores a second statement in a definition, but a later dump would have it.
     const forged = tables.find(({ sql }) => /;\s*\S/.test(withoutTexts(sql)))
     if (forged !== undefined) throw unusable(`table ${forged.name}: its definition has several statements`)
-    // The views check the names, and give the schema a new number.
+    // Create a view in place of each table, so that SQLite checks the name and gives the schema a
+    // new number. The update below turns these views into the virtual tables.
     for (const one of tables) naming(one, () => this.#run(`create view ${quoted(one.name)} as select 1`))
     try {
       ignoreSchemaErrors(this.#database)
@@ -213,7 +215,7 @@ class Importer {
     // Lets other cores sort for an index while this one reads the table.
     database.exec("pragma threads = 2")
     for (const one of ordinary) {
-      // A transfer copies records without looking into them.
+      // Check the table first, because SQLite may copy its records without decoding them.
       const check = `pragma ${attached}.quick_check(${quoted(one.name)})`
       const fault = isAttached ? naming(one, () => database.prepare(check).get()?.["quick_check"]) : "ok"
       if (fault !== "ok") throw damaged(fault)
@@ -307,7 +309,8 @@ class Importer {
     )
     const shadows = new Set(listed.all().map(({ name }) => name))
     const outdated = this.#probeAll([...kept, ...restored], shadows)
-    // `#probeAll` has refused the mismatches of tables that have worked.
+    // Compare only the counts of violations. If a table that worked before now has a "foreign key
+    // mismatch", `#probeAll` has already refused the import.
     refuseAdded(violations, { ...this.#keptViolations(), mismatches: violations.mismatches })
     const violated = findViolations(this.#connection, (table) => this.#names.has(table)).counted
     const warnings = [...outdated, ...violated.slice(0, warningsMax).map(describeViolation)]

@@ -11,7 +11,7 @@ export const attached = "upload"
 const hiddenRowid = (database: DatabaseSync, table: string): string | undefined => {
   const has = (sql: string): boolean => database.prepare(sql).get(table) !== undefined
   const columns = database.prepare("select name, pk from pragma_table_xinfo(?, 'main')").all(table)
-  // Every other primary key has an index.
+  // A primary key without an index is an alias of the rowid. All other primary keys have one.
   const hasAlias = columns.some(({ pk }) => pk !== 0) &&
     !has("select 1 from pragma_index_list(?, 'main') where origin = 'pk'")
   // Only a table without a rowid is an index itself.
@@ -49,7 +49,8 @@ export const copyAttached = (database: DatabaseSync, table: string): number => {
   // A transfer avoids that, and keeps the rowids of a table that has an index.
   if (indexes.length > 0 && isTransfer(database, whole)) {
     const rows = changesOf(database, whole)
-    // `quick_check` doesn't compare indexes with their tables.
+    // Rebuild the copied indexes. They may be wrong, because the `quick_check` of the upload
+    // doesn't compare indexes with their tables.
     database.exec(`reindex main.${name}`)
     return rows
   }

@@ -101,7 +101,8 @@ export class CommandChain {
       const sent = Effect.gen({ self: this }, function*() {
         const offers = all.map(({ command }) => Effect.isSuccess(this.#offer(command)))
         if ((yield* Effect.all(offers, { concurrency: "unbounded" })).includes(false)) return
-        // A crowded log can change their order. A part that came too early has changed nothing.
+        // A nearly full log can take the parts in another order. A part that came before its
+        // predecessor has changed nothing, so append it again.
         for (const [i, { command }] of all.slice(1).entries()) {
           if (this.#applied === all[i]?.serial && !this.isBroken) yield* this.#offer(command)
         }

@@ -137,8 +137,8 @@ export class DatabaseLeader {
     const isSeeded = this.#isSeeded
     const isPacked = hasPacking.isOpen()
     const options = { size, freePages, stamp, bytesMax, isRecorded, isPacked, isSeeded, isTimed: !isInThread }
-    // Refuse the requests if opening takes long, because their clients' deadlines are paused
-    // meanwhile.
+    // Refuse the waiting requests if the writer takes long to open. Their clients' deadlines don't
+    // run while they wait here, so they could otherwise hang forever.
     const impatience = this.#parts.fork(Effect.delay(this.#refuseAll, handOverMs))
     const opened = Effect.map(this.#writer.open(copy, options, this.#parts.replica.shortenWal), (difference) => {
       // A late command of an earlier chain changes the files too.
@@ -164,7 +164,8 @@ export class DatabaseLeader {
     this.events.send({ _tag: "PassedOn" })
     const append = chain.end(request.append, part, store, request.old !== undefined)
     this.#commits.add(append, hasSuccessor(this.events.state))
-    // If the store refuses this commit, all later transactions are lost too. So don't hold it back.
+    // Append a commit with keys or jobs at once. If the store refuses it, all transactions that the
+    // writer has run after it are lost too, and holding it back would add to those.
     if (store !== undefined) this.#commits.flush()
   }
 
@@ -222,7 +223,8 @@ export class DatabaseLeader {
     const isHeld = (holdMs ?? 0) > 0 && request.isAwaited()
     // Clients of level 4 expect a refused statement to end their turn.
     const outlastsRefusal = holdMs === lockHoldMs || holdMs === firstLockHoldMs
-    // No copy of such a commit can run in a later turn, so its failure needs no entry.
+    // A failure of this commit needs no log entry. The request lacks the earlier statements, so a
+    // duplicate of it can't run in a later turn.
     const commits = request.run.staysOpen === true && hasOnlyNewStatements(request)
     return {
       work,

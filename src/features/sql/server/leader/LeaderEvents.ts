@@ -88,7 +88,8 @@ export class LeaderEvents {
 
   wait(untilMs: number): Effect.Effect<void> {
     this.timer.arm(untilMs)
-    // The other requests of the same message then share the call of the writer.
+    // After waking, wait for the end of the current event, so that all requests of one network
+    // message share a call of the writer.
     return Effect.andThen(this.#woken.await, endOfEvent)
   }
 
@@ -100,7 +101,7 @@ export class LeaderEvents {
   until(isReached: (state: State) => boolean): Effect.Effect<void> {
     return Effect.callback((resume) => {
       const observer = (): void => {
-        // The caller goes on later, because the leader is in the middle of its work.
+        // Let the caller yield before it goes on, because the leader is in the middle of its work.
         if (isReached(this.#state) && this.#observers.delete(observer)) resume(Effect.yieldNow)
       }
       this.#observers.add(observer)

@@ -92,7 +92,8 @@ const serve = (state: State, { hasChain, writer }: FileFacts): Step => {
     lock: lock._tag === "Held" ? { ...lock, turn: undefined, next: undefined, answered: undefined } : free,
     waiting: { front: all.slice(requests.length) },
     running: requests,
-    // The next step then probes the writer, because the request may not be to blame.
+    // A request that has failed too often also counts as a failure of the writer. The next step
+    // then probes the writer, because the request may not be to blame.
     failures: state.failures + Number(first.failures >= failuresMax)
   }
   return to(next, { _tag: "Run", requests, isContinued })

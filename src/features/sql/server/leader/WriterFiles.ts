@@ -66,7 +66,8 @@ export class WriterFiles {
       )
       if (difference !== undefined) return yield* Effect.as(this.stop, difference)
       if (options.isTimed) this.#wal = yield* Effect.promise(() => open(`${path}-wal`, "r+"))
-      // Another program that opened these names would copy uncommitted pages into the main file.
+      // Remove the writer's file names now that it has opened them. Another program that opened
+      // them would copy uncommitted pages into the main file.
       yield* Effect.ignoreCause(files.unlink(path, ends))
       this.#state = "Fresh"
       return undefined

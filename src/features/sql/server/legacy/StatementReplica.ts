@@ -106,7 +106,8 @@ export class StatementReplica implements ReplicaKind {
   /** Tries again until it succeeds, because no server may skip a command. */
   #persist<A>(operation: Effect.Effect<A, HostError | FileError>, attempt = 0): Effect.Effect<A> {
     return Effect.catch(operation, (error) => {
-      // Another attempt would start a process that nothing stops.
+      // Give up once the replica is closed. Another attempt would start a process that nothing
+      // stops.
       if (this.#isClosed) return Effect.interrupt
       const { path } = this.#files
       if (error.isFatal) {

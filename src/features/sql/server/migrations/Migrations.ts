@@ -34,7 +34,8 @@ const createTable = `create table if not exists titan_migrations (
 const rowPosition = 1
 
 const readApplied = Effect.fnUntraced(function*(local: Database, consistency: "stale" | "follower") {
-  // A query for a missing table would wait for the migrations (`MigrationGate.ts`).
+  // Check that the table exists before reading it. A query for a missing table would wait for the
+  // migrations (`MigrationGate.ts`), which are waiting for this query.
   const table = yield* local.get("select 1 from sqlite_schema where name = 'titan_migrations'", [], { consistency })
   const rows = table === undefined ? [] : yield* local.all<Pick<Migration, "name" | "checksum">>(
     "select name, checksum from titan_migrations",

@@ -144,7 +144,7 @@ export class ReadTransactions {
 
   readonly answer = Effect.fnUntraced(function*(this: ReadTransactions, query: Reads): Effect.fn.Return<Uint8Array> {
     const { replica, transferEnd } = this.#parts
-    // In a `StatementReplica`, the file can be ahead of its revision.
+    // A `StatementReplica` offers no snapshots, because its file can be ahead of its revision.
     if (replica.current._tag === "Statements") return again
     const { revision } = replica
     const { keeps, snapshot: known, statements } = query

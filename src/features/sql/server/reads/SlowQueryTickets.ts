@@ -86,7 +86,8 @@ export class SlowQueryTickets {
         const fiber = Effect.runForkWith(context)(answer)
         const exit = fiber.pollUnsafe()
         if (exit !== undefined) return resume(this.#first(exit, fiber))
-        // Only statements in other processes take time, and no test clock controls these.
+        // Use a real timer instead of Effect's clock. Only statements in other processes get here,
+        // and no test clock controls how long they take.
         const timer = setTimeout(() => {
           ignore()
           resume(Effect.succeed(this.#issue(fiber)))

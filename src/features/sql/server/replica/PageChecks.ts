@@ -137,7 +137,7 @@ export class PageChecks {
     const copy = this.#comparable()
     const fits = (check: CheckForTerm | undefined): boolean => check?.term === term && check.copy === copy
     if (copy === undefined || this.isSmall || fits(this.#leading)) return
-    // Writes wait for the check of the start anyway.
+    // If the check after the server's start is still running, writes wait for that one anyway.
     if (this.#found?.copy === copy) return void (this.#leading = { term, copy, ended: Effect.void })
     const whole = fits(this.#announced) ? this.announcedCheck : Fiber.await(fork(this.#checkAll()))
     const waited = Effect.timeoutOption(whole, delayMsMax)

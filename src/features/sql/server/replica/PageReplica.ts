@@ -123,7 +123,8 @@ export class PageReplica implements ReplicaKind {
   #attempt(node: NodeAccess, isFirst: boolean): Effect.Effect<void, unknown> {
     let made: ReplicaFile | undefined
     const given = { node, files: this.#files, applied: () => this.#applied, open: () => made = this.openCopy() }
-    // An earlier attempt may have met a quota, which the free space doesn't show.
+    // Only the first attempt trusts the free space. An earlier attempt may have failed at a disk
+    // quota, which the free space doesn't show.
     const hasRoom = isFirst && this.#files.hasRoomFor(this.ledger.size * pageBytes)
     const rebuilt = rebuild({ ...given, hasRoom }, ({ revision, staged, stamp }) => {
       const { ledger } = this
@@ -135,7 +136,7 @@ export class PageReplica implements ReplicaKind {
       this.#tend()
       this.#parts.present.openUnsafe()
     })
-    // An unfinished file would keep the room that the log or a transfer needs.
+    // After a failure, delete the unfinished file. The log or a transfer may need its disk space.
     const removed = Effect.ignoreCause(this.#files.unlink(this.#parts.path, [".new", ".new-wal"]))
     return Effect.onError(rebuilt, () => Effect.andThen(made?.close ?? Effect.void, removed))
   }
@@ -168,7 +169,8 @@ export class PageReplica implements ReplicaKind {
     const dropped = fork(this.drop)
     const text =
       "the file of a database is damaged, and this server rebuilds it from its snapshot and its log: check the disk"
-    // The command that has met the damage must end before the new file is compared with the ledger.
+    // Yield, so that the command that has met the damage ends before the new file is compared with
+    // the ledger.
     const reported = problem === undefined ? Effect.void : Effect.andThen(log(text, problem), Effect.yieldNow)
     const rebuilding = fork(
       reported.pipe(Effect.andThen(Fiber.await(dropped)), Effect.andThen(first), Effect.andThen(attempt(0)))
@@ -233,7 +235,8 @@ export class PageReplica implements ReplicaKind {
     fork(Effect.gen({ self: this }, function*() {
       do {
         if (!isInThread) yield* Effect.sleep(flushMs)
-        // Otherwise one long sync would write all frames of a large transaction.
+        // Sync a large transaction while it arrives. Otherwise one long sync at its end would write
+        // all its frames.
         if (this.ledger.staged !== undefined) yield* this.#syncing((copy) => copy.sync("wal"))
         yield* this.checkpointIfDue
       } while (!this.#parts.isInThread && !this.#flush())
@@ -282,7 +285,8 @@ export class PageReplica implements ReplicaKind {
     const { at: { index, term }, command: { serial }, part: { end } } = step
     const wasShared = this.ledger.isShared
     const changes = applyStep(step, this.ledger, (change) => this.#withFile(index, change))
-    // Otherwise each start would run the old statements, and convert their file again.
+    // Take a snapshot once the conversion from statements to pages is complete. Otherwise each
+    // start would run the old statements, and convert their file again.
     if (this.ledger.isShared && !wasShared) this.#requestSnapshot()
     this.#applied.push(index)
     this.observer?.onApplied({ term, serial })
@@ -404,7 +408,8 @@ export class PageReplica implements ReplicaKind {
     this.ledger = ledger
     ledger.versions.beginWith(ledger.size)
     this.#applied = []
-    // The file may have left its room to a transfer, whose gaps a crash has left open.
+    // The file may have been deleted to make room for the transfer of a snapshot. A crash may have
+    // left gaps between the stored pages, so free that space before the rebuild.
     if (copy === undefined && ledger.size > 1) return this.rebuild(undefined, this.#shrinkPages())
     if (copy === undefined || !this.#fits(ledger)) return this.rebuild()
     const { index } = copy.file.stamp

@@ -158,7 +158,8 @@ export class ReadQueue<H> {
       if (waiter.host === undefined) yield* trial
       for (;;) {
         yield* waiter.turn.await
-        // The process goes on even if the caller gives up.
+        // Uninterruptible, because the process stays busy with the read even if the caller gives
+        // up.
         const answer = yield* Effect.uninterruptible(this.#runOn(waiter.host as H, read))
         if (!(answer instanceof HostError)) return answer
         if (answer.isPassedOver === true) this.#addCandidate(waiter, waiter.rows, waiter.isPutBack)

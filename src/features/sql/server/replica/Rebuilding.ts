@@ -86,7 +86,7 @@ const readPages = (
 const retire = Effect.fnUntraced(function*({ files, hasRoom, node }: Parts) {
   if (!files.exists()) return yield* files.remove()
   if (hasRoom) return yield* files.retire()
-  // A full disk may refuse even an empty file.
+  // `retire` records its decision in an empty file, and a full disk may refuse even that.
   yield* Effect.catchDefect(files.retire(), () => Effect.void)
   yield* readPages(node, new PageLedger(), () => Effect.void)
   yield* files.remove()

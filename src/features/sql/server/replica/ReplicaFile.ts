@@ -151,7 +151,7 @@ export class ReplicaFile {
   readonly checkpoint: Effect.Effect<void, HostError> = this.#checkpointing.withPermit(Effect.uninterruptible(
     Effect.suspend(() => {
       if (this.#isClosed || this.isHeld) return Effect.void
-      // The checkpointer would create an empty file.
+      // Fail if the file was deleted, because the checkpointer would create an empty one.
       return this.file.isDeleted ? deleted : this.#copyWal()
     }).pipe(
       Effect.andThen(() => this.#emptyWal()),
@@ -263,7 +263,8 @@ export class ReplicaFile {
         read: Effect.suspend(() => isStaged ? readStaged(range) : readCommitted(range)),
         ...(isStaged ? {} : { readSome: (positions) => readSome(positions.map((i) => range[0] + i)) })
       }))
-    // After a power loss, a file that is behind the snapshot would have to be rebuilt.
+    // Sync the WAL first. Otherwise a power loss could leave the file behind the snapshot, and it
+    // would have to be rebuilt.
     const synced = Effect.suspend(() => this.file.flush() ? this.#files.sync(this.file.descriptors.wal) : Effect.void)
     const both = Stream.concat(all(false, slices(size, 1)), all(true, slices(staged?.pages.length ?? 0, 0)))
     return Stream.concat(Stream.fromEffectDrain(synced), both)

@@ -234,7 +234,7 @@ const readInto = <E>(
 ): Effect.Effect<void, E> =>
   Effect.scoped(Effect.gen(function*() {
     const incoming = new Incoming<E>(yield* Stream.toPull(content))
-    // Passes the format.
+    // Skip the byte with the number of the format.
     yield* incoming.take(1)
     let last: Piece["_tag"] | undefined
     for (;;) {

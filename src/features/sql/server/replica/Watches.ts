@@ -121,7 +121,7 @@ export class Watches {
   notify(): void {
     while (this.#waiting.size > 0) {
       const before = this.#tail
-      // Each watch gets an error when it reads for itself.
+      // If the history can't be read, wake all watches. Each then reads it, and gets the error.
       const page = orUndefined(() => this.#pageAfter(before) ?? null)
       if (page === null) return
       this.#quietBytes += page?.bytes ?? 0
@@ -136,7 +136,8 @@ export class Watches {
 
   /** Lets a watch wait that has found no chunk after `key`. Returns the effect that cancels it. */
   #wait(table: string, key: bigint, wake: Wake): Effect.Effect<void> {
-    // Other watches may wait for a future revision.
+    // `#tail` must be the lowest key of all waiting watches. The others may have a higher one,
+    // because a watch can start at a future revision.
     if (this.#waiting.size === 0 || key < this.#tail) this.#tail = key
     const waiting = this.#waiting.get(table) ?? new Set()
     this.#waiting.set(table, waiting.add(wake))
