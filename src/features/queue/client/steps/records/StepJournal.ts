@@ -77,7 +77,7 @@ export class StepJournal {
     // The end of the attempt sets `isCompleted`. A transaction can fail with any value.
     return retrying(
       request,
-      (error) => this.#job.isCompleted === undefined && isTagged(error) && passes(error as RequestError)
+      (error: unknown) => this.#job.isCompleted === undefined && isTagged(error) && passes(error as RequestError)
     )
   }
 
