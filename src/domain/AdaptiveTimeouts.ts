@@ -11,8 +11,9 @@ import type { NodeId } from "./NodeId.ts"
 import type { NodeState } from "./NodeState.ts"
 
 /**
- * Returns the share of the grace for a timeout. The longest timeout gets all of it, and shorter
- * ones less, so that the range widens too. A narrow range would split the votes of slow servers.
+ * Returns the part of the grace that is added to a timeout, in proportion to its length. The range
+ * of timeouts thus widens as the grace grows. With a narrow range, slow servers would stand for
+ * election at nearly the same time, and split the vote.
  */
 const shareOf = ({ graceMs, settings }: NodeState, timeoutMs: number): number =>
   Math.floor(graceMs * timeoutMs / settings.electionTimeoutMsMax)

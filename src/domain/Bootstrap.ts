@@ -1,6 +1,7 @@
 /**
- * Moves the log of a new or recovered cluster to indices that no other cluster has used
- * (`Numbering.ts`), before the first request.
+ * Moves the log of a new cluster, or of one that `titan recover` has made, before the first
+ * request. To *move* means that the log skips ahead to an index S that no other cluster has used
+ * (`Numbering.ts`). A snapshot that ends at S replaces the entries so far.
  *
  * ## New clusters
  *
@@ -134,8 +135,9 @@ export const onPrepared = (state: NodeState, snapshot: Snapshot, turn: Turn.Turn
 }
 
 /**
- * Returns how much of the leader's log a follower holds that has acknowledged `matchIndex`. A
- * follower whose log has begun holds all that a blank log can contain.
+ * Returns the index in the leader's log up to which a follower counts as matching, after it has
+ * acknowledged `matchIndex`. If the follower's log has begun and the leader's is still blank, the
+ * follower counts as holding the leader's whole log, which has only no-ops.
  */
 export const boundMatchIndex = (state: LeaderState, matchIndex: LogIndex): LogIndex => {
   const { log: { lastIndex } } = state
@@ -143,9 +145,9 @@ export const boundMatchIndex = (state: LeaderState, matchIndex: LogIndex): LogIn
 }
 
 /**
- * Handles a state machine that cannot write its initial state. There is no snapshot to send to the
- * others then, so the log continues from where it is. A recovered cluster must not continue there,
- * and tries again.
+ * Handles a state machine that cannot write its initial state. Moving the log needs a snapshot of
+ * that state, so a new cluster gives up the move and keeps its present indices. A cluster from
+ * `titan recover` must not keep its indices, so it tries again.
  */
 export const onUnwritable = (state: NodeState): NodeState =>
   isBeginning(state) ? { ...state, numbering: countingFromOne } : state

@@ -45,6 +45,7 @@ export const onCompared = (
   if (term !== state.term || reordered.length === 0) return state
   if (reordered.includes(id)) return { ...state, replacing: { term, commitIndex, untilMs: turn.nowMs + patienceMs } }
   if (!isLeader(state) || state.role.transfer !== undefined || mustMove(state)) return state
-  // Without a further entry, an idle leader has no snapshot that is ahead of its followers.
+  // Append a no-op. The followers in `reordered` install only a snapshot that is ahead of their
+  // state, and an idle leader would never have one.
   return Pipeline.appendAndReplicate(state, [{ term, index: log.lastIndex + 1, payload: noop }], turn)
 }

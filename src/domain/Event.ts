@@ -24,7 +24,8 @@ export interface Proposal {
   readonly sequenced: Sequenced | undefined
   /**
    * Marks a small entry that the leader puts before the clients' commands. A leader with no
-   * uncommitted entries accepts one command of any size, and this entry doesn't use that up.
+   * uncommitted entries accepts one command even if it exceeds `uncommittedBytesMax`. A prefix
+   * doesn't count as that command, so a large command after it is still accepted.
    */
   readonly isPrefix?: true
 }

@@ -18,7 +18,8 @@ import type * as Turn from "./Turn.ts"
 /** Returns true if the answer says that the follower lacks an entry up to `index`. */
 const denies = ({ result }: AppendEntriesResponse, index: LogIndex): boolean => {
   if (result._tag !== "Rejected") return false
-  // The end of the follower's log counts too, because a compacted leader can't ask for `index`.
+  // A rejection without a term says where the follower's log ends. Use that too, because a leader
+  // that has compacted its log beyond `index` can't probe the follower at `index`.
   const lacked = result.conflict.term === undefined ? result.conflict.index : result.prevIndex
   return lacked <= index
 }
@@ -45,7 +46,7 @@ export const judge = (
   const isProved = denies(answer, doubt.matchIndex) && Configuration.isMember(state.configuration.latest, from)
   if (!isProved) return { ...progress, doubt: undefined }
   turn.commands.push({ _tag: "RefuseDisk", id: from, matchIndex: doubt.matchIndex })
-  // From now on, every rule sees a silent server that holds nothing.
+  // Reset the progress, so that the leader treats the follower as silent and without any entries.
   const silentSinceMs = turn.nowMs - state.settings.electionTimeoutMsMax
   return { ...Progress.initial(state.log.lastIndex, silentSinceMs), hasAnswered: true, doubt: { _tag: "Proved" } }
 }

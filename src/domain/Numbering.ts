@@ -78,8 +78,8 @@ export const countingFromOne: Numbering = { firstTerm: 0, clockTermMin: Infinity
 export const lostIndicesMax = 1_000_000_000
 
 /**
- * Assigns new indices to the last entries of a recovered log. It applies wherever the state has
- * stored one of their old indices.
+ * Assigns new indices to the last entries of a log after `titan recover`. It applies wherever the
+ * state has stored one of their old indices.
  *
  * @category models
  * @since 0.2.0
@@ -96,8 +96,8 @@ export const renumbered = ({ after, by }: Renumbering, index: LogIndex): LogInde
 
 /**
  * Returns how many entries follow `index` in a log that begins after `prevIndex` and ends at
- * `lastIndex`. There are no entries between the first indices of a new cluster and the index to
- * which its log moves, so a gap of that size is not counted.
+ * `lastIndex`. The log of a new cluster skips ahead over many indices (`Bootstrap.ts`), which have
+ * no entries. So if `index` is more than `lostIndicesMax` behind, the count starts at `prevIndex`.
  */
 export const entriesAfter = (index: LogIndex, prevIndex: LogIndex, lastIndex: LogIndex): number =>
   Math.max(0, lastIndex - (lastIndex - index > lostIndicesMax ? prevIndex : index))

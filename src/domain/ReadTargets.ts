@@ -36,7 +36,8 @@ export const onConfirmed = (state: LeaderState, nowMs: number): ReadTargets | un
   if (readTargets?._tag === "AskedSome") return { _tag: "Chosen", followers: readTargets.followers }
   if (readTargets?._tag !== "AskedAll") return undefined
   const tookMs = nowMs - readTargets.sentMs
-  // On a clock that stands still, as in a test, a silent follower would never be late.
+  // Keep asking all followers if the round was slow, or if the clock stands still, as in a test.
+  // Without a running clock, the leader would wait for a silent chosen follower for ever.
   if (tookMs === 0 || tookMs >= Pipeline.announcementDelayMs(state.settings)) return undefined
   const followers = Pipeline.followerIds(state).filter((id) => progress.get(id)?.ackedRound === round)
   return { _tag: "Chosen", followers }

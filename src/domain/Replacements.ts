@@ -62,8 +62,9 @@ export const dueChanges = (state: LeaderState): ReadonlyArray<ReadonlyArray<Conf
 }
 
 /**
- * Returns the removal that this leader has begun by itself since its configuration was `before`.
- * An operator's change has its request in `role.reconfiguring` until it is committed.
+ * Returns the removal that this leader has begun without an operator's request, since its
+ * configuration was `before`. Returns `undefined` while `role.reconfiguring` has a request, because
+ * the change is then an operator's.
  */
 export const ownChange = (
   before: Configuration.Configuration,

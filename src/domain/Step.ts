@@ -400,7 +400,8 @@ const collectCommands = (before: NodeState, after: NodeState, turn: Turn.Turn): 
   const write: Write = { hardState: votes, install: turn.install, entries: turn.appended }
   if (!isEmptyWrite(write) || turn.afterSync.length > 0) {
     // `Accept` comes first, so that the driver knows whose command an entry is before the entry can
-    // reach the disk. Messages come next, because other disks take as long as this one.
+    // reach the disk. Messages come before the write too, so that the followers write to their
+    // disks in parallel with this server.
     const next = commands.findIndex(({ _tag }) => _tag !== "Accept" && _tag !== "Send")
     const at = next === -1 ? commands.length : next
     commands.splice(at, 0, { _tag: "Persist", write, then: turn.afterSync })

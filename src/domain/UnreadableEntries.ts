@@ -32,9 +32,11 @@ export const skip = (
   index: LogIndex,
   turn: Turn.Turn
 ): NodeState => {
-  // The leader sends the entry again, until the others commit it or a new leader replaces it.
+  // Only a committed entry can be in a snapshot, so wait. The leader sends the entry again, until
+  // the others commit it or a new leader replaces it.
   if (index > leaderCommit) return state
-  // A snapshot has covered the entry since the driver looked, but later ones may be unreadable too.
+  // A snapshot has covered the entry since the driver checked the message, so no other snapshot is
+  // needed for it. Still store nothing, because later entries may be unreadable too.
   if (index <= state.commitIndex) return state
   const skipping = state.skipping !== undefined && isWaiting(state)
     ? state.skipping

@@ -58,8 +58,8 @@ export class LinkedMap<K, V> {
   }
 
   /**
-   * Makes the entry of `key` the newest one. An iteration that has just reached this entry ends
-   * there.
+   * Makes the entry of `key` the newest one. If an iteration is at this entry, it ends early,
+   * because no entry follows it any more.
    */
   moveToEnd(key: K): void {
     const link = this.#links.get(key)
