@@ -17,7 +17,10 @@ import { kinds } from "./ClientFrames.ts"
 /** A frame of this size leaves at once, so that the receiver works while the next one is made. */
 const urgentBytesMin = 16 << 10
 
-/** Writes frames. Short ones from the same moment leave together, and wake the receiver once. */
+/**
+ * Writes frames. Short frames that are written in the same tick are sent in one write, so that the
+ * receiver wakes only once.
+ */
 export class FrameWriter {
   readonly #stream: Duplex
   #frames: Array<Buffer> = []

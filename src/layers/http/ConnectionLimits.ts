@@ -68,8 +68,9 @@ export const defaults: Limits = {
 }
 
 /**
- * A request for another protocol on any other path is an ordinary request. (In Node 22, only
- * `sweep` ends such a request.)
+ * Allows upgrades only at the paths of `RpcPaths`. On any other path, Node then handles a request
+ * for another protocol as an ordinary one. Node 22 doesn't, and there `sweep` closes its
+ * connection.
  */
 const shouldUpgradeCallback = (request: IncomingMessage): boolean =>
   request.method === "GET" && RpcPaths.all.has(requestPath(request))
@@ -220,8 +221,9 @@ export class Connections {
   }
 
   /**
-   * Counts a client's connection to another port of this server, or to a member, where others limit
-   * what it may hold in memory. Closes it if there are too many clients.
+   * Counts a client's connection to another port of this server, or one that is forwarded to a
+   * member. Closes it if there are too many clients. This class doesn't limit the memory of such a
+   * connection.
    */
   take(socket: Socket): void {
     if (this.#counts.client >= this.limits.clientsMax) {
@@ -278,8 +280,8 @@ export class Connections {
   /** Limits how many unidentified connections there are. */
   #limitUnidentified(entry: Entry): void {
     this.#surplus.add(entry)
-    // A server identifies itself as soon as it is connected, so the oldest connection is not a
-    // server's.
+    // Close the oldest one. It is unlikely to be a server's, because a server identifies itself as
+    // soon as it is connected.
     const oldest = this.#surplus.first
     if (oldest !== undefined && this.#surplus.size > this.limits.reserve / 2) this.#refuse(oldest)
   }
@@ -464,8 +466,9 @@ const messages: Readonly<Record<Refusal, string>> = {
 }
 
 /**
- * Returns the answer to a refused request. The connection ends with it. An earlier request with the
- * same number in a session may have been applied.
+ * Returns the answer to a refused request. The connection ends with it. The outcome is not always
+ * "not applied": the request may be the retry of a session's command, whose earlier attempt was
+ * applied.
  */
 const refusal = (reason: Refusal, request: HttpServerRequest.HttpServerRequest) =>
   ErrorResponse.json(

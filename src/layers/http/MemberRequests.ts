@@ -88,13 +88,15 @@ const sendWith =
     Effect.callback((resume) => {
       const target = new URL(url)
       const isSecure = target.protocol === "https:"
-      // The token of the caller could be read on the way.
+      // Refuse plain HTTP in a cluster with TLS, because the caller's token would travel
+      // unencrypted.
       if (tls !== undefined && !isSecure) return resume(Effect.fail(withoutTls))
       const options = { ...urlToHttpOptions(target), path, method, headers, agent: agentFor(isSecure, id) }
       const sent = isSecure ? requestHttps({ ...options, ...(tls && { ca: tls.ca }) }) : requestHttp(options)
       let isSent = false
       sent.on("socket", (socket) => {
-        // A kept connection never connects again, so a listener would stay on it.
+        // Listen only on a new socket. A reused one never connects again, so the listener would
+        // leak.
         if (socket.connecting) socket.once(isSecure ? "secureConnect" : "connect", () => isSent = true)
         else isSent = true
         if (!sent.reusedSocket) onConnection(socket)

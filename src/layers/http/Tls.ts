@@ -81,8 +81,8 @@ export const memberOptions = (id: NodeId | undefined): object =>
   } satisfies Tls.ConnectionOptions
 
 /**
- * Returns the caller's certificate if it is trusted, and the problem otherwise. A resumed session
- * would count as trusted without a certificate.
+ * Returns the caller's certificate if it is trusted, and the problem otherwise. It checks that
+ * there is a certificate, because Node would report a resumed session as authorized without one.
  */
 export const readPeerCertificate = (socket: Socket): X509Certificate | { readonly problem: string } => {
   if (!(socket instanceof Tls.TLSSocket)) return { problem: "it does not come over TLS" }

@@ -275,8 +275,8 @@ const routed = <C, E, R>(
   const orBare = bare === undefined ? "" : ` or by ${bare.protocol}`
   const upgradeRequired = HttpServerResponse.text(`${purpose}, over a WebSocket${orBare}\n`, {
     status: 426,
-    // Node takes this header as complete. Without `close`, it would keep a connection open that the
-    // client wants closed.
+    // Node adds nothing to an explicit `connection` header. Without `close` in it, Node would keep
+    // the connection open even if the client has asked to close it.
     headers: { upgrade: "websocket", connection: "Upgrade, close" }
   })
   return Effect.flatMap(HttpServerRequest.HttpServerRequest, (request) => {

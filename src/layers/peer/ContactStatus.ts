@@ -10,7 +10,10 @@ import type { ClockReading } from "./connections/PeerConnection.ts"
 import * as PeerRpc from "./connections/PeerRpc.ts"
 
 interface Known {
-  /** `undefined` while a connection is open: a silent connection ends within moments. */
+  /**
+   * `undefined` while a connection is open. An open connection counts as healthy, because it is
+   * closed soon after the peer falls silent.
+   */
   problem: ContactProblem | undefined
   reason: string | undefined
   /** When a connection was last open. */

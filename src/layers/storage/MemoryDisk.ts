@@ -105,7 +105,7 @@ export class MemoryDisk implements Disk {
   /** Writes that are not durable yet, in order. */
   pending: Array<Pending> = []
   nextFailure: "DiskFull" | "Failed" | undefined
-  /** See `Recovered.movesTo`. It is 0 for a disk that was not recovered. */
+  /** See `Recovered.movesTo`. It is 0 unless the disk simulates the result of `titan recover`. */
   movesTo: LogIndex = 0
   knownDisks: KnownDisks = noKnownDisks
   machineNotes: Uint8Array | undefined

@@ -32,7 +32,8 @@ export const visibleStatus = (status: Status, { rights }: Rights.Caller): Status
     const { kind, name } = Rights.partOfMachine(machine)
     return Rights.coverNamed(rights, "read", kind, name)
   }
-  // The limits of a machine begin with its name, which can be the beginning of another name.
+  // The name of a limit begins with that of its machine. Try the longest machine name first,
+  // because one name can be the beginning of another.
   const longestFirst = (machines ?? []).map(({ name }) => name).toSorted((a, b) => b.length - a.length)
   const isShown = (limit: Limit): boolean => {
     const { name } = limit

@@ -80,7 +80,8 @@ export class WritePacing {
   observe(state: NodeState): void {
     if (this.#queues.size === 0) return
     const { now, requests, run } = this.#parts
-    // A command that entered the log just before its deadline would end with an unknown outcome.
+    // Refuse at half of the timeout, while the command is certainly not applied. If it entered the
+    // log just before its deadline, it would time out with an unknown outcome.
     const lateMs = now() - requests.timeoutMs / 2
     const late: Array<RequestId> = []
     for (const queue of this.#queues.values()) {

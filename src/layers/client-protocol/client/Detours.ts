@@ -19,14 +19,17 @@ import * as Links from "./Links.ts"
 import type { OwnCluster } from "./OwnCluster.ts"
 import { explainDetour, type Target } from "./ServerConnection.ts"
 
-/** The user's endpoints, for a client whose own endpoints are members that a command has found. */
+/**
+ * Overrides the gateways, which are normally the client's endpoints. A command that has looked up
+ * the members, and uses their URLs as its endpoints, passes the user's endpoints here.
+ */
 export const Gateways = Context.Reference<ReadonlyArray<string> | undefined>("titan/layers/Gateways", {
   defaultValue: () => undefined
 })
 
 /**
  * The longest time for which only the direct connection is tried, before a detour is tried too. A
- * firewall may drop packets silently, so the direct attempt may not fail by itself.
+ * firewall may drop packets silently, so the direct attempt may hang instead of failing.
  */
 const headStartMsMax = 250
 
@@ -56,7 +59,8 @@ const throughGateway = ({ direct, gateways, open }: Options): Links.Open<string>
       open({ url, gateway }, scope, broken),
       (error) => explainDetour(gateway, error)
     )
-    // Failing closes the detour, which would otherwise stay open on two servers without any use.
+    // A direct connection has opened while the detour was opening. Fail, which closes the detour.
+    // It would otherwise stay open on two servers without any use.
     if (direct.get(url) !== undefined) return yield* new Unreachable({ reason: "reached directly meanwhile" })
     return connection
   })
@@ -86,7 +90,7 @@ const afterDetour = (
         ? direct
         : new Unreachable({ ...detour, reason: `${detour.reason}; directly: ${direct.reason}` })
     ),
-    // The connection goes on opening, and serves the next attempt.
+    // The timeout ends only this wait. The direct connection goes on opening for the next attempt.
     Effect.timeoutOrElse({ duration: attemptMs / 2, orElse: () => Effect.fail(detour) })
   )
 

@@ -67,8 +67,9 @@ export class OwnCluster {
   }
 
   /**
-   * Returns true if that cluster was recovered from a member of this one. `titan recover` begins
-   * the new cluster's id with the last eight characters of the survivor's former disk id.
+   * Returns true if `titan recover` has made the given server's cluster from a member of the
+   * client's cluster. `titan recover` begins the new cluster's id with the last eight characters of
+   * the survivor's former disk id.
    */
   #isRecovered({ clusterId }: ServerStatus): boolean {
     return this.#status?.diskMarks?.some((mark) => clusterId?.slice(0, 8) === mark.slice(-8)) === true

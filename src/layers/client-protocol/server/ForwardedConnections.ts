@@ -72,7 +72,7 @@ export const make = (node: Service, urlOf: UrlOf, members: MemberRequests): Forw
     const { configuration, id: ownId, leaderId = ownId } = yield* node.status
     const isAsked = (url: string | undefined): boolean =>
       url !== undefined && URL.parse(url)?.origin === (request.headers[memberHeader] ?? "")
-    // A new server knows its leader before it knows the members.
+    // Search the leader too, because a new server knows its leader before it knows the members.
     const id = [...Configuration.members(configuration), leaderId].find((one) =>
       isAsked(urlOf(one)) || isAsked(configuration.addresses.get(one))
     )

@@ -150,7 +150,8 @@ export const ttlProblem = (ttl: unknown): string | undefined => {
 /** Renews one lease. */
 const renew = Effect.fnUntraced(function*(store: StoreAccess, lease: number) {
   const clock = yield* Clock.Clock
-  // Retries don't move this time: the client may get the answer to an earlier attempt.
+  // The client's deadline counts from the first attempt, because the answer to a retry may be the
+  // answer to an earlier attempt.
   const sentAt = instant(clock)
   for (let retries = 0; retries < retriesMax; retries++) {
     const answer = yield* store.read({ _tag: "KeepAlive", leases: [lease] }, ["KeptAlive", "NotLeading"])
@@ -266,7 +267,7 @@ export const scoped = (store: StoreAccess, hooks: TestHooks.TestHooks = TestHook
   ): Effect.fn.Return<Lease, ProposeError | ReadError | StoreError | Malformed, Scope.Scope> {
     const clock = yield* Clock.Clock
     const { lease: id } = yield* acquire(store, { lease: open }, options)
-    // Servers tell their drift limit only with a renewal.
+    // Renew at once, because only the answer to a renewal has the servers' limit for clock drift.
     const first = yield* renew(store, id)
     const lost = yield* Deferred.make<never, LeaseLost>()
     const kept = new KeptLease(

@@ -150,7 +150,7 @@ export class LeaseRenewals {
     const loop = Effect.runForkWith(context)(Spans.detached(Effect.forever(this.#turn(clock))))
     this.#loop = loop
     loop.addObserver(() => {
-      // Without renewals, the client must not rely on any lease.
+      // If the loop ends unexpectedly, nothing renews the leases any more, so report all as lost.
       if (this.#loop === loop) { for (const left of this.#leases) this.#lose(left, "NotRenewed") }
     })
   }

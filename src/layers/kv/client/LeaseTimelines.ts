@@ -72,7 +72,9 @@ const writeFor = <E extends { readonly _tag: string }>(
   const ended: StoreResult = { _tag: "LeaseNotFound", lease }
   return propose({ _tag: "InTimeline", timeline, command }).pipe(
     Effect.map((result) => result._tag === "Timeline" ? ended : result),
-    // Servers with timelines may still lack `WriteAsEtcd`, which says nothing about the lease.
+    // If the servers don't know timelines, another cluster has replaced the lease's, so the lease
+    // has ended. That holds only for `Write`: servers with timelines may still refuse
+    // `WriteAsEtcd`.
     Effect.catchIf((error) => command._tag === "Write" && isTooNew(error), () => Effect.succeed(ended))
   )
 }

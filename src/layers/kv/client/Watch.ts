@@ -280,7 +280,8 @@ class Start {
 
   failed(error: WatchError): Effect.Effect<void> {
     return Effect.gen({ self: this }, function*() {
-      // The cluster can have started after the watch failed, so one more attempt follows.
+      // Even if the cluster answers the query below, it may have started only after the watch
+      // failed. So give up only if it had already answered before this attempt.
       this.canWait = !this.#hasAnswered
       if (!this.canWait) return
       this.#hasAnswered = yield* this.isAnswering

@@ -12,7 +12,10 @@ import type { WatchOptions } from "./Watch.ts"
 
 type Client = RaftClient["Service"]
 
-/** A member of the store, so that a decorator's spread copies it. */
+/**
+ * The property under which a store keeps its `StartBarrier`. It is a property, so that a wrapper
+ * such as `{ ...store }` has the barrier too.
+ */
 const barrier = Symbol("titan/kv/startBarrier")
 
 const nextRevision = (store: Service): Effect.Effect<Position, NoLeader> =>
@@ -30,8 +33,9 @@ export const orderingWrites = (client: Client, make: (client: Client) => Service
 }
 
 /**
- * Asks for a revision that follows all acknowledged writes, and that no later write of this store
- * precedes. Returns an effect that waits for it for as long as the cluster has no leader.
+ * Asks for the first revision of a watch. A watch from there skips all writes acknowledged so far,
+ * and sees all that are later made through `store`. The returned effect waits for the revision, and
+ * retries while the cluster has no leader.
  */
 export const begin = (store: Service): Effect.Effect<Effect.Effect<number | undefined>> =>
   Effect.suspend(() => {

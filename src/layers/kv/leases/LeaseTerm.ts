@@ -39,17 +39,20 @@ export class LeaseTerm {
   readonly #revocation: (lease: number, grantRevision: LogIndex) => Uint8Array
   readonly #leader: Leader
   /**
-   * The leases that this term has read or has been told of. The replicated state may already have
-   * the results of a command that is not complete.
+   * The deadlines of the leases that this term has read or has been told of. The replicated state
+   * can be ahead of them, because it may already have the results of a command that is not
+   * complete.
    */
   #deadlines = new LeaseDeadlines()
   /** Leases whose revocation was proposed. They can't be renewed any more. */
   #ending = new Map<number, Grant>()
-  /** The time at which the time of all leases restarted. */
+  /** The moment from which the time to live of all leases counts anew. */
   #beganMs = 0
-  /** Iterates over the leases of that time; `undefined` once all are read. */
+  /** Iterates over the leases that existed at `#beganMs`; `undefined` once all are read. */
   #unread: Iterator<readonly [lease: number, grant: Grant]> | undefined
-  /** Leases that were granted, renewed or ended since then. `#unread` has them as they were. */
+  /**
+   * Leases that were granted, renewed or ended since `#beganMs`. `#unread` has their older state.
+   */
   #changed = new Set<number>()
   /** Open while there are leases to read. */
   readonly #isReading = Latch.makeUnsafe()
@@ -191,7 +194,8 @@ export class LeaseTerm {
   readonly #revokeNext = Effect.suspend(() => {
     const first = this.#deadlines.first
     const nowMs = this.#leader.now()
-    // After a pause, a revocation that was under way can end before the timer fires.
+    // Check for a pause of the process here too. After one, this fiber may run before the late
+    // timer does, and would revoke the next lease without any grace.
     this.#notePause(nowMs)
     const dueMs = Math.max(first?.deadlineMs ?? Infinity, this.#graceUntilMs)
     if (first !== undefined && dueMs <= nowMs) return this.#revoke(first.lease, first.grant)
@@ -205,7 +209,7 @@ export class LeaseTerm {
     this.#deadlines.delete(lease)
     this.#ending.set(lease, grant)
     const proposed = Effect.suspend(() => this.#leader.propose(this.#revocation(lease, grant.revision)))
-    // Only the applied command ends the lease, whatever the answer says.
+    // Propose again until the revocation has been applied here, whatever the proposal returns.
     const isLeft = Effect.map(Effect.exit(proposed), () => this.#ending.get(lease) === grant)
     return Effect.asVoid(Effect.repeat(isLeft, { while: (isLeft) => isLeft, schedule: Schedule.spaced(retryMs) }))
   }

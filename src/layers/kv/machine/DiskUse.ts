@@ -33,7 +33,7 @@ export class StoreOnDisk implements DiskUser {
   }
 
   footprint(historyBytes: number): Footprint {
-    // The node holds room for the history in two snapshots.
+    // The node keeps disk room for two snapshots, so a shorter history frees its bytes twice.
     const looseBytes = 2 * this.#excessBytes(historyBytes)
     return { snapshotBytes: this.#store.state.bytes, reserveBytes: 0, looseBytes, isChanging: false }
   }

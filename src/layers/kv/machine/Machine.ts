@@ -308,7 +308,8 @@ export const make = (
       isBeginning: (command) => command[0] === laterKind && decoded(codecs.command, command)?._tag === "BeginTimeline",
       isUpgraded: (index) => {
         const { grants, revision, timeline } = store.state
-        // A state with leases and without keys is too rare to look at all of them.
+        // If no key was ever written, any lease counts as a sign of an upgrade. That state is too
+        // rare to justify checking the revision of each lease.
         return timeline === undefined && (revision === 0 ? grants.size > 0 : isRecent(revision, index))
       }
     }

@@ -118,7 +118,8 @@ export class Quotas {
       return new DiskFull({ isStoreFull: true, quota: full.name })
     }
     const cautious = this.#withoutSpent(changes)
-    // The waiting commands may fail or need less, so the client tries again.
+    // If the command only lacks room that commands in flight have reserved, answer `Overloaded`, so
+    // that the client retries. Those commands may fail, or need less than they reserved.
     return touched.every((quota) => fits(state, quota, cautious, true))
       ? this.#hold(touched, changes)
       : new Overloaded()

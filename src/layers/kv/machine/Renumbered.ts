@@ -67,7 +67,7 @@ export function* renumber(state: State, renumbering: Renumbering): Steps<void> {
       state.values.use(next)
       keys.set(key, next)
     }
-    // A lease that was granted again has no keys yet.
+    // A renumbered lease was granted again without its keys, so attach each key to it again.
     if (lease !== 0) grants.attach(lease, key)
   }
   if (state.revision > renumbering.after) compactAll(state, renumbered(renumbering, state.revision))

@@ -196,7 +196,8 @@ function* run(state: State, { _tag, operation }: Query<"Run" | "RunAsEtcd">, sco
   let result = yield* runQuery(restrict(read, scope?.keys), operation, shortQueryKeysMax)
   for (const keysMax of [briefQueryKeysMax, Infinity]) {
     if (result !== tooManyKeys) break
-    // While the query waits for another copy, the first one would take more and more memory.
+    // Release the previous copy before waiting for the next one. A copy takes more memory with each
+    // write to the store.
     read = state
     read = yield* copied(() => copyReadable(state), keysMax === briefQueryKeysMax)
     result = yield* runQuery(restrict(read, scope?.keys), operation, keysMax)

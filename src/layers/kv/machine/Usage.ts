@@ -31,7 +31,10 @@ export class Usage {
     this.#bytesMax = bytesMax
   }
 
-  /** Returns true if the store has no room for `command`, which `grows` it or not. */
+  /**
+   * Returns true if the store has no room for `command`. `grows` tells whether a command can add
+   * data; one that can't always has room.
+   */
   isFullFor(command: Uint8Array, grows: (command: Uint8Array) => boolean): boolean {
     const { bytes } = this.#store.state
     if (bytes + command.length <= this.#bytesMax || !grows(command) || this.#fitsReserves(command)) return false
@@ -55,7 +58,8 @@ export class Usage {
   demandInHeap(command: Uint8Array, grows: (command: Uint8Array) => boolean, bytesMax: number): Demand {
     const need = this.#coordination(command, bytesMax)
     if (need !== undefined) {
-      // This share is counted, because other data can pass the heap's reserve between measurements.
+      // Judge coordination by its own counted bytes. The heap is only measured from time to time,
+      // so other data may already have used up the heap's reserve.
       const sharedBytes = CoordinationRoom.bytesIn(this.#store.state) + need.bytes
       return need.hasOwnRoom || sharedBytes <= CoordinationRoom.sharedShare * bytesMax ? "None" : "Reserve"
     }

@@ -227,7 +227,8 @@ const checkRequest = (check: Check, extension: ExtensionRights, kind: RequestKin
             ? check.listed(rangeOf(ByteKeys.ofText(query.prefix)))
             : check.range("read", ofText(query.key)))
     case "subscription":
-      // The etcd port groups its watches. The progress of a group tells only a revision.
+      // The etcd port groups its watches. A request without a watch only asks for the group's
+      // progress. It needs no check, because the answer is only a revision.
       if (isGrouped(bytes)) {
         return ifDecoded(
           decoded(groupedRequest, bytes),

@@ -34,8 +34,9 @@ export const isRecent = (revision: LogIndex, index: LogIndex): boolean =>
   revision > 0 && index - revision < lostIndicesMax
 
 /**
- * Returns true if this cluster made the state itself, so that its numbers stay valid. A restore, a
- * recovery and a creation skip more indices than a cluster writes without any change.
+ * Returns true if this cluster made the state itself, so that its revisions and lease ids stay
+ * valid. The sign is a change or a grant close to `index`. After a restore, a recovery or a
+ * creation there is none, because these skip at least `lostIndicesMax` indices.
  */
 function* isContinued({ grants, pace, revision }: State, index: LogIndex): Steps<boolean> {
   if (isRecent(revision, index)) return true

@@ -76,7 +76,10 @@ const blockOverheadBytes = 1024
 
 type BlockId = number | string
 
-/** Adds the form to an even number that stands for some changes. */
+/**
+ * Returns the id of a block in the cache. `changes` is an even number that identifies its changes,
+ * so the lowest bit is free for `hasPrevious`.
+ */
 const idOf = (changes: number, { hasPrevious, valuesOf }: Form): BlockId => {
   const id = changes + (hasPrevious ? 1 : 0)
   return valuesOf === undefined ? id : JSON.stringify([id, valuesOf])

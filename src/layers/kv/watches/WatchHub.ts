@@ -184,7 +184,8 @@ class Hub {
       if (isKnown && message === undefined) return waiting()
       this.#room.sent()
       if (isKnown && message !== undefined) return Effect.succeed([message])
-      // A timeline that begins later is named by another such event, because positions contain it.
+      // Send `Started` first, and again when a new timeline begins, because the client's positions
+      // contain the id of the timeline.
       knownId = presentId
       const started = WatchMessages.event("Started", revision, presentId)
       return Effect.succeed(message === undefined ? [started] : [started, message])
@@ -218,7 +219,8 @@ class Hub {
     })
     if (taken === "Compacted") return this.#end(watcher)
     if (taken !== undefined) {
-      // The revision of these changes can be older than the one that a group was asked for.
+      // Changes normally replace a progress event. A watcher in a group still needs that event,
+      // because these changes can be older than the revision that the group must report.
       if (watcher.group === undefined) watcher.isProgressDue = false
       return taken
     }
@@ -237,7 +239,7 @@ class Hub {
 
   #progressOf(watcher: Watcher, revision: LogIndex): Uint8Array | undefined {
     watcher.isProgressDue = false
-    // The client may wait for a later revision than this server has.
+    // Never report an older revision than the client has. It may be ahead of this server.
     if (revision <= watcher.revision) return undefined
     watcher.revision = revision
     return WatchMessages.event("Progress", revision)
@@ -303,9 +305,13 @@ class Hub {
     scan.advance(end, this.#limits.steps, this.#limits.runs(this.#watchers.size))
   }
 
-  /** All positions have changed. The next slices look for those of the watchers. */
+  /**
+   * A restore has changed all positions in the change log. The next slices find each watcher's new
+   * position.
+   */
   #onRestored(): void {
-    // After two restores in a row, some watchers still need the scans before the first one.
+    // Finish the previous restore first. Its remaining watchers need the scans in `#former`, which
+    // are replaced below.
     for (const watcher of this.#restored) this.#resume(watcher)
     this.#former = this.#catchUp === undefined ? [this.#live] : [this.#live, this.#catchUp]
     this.#restored = new Set(this.#watchers)

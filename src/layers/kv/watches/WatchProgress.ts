@@ -18,7 +18,10 @@ const changesMin = 4096
 
 export class WatchProgress {
   readonly #changes: ChangeLog
-  /** The beginning of the history since which nothing was compacted. */
+  /**
+   * The first position of the history at the start, or when the history was last empty. If
+   * `firstPosition` still equals it, nothing was compacted since.
+   */
   #first: number
   #position: number
   #revision: LogIndex
@@ -39,8 +42,8 @@ export class WatchProgress {
   }
 
   /**
-   * Returns the revision up to which clients need a notification, if one is due: they know nothing
-   * later. Those that got an event since the last notification can wait for the next one.
+   * Returns `undefined` if no notification is due. Otherwise returns a revision: the clients that
+   * know no later one must be notified. The others can wait for the next notification.
    */
   takeDue(): LogIndex | undefined {
     if (!this.#isDue()) return undefined

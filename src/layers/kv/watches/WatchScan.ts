@@ -9,10 +9,10 @@ import type { Watcher } from "./Watcher.ts"
 import { WatchIndex } from "./WatchIndex.ts"
 
 /**
- * Returns true if the client may know a revision that no longer exists: `titan recover` and `titan
- * snapshot restore` skip at least so many. `revision` is the one before the first that the client
- * asks for, and `previous` and `next` are two consecutive ones of the change log. A client that
- * asks for `next` knows it.
+ * Returns true if the client knows a revision that `titan recover` or `titan snapshot restore` has
+ * lost. These leave a gap of at least `lostIndicesMax` between `previous` and `next`, two
+ * consecutive revisions of the change log. `revision` is the one before the first that the client
+ * asks for, and is lost if it lies in that gap. A client that asks for exactly `next` is accepted.
  */
 export const isSkipped = (revision: LogIndex, previous: LogIndex, next: LogIndex): boolean =>
   next - previous >= lostIndicesMax && revision > previous && revision < next - 1
@@ -65,8 +65,8 @@ export class WatchScan {
   }
 
   /**
-   * Reports a watcher as found again. It waits for the end of a revision, and has found only one
-   * change.
+   * Makes the next `takeFound` return this watcher again. The watcher holds back its last change
+   * until the scan shows whether more changes of that revision follow.
    */
   await(watcher: Watcher): void {
     this.#found.add(watcher)

@@ -47,7 +47,8 @@ const otherCluster = (inbox: PeerInbox["Service"], hello: PeerRpc.Greeting) => {
   const own = inbox.standing?.()
   const servers = inbox.servers?.() ?? []
   const isMember = own === "Member" && inbox.isMember?.(hello.from) === true
-  // Members call only members of their cluster, so this server need not be added.
+  // A member calls only members of its cluster. So if a member calls this new server, its cluster
+  // already lists this server, and the advice must not be to add it.
   const isOwnMember = own !== undefined && own !== "Member" && hello.standing === "Member"
   const advice = own === "Member" && hello.standing === "Member"
     ? ClusterMismatch.otherId({ id, clusterId }, { id: from, clusterId: hello.clusterId })

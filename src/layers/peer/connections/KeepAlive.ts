@@ -76,8 +76,8 @@ export class KeepAlive {
 const silenceFactor = 1.1
 
 /**
- * If a timer fires this many milliseconds late, this process was blocked. Answers may then have
- * arrived that it has yet to read.
+ * If a timer fires this many milliseconds late, this process was blocked. `watch` then waits a
+ * moment before it judges the peer, because answers may have arrived that are not read yet.
  */
 const heldUpMs = 20
 

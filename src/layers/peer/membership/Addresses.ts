@@ -165,8 +165,9 @@ export class Addresses {
   }
 
   /**
-   * Records that `id` was not reached at any of its addresses. Returns whether to go on trying. A
-   * server that is no member calls by itself when it is back. A stranger is forgotten until then.
+   * Records that `id` was not reached at any of its addresses. Returns whether to go on trying.
+   * There is no need to keep calling a server that is no member, because it calls this one when it
+   * is back. A stranger's address is forgotten, and learned again from that call.
    */
   unreachable(id: NodeId): boolean {
     if (this.isStranger(id)) this.#learned.delete(id)

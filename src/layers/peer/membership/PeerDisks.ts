@@ -32,7 +32,7 @@ import { type Report, sinceOf } from "./DiskReports.ts"
 /** A server has another disk than before. `message` says what that means and what to do. */
 export class OtherDisk extends Data.TaggedError("OtherDisk")<{
   readonly message: string
-  /** Present if it is an earlier state of the known disk. */
+  /** Present if the server runs on an old copy of the known disk, which has forgotten entries. */
   readonly isCopy?: true
 }> {}
 

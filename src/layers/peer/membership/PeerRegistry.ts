@@ -306,13 +306,13 @@ const reconfigure = (known: Known): PeerRegistry["reconfigure"] => {
   const changes = new MemberChanges(known.id, known.disks, known.onGap)
   let hasBegun = false
   return Effect.fnUntraced(function*(next, committed, stayed = [], empty = undefined) {
-    // Keeps the list until the cluster is known, because it has the addresses of the servers that
-    // may add this one.
+    // A new server ignores the configuration `unknown`, and keeps the list of servers that it was
+    // started with. That list has the addresses of the servers that may add this one.
     if (discovery.standing !== undefined && Configuration.isUnknown(next)) return changes.skip(known.view())
     const { configuration: before } = addresses
     addresses.reconfigure(next)
-    // Not awaited, because the node must keep handling events while its disk is slow. Disks that
-    // are met later are written later.
+    // Not awaited, because the node must keep handling events while its disk is slow. The write
+    // starts at once, so that it comes before the writes for disks that are met later.
     yield* Effect.forkIn(changes.record({ before, next, committed, stayed }, known.view()), known.scope, {
       startImmediately: true
     })

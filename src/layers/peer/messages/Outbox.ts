@@ -8,7 +8,10 @@ import type { PeerMessage } from "../../../services/Transport.ts"
 export interface Waiting {
   readonly message: PeerMessage
   readonly sizeBytes: number
-  /** The same message, if it needs frames of its own. It waits until the last of them has left. */
+  /**
+   * Set to `message` if it is too large for one frame. The message stays in the outbox until its
+   * last frame has been sent.
+   */
   readonly oversized?: AppendEntries
 }
 
@@ -18,7 +21,10 @@ export interface Outbox {
   readonly sender: Eager.Loop
   /** Opens when the peer should be called immediately, without waiting for the next attempt. */
   readonly retryNow: Latch.Latch
-  /** Opens to end the connection, such as when an address other than `first` should come first. */
+  /**
+   * Open this latch to end the connection, for example because the peer's preferred address is no
+   * longer `first`.
+   */
   readonly moved: Latch.Latch
   first: string | undefined
   /** The address of the current or the latest attempt. */

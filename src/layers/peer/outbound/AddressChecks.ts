@@ -19,7 +19,8 @@ export const compareAddresses = (state: TransportState, outbox: Outbox.Outbox): 
   if (!state.traffic.of(peer).isConnected || url === undefined || reported === undefined || isSame(reported, url)) {
     return Effect.void
   }
-  // An address that this server was started with may be its own view of the network.
+  // Don't warn if this server was started with that address. The operator may have chosen it
+  // because this server reaches the peer by another route.
   const line = state.addresses.isGiven(peer, url) ? Effect.logInfo : Effect.logWarning
   return logNews(state, outbox, line, `${peer} reports address ${reported} but is called at ${url}`, "")
 }
@@ -46,8 +47,8 @@ export const movedMembers = (
 }
 
 /**
- * Warns of configured addresses that only processes on the same machine can reach. Programs that
- * run all servers on one machine work with them.
+ * Warns of configured addresses that only processes on the same machine can reach. They are no
+ * error, because they work for a program that runs all servers on one machine.
  */
 export const warnOfLocalAddresses = (
   { id, urls }: { readonly id: NodeId; readonly urls: ReadonlyMap<NodeId, string> }

@@ -100,7 +100,8 @@ export const findLatest = Effect.fnUntraced(function*(options: Options) {
 export const prune = Effect.fnUntraced(function*(options: Options, good: Verified | undefined) {
   const files = yield* list(options)
   const others = files.filter(({ isPartial, path }) => !isPartial && path !== good?.path)
-  // A backup that can't be read now may be readable later, so only a good one replaces it.
+  // Without a verified backup, delete no complete one. A backup that can't be read now may be
+  // readable later.
   const surplus = good === undefined ? [] : others.slice(options.keep - 1)
   for (const { path } of [...files.filter(({ isPartial }) => isPartial), ...surplus]) yield* remove(path)
 }, (pruning, options) => abandonable(pruning, options))

@@ -79,7 +79,10 @@ export interface Held {
   /** The entry before the first one in the log. */
   readonly prev: EntryId
   readonly entries: ReadonlyArray<Entry>
-  /** The index to which the log still has to move when the server starts, or 0. */
+  /**
+   * The index to which the log must still skip ahead when the server starts (S in the header of
+   * this file), or 0.
+   */
   readonly movesTo: LogIndex
   readonly files: SnapshotRecovery.Found
 }
@@ -261,7 +264,7 @@ const copyNotes = Effect.fnUntraced(function*(from: string, identity: Identity) 
 interface Beginning {
   readonly alone: Configuration.Configuration
   readonly term: Term
-  /** The index to which the log moves when the server starts. */
+  /** The new cluster's first index, to which the log skips ahead when the server starts. */
   readonly movesTo: LogIndex
 }
 

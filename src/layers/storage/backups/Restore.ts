@@ -248,7 +248,8 @@ export const begin = Effect.fnUntraced(function*(
   const storage = yield* Storage
   yield* storage.recover(configuration)
   if (storage.prepareSnapshot === undefined) return yield* Effect.die(new Error("a restore needs prepareSnapshot"))
-  // A storage takes content without errors, and discards it after a defect.
+  // `prepareSnapshot` takes only a stream that can't fail, so errors of the source become defects.
+  // The storage then discards what it has written.
   const snapshot = yield* refusing(storage.prepareSnapshot(beginning, Stream.orDie(contentOf(source, beginning))))
   yield* storage.persist({
     // Terms are used as fencing tokens, and the lost cluster may have reached later terms than its

@@ -32,7 +32,7 @@ export class Claims {
   readonly #store: PageStore
   #transfer = { name: "", number: 1 }
   readonly #file: KeptFile
-  /** Held while the file changes, so that it never lists a free slot. */
+  /** Held while `KeptFile` changes, so that the file never lists a free slot. */
   readonly #listing = Semaphore.makeUnsafe(1)
   /** The kept slots whose pages a leader has sent. The first `#syncedCount` have had their sync. */
   #received: Array<number> = []

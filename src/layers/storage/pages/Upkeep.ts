@@ -17,7 +17,10 @@ const largeGapsBytes = 128 << 20
 /** Smaller gaps are not worth closing, even on a full disk. */
 const smallGapsBytes = 256 << 10
 
-/** Returns the size of the gaps, or 0 while a reader or a transfer needs further pages. */
+/**
+ * Returns the size of the free slots between the used ones. Returns 0 while a reader or a transfer
+ * holds pages that are not in the latest snapshot.
+ */
 export const gapBytes = ({ slots: { end, usedCount } }: PageStore, latest: Shared | undefined): number =>
   usedCount === latest?.slots.length ? (end - usedCount) * pageBytes : 0
 
@@ -31,7 +34,8 @@ const damageIn = (store: PageStore, latest: Shared | undefined): string | undefi
 }
 
 export const membersOf = (store: PageStore, latest: () => Shared | undefined): Omit<Members, "claim" | "shrink"> => {
-  // Opening the file to write notes whether it was deleted or cut.
+  // Open the file for writing first, because that marks the missing pages as damaged if the file
+  // was deleted or truncated.
   const check = Effect.ignore(Effect.andThen(Effect.scoped(store.openToWrite), store.check(true)))
   const { damageFound } = store.slots
   return {

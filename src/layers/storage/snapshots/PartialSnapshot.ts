@@ -167,7 +167,8 @@ export class PartialSnapshot {
       const slots = yield* SharedSnapshot.slotsOf(this.#runs, this.store.slots)
       shared = { opening: sharing.opening, plainBytes: this.#position, runs: this.#runs, slots }
       yield* this.store.sync(yield* this.openPages)
-      // A sync for another snapshot covers the pages of this one too, and may have dropped them.
+      // Fail if any sync of the file `pages` has failed since this snapshot began. All snapshots
+      // share that file, so another snapshot's failed sync may have lost pages of this one.
       const { failedSync } = this.store
       if (failedSync !== undefined && failedSync !== this.#earlierFailedSync) return yield* failedSync
       for (const piece of SharedSnapshot.encodeTable(shared, this.store.slots)) yield* this.addPlain(piece)

@@ -113,8 +113,9 @@ interface State {
   readonly received: Map<string, Complete>
   partials: number
   /**
-   * The pages of a damaged snapshot, held until another replaces it. A page that was written into a
-   * damaged slot, and whose sync failed, would make that snapshot look intact at the next start.
+   * The pages of a damaged snapshot, held until another snapshot replaces it, so that its slots are
+   * not reused. If a page were written into a damaged slot and its sync failed, the page cache
+   * could make that snapshot look intact at the next start.
    */
   incomplete: SharedSnapshot.Shared | undefined
   readonly store: PageStore
@@ -264,8 +265,8 @@ const tidy = Effect.fnUntraced(function*(state: State, kind: "Own" | "Installed"
   const shared = latest?.layout?.shared
   yield* kind === "Own" ? claims.dropIfIdle : claims.dropAll
   if (store.slots.damaged.size > 0) store.slots.damageFound.openUnsafe()
-  // The databases write their files anew from an installed snapshot. If these barely fit, they
-  // leave no room for the log, or for closing the gaps later.
+  // On a nearly full disk, close the gaps now. The databases are about to write their files anew
+  // from the installed snapshot, and may leave no room for the log, or for closing the gaps later.
   const isShort = kind === "Installed" && shared !== undefined &&
     (yield* Effect.orElseSucceed(File.freeBytes(directory), () => Infinity)) < 2 * SharedSnapshot.sizeOf(shared)
   return yield* Effect.forkIn(isShort || Upkeep.hasLargeGaps(store, shared) ? shrink(state) : store.truncate, scope)

@@ -215,7 +215,7 @@ export const examine = Effect.fnUntraced(function*(directory: string, identity: 
   const all = yield* File.list(directory)
   const names = all.filter((name) => parseIndex(name) !== undefined)
   const problems: Array<string> = []
-  // A start deletes older snapshots, so the latest one must be known to be intact.
+  // With several snapshots, verify the whole latest one, because the start then deletes the others.
   const careful = inBlocks !== undefined && names.length > 1 ? { maySkip: () => false } : inBlocks
   let latest: Omit<Examined, "head"> | undefined
   let incomplete: Incomplete | undefined
@@ -264,8 +264,8 @@ export interface Decision {
 /** Decides which snapshot to use, as the header of `SnapshotFile.ts` describes. */
 export const decide = (directory: string, found: Found, { entries, prev }: Log): Decision => {
   const { latest, problems } = found
-  // Only one entry can be right before the log. A snapshot that ends at its index with another term
-  // does not belong here.
+  // A snapshot that ends at the index of `prev` must also have the term of `prev`. Otherwise it
+  // belongs to another log.
   const isUsable = latest !== undefined &&
     (latest.last.index > prev.index || SnapshotFormat.logContains(latest.last, prev, []))
   if (isUsable) {

@@ -240,7 +240,7 @@ const tryFlock = (directory: string, fd: number): Effect.Effect<boolean> =>
     child.once("error", ({ message }) => notTaken(message))
     child.once("close", (code) => {
       if (code === 0) return resume(Effect.succeed(true))
-      // busybox exits with 1 in both cases, but prints nothing only if the lock is held.
+      // busybox exits with 1 both for a held lock and for an error, but prints only for an error.
       if (code === 1 && problem === "") return resume(Effect.succeed(false))
       notTaken(`flock(1) ended with ${code}: ${problem.trim()}`)
     })
@@ -250,8 +250,8 @@ const tryFlock = (directory: string, fd: number): Effect.Effect<boolean> =>
 const retryMs = 500
 
 /**
- * Takes an flock on `fd`. Waits for the holder, which can't be asked whether it ends. `holder`
- * describes it for the error message.
+ * Takes an flock on `fd`. Retries for `lockHolderMs`, because the holder may be about to end, and
+ * an flock offers no way to ask it. `holder` describes the holder for the error message.
  */
 const flock = Effect.fnUntraced(function*(directory: string, fd: number, holder: string) {
   for (let waitedMs = 0; !(yield* Effect.uninterruptible(tryFlock(directory, fd))); waitedMs += retryMs) {

@@ -49,7 +49,11 @@ export interface Log {
   readonly prev: EntryId | undefined
   /** The configuration in force at `prev`. */
   readonly configuration: Configuration | undefined
-  /** The index to which the log of a recovered server still has to move, or `undefined`. */
+  /**
+   * Set if `titan recover` has made this directory, and the log has not yet skipped ahead to the
+   * new cluster's first index. It is that index. The server makes the jump when it starts
+   * (`domain/Bootstrap.ts`).
+   */
   readonly movesTo: LogIndex | undefined
   /**
    * In order of index, as the last record with that index has them. Some may be missing because of

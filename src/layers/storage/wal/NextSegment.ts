@@ -30,7 +30,10 @@ interface Options {
   readonly directory: string
   readonly scope: Scope.Scope
   readonly room: DiskSpace
-  /** Gets errors other than a full disk at once, because the file may not be needed for days. */
+  /**
+   * Called at once for errors other than a full disk. Otherwise they would show only when the file
+   * is needed, which may be days later.
+   */
   readonly onFailure: (error: StorageError) => void
 }
 

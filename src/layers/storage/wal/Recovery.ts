@@ -40,7 +40,7 @@ export interface Log {
   readonly entries: ReadonlyArray<Entry>
   /** All segments but the last one, oldest first. */
   readonly older: ReadonlyArray<Older>
-  /** See `Recovered.movesTo`. It is 0 for a log that was not recovered. */
+  /** See `Recovered.movesTo`. It is 0 unless `titan recover` has made this log. */
   readonly movesTo: LogIndex
 }
 

@@ -210,7 +210,7 @@ export const decodeHeader = Effect.fnUntraced(function*(path: string, bytes: Buf
   if (bytes.length < headerBytes) return yield* damaged(path, `its ${bytes.length} bytes are too few for a header`)
   if (bytes.toString("latin1", 0, 8) !== magic) return yield* damaged(path, "it does not begin like a segment")
   const found = bytes.readUInt32BE(8)
-  // The range of the CRC in an unknown version is unknown, too, so accept either.
+  // The bytes that the CRC covers depend on the version. For an unknown version, try both ranges.
   const isClosable = found >= version && found <= versionWithOwners
   const ends = found === versionWithoutClosing
     ? [headerBytes]

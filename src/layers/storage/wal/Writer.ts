@@ -424,7 +424,8 @@ export const make = (options: Options, recovery: Recovery): Writer => {
     }))
 
   const tryAppend = raisingVersion(state, whileFull, tryAppendTo(false))
-  // Callers of `append` have reserved the room, or write data of the servers themselves.
+  // `append` may use the reserve at the end of a segment (`spareBytes`). Its callers have reserved
+  // the room, or write the servers' own data and no commands of clients.
   const append = retryingUntilWritten(
     raisingVersion(state, whileFull, tryAppendTo(true)),
     Effect.catch(next.madeAtOnce, fail)
