@@ -204,9 +204,9 @@ const ownRouter: Layer.Layer<HttpRouter.HttpRouter> = Layer.provide(
 )
 
 /**
- * Serves the routes of Titan and those in `further`, which get the server's connections. All
- * services that the routes need are provided outside of `HttpRouter.serve`. A layer that is first
- * built inside of it would be built a second time.
+ * Serves the routes of Titan and those in `further`, which get the server's connections. Provide
+ * the services that the routes need outside of `HttpRouter.serve`. A layer that is first built
+ * inside `serve` is not shared with the rest of the server, and would be built a second time.
  */
 export const served = <E, R>(
   options: Options,

@@ -37,7 +37,11 @@ const none: SqlDatabases = {
   forProgram: (client) => client
 }
 
-/** Shorter than the usual deadline, so that waiting calls can say why they have waited. */
+/**
+ * The deadline for the migrations' requests to this server, in milliseconds. It is shorter than the
+ * usual one, so that a statement that waits for the migrations can report the cause of the delay
+ * before its own deadline passes.
+ */
 const localDeadlineMs = 3000
 
 const clientOf = <E, R>(layer: Layer.Layer<RaftClient.RaftClient, E, R>) =>

@@ -185,9 +185,9 @@ const pageFetch = refusal(
 )
 
 /**
- * Returns true if a web page asks for a snapshot or a watch as a picture or a frame. Browsers send
- * no `Origin` then. The page could not read the response, but the server would have to write all
- * its data, or to keep the connection.
+ * Returns true if a web page requests a snapshot or a watch as an image or a frame, for which
+ * browsers send no `Origin`. The page could not read the response. It is refused anyway, because it
+ * would make the server send all its data, or keep a connection open.
  */
 const isPageFetch = ({ headers, url }: Request): boolean =>
   (url.startsWith(Api.snapshotPath) || url.startsWith("/v1/watch")) && (headers["sec-fetch-site"] ?? "none") !== "none"

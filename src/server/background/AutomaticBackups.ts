@@ -93,7 +93,10 @@ export const run = Effect.fnUntraced(function*(
   let savedMs = bootMs(clock)
   let dueMs = -Infinity
   let failures = 0
-  /** Continues the interval from before a restart, so that a crash loop replaces no backups. */
+  /**
+   * Schedules the next backup from the time of the latest one. If every start saved a backup, a
+   * server in a crash loop would soon replace all the older backups.
+   */
   const resume = Effect.gen(function*() {
     latest = yield* BackupDirectory.findLatest(place)
     const ageMs = clock.currentTimeMillisUnsafe() - (latest?.timeMs ?? Infinity)

@@ -58,7 +58,8 @@ export const watch = Effect.fnUntraced(function*(
   const check = Effect.flatMap(node.status, (current) => {
     const { configuration, electionTimeoutMsMax, id, isStopped, leaderless } = current
     const forMs = leaderless?.forMs ?? 0
-    // There was a leader in between, perhaps only between two checks.
+    // If the time without a leader is now shorter than at the last warning, there was a leader in
+    // between, even if no check saw it. Treat this as a new outage.
     if (forMs < warnedMs) warnedMs = 0
     if (forMs < Math.max(quietMs, Readiness.electionsMax * electionTimeoutMsMax, 2 * warnedMs)) return Effect.void
     if (isStopped || !Configuration.isMember(configuration, id)) return Effect.void

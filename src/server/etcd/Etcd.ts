@@ -124,7 +124,8 @@ const makeHere = Effect.fnUntraced(function*(
       return {
         clusterId: cluster,
         memberId: member,
-        // An empty store of etcd has revision 1, and programs that use JSON would miss a 0.
+        // Report at least 1, as an empty store of etcd does. The JSON gateway leaves out fields
+        // that are 0, so its clients would find no revision at all.
         revision: BigInt(Math.max(1, revision)),
         raftTerm: term()
       }

@@ -28,8 +28,9 @@ export const progressInterval = "10 minutes"
 export const fragmentBytes = 1 << 20
 
 /**
- * Without a leader, streams end after this multiple of the longest election timeout, as in etcd,
- * plus grace. Ordinary elections are shorter, and opening all streams again would cost more.
+ * Streams end once the server has had no leader for this many of the longest election timeouts, as
+ * in etcd, plus any grace time that was added to the timeout. Ordinary elections are shorter, so
+ * they don't force all clients to open their streams again.
  */
 export const leaderlessElectionsMax = 3
 

@@ -29,8 +29,8 @@ export const read = <A, E extends { readonly _tag: string; readonly message: str
   )
 
 /**
- * The time limit for a read that waits for a leader, or for changes which clients of this server
- * know.
+ * How long a read waits for a leader, or for this server's store to reach a revision that the
+ * server has already reported to a client.
  */
 const patience = "1 second"
 
@@ -106,8 +106,9 @@ const nothing: Description = {
 }
 
 /**
- * Returns the size and the last revision of this server's store. Operators also ask a server that
- * has restarted without a leader, whose store may still be empty.
+ * Returns the size and the last revision of this server's store. If the store can't answer and
+ * there is no leader, it describes an empty store instead of failing. Operators need the status of
+ * a server that has restarted without a leader, too.
  */
 export const describe = (node: RaftNode["Service"]): Effect.Effect<Description, EtcdError> =>
   Effect.catch(

@@ -303,8 +303,8 @@ const withCurrentName = (field: DescField, value: JsonValue): JsonValue =>
   value === "NO_ALARM" && field.enum?.name === "AlarmType" ? "NONE" : value
 
 /**
- * Removes the fields that a message does not have, because etcd ignores them. The option of
- * `fromJson` would also ignore the unknown values of an enum.
+ * Removes the fields that a message does not have, because etcd ignores them. `fromJson` has an
+ * option for this, but that option would also accept unknown values of an enum.
  */
 const withoutUnknown = ({ fields }: DescMessage, json: JsonValue): JsonValue => {
   if (typeof json !== "object" || json === null || Array.isArray(json)) return json

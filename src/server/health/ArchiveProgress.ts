@@ -34,8 +34,9 @@ export const findUnshared = (statuses: ReadonlyArray<ServerStatus>): ReadonlyArr
   statuses.filter(({ archive }) => statuses.some((other) => archive && other.archive && misses(archive, other.archive)))
 
 /**
- * Returns one result for each archive. Only the servers that know the latest upload tell its lag.
- * The longest one counts, because a follower leaves out two minutes.
+ * Returns one result for each archive. Its lag is the longest one among the servers that know the
+ * latest upload. Followers report too little: they subtract two minutes, because they learn of the
+ * leader's uploads late.
  */
 export const measure = (statuses: ReadonlyArray<ServerStatus>): ReadonlyArray<ArchiveProgress> => {
   const reports = statuses.flatMap(({ archive }) => archive ?? [])

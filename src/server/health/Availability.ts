@@ -74,7 +74,8 @@ const causes: ReadonlyArray<readonly [Name, (failure: Explanation, found: Found,
     ["otherCa", is("OtherCa")],
     ["withoutTls", is("WithoutTls")],
     ["refused", isRefusal],
-    // These may be servers that `titan recover` has replaced, which must not start again.
+    // The endpoint belongs to no member. It may be a server that `titan recover` has replaced, so
+    // it is not reported as down, which would invite the operator to start it again.
     ["unknownEndpoint", (_, { member }, { leader }) => leader !== undefined && member === undefined],
     ["outOfReach", (_, found, answers) => isUp(answers, found)],
     ["hangs", is("Timeout")],
@@ -87,7 +88,7 @@ const causeOf = (answers: ClusterAnswers, found: Found): Name | undefined => {
   const failure = failureOf(found)
   if (failure === undefined) return found.member !== undefined && !isUp(answers, found) ? "cutOff" : undefined
   const isCommand = answers.viewedFrom === undefined
-  // The dashboard goes on listing a server that was removed.
+  // The dashboard goes on listing a server that was removed, so don't report its silence there.
   if (failure.obstacle === "Pending" || (!isCommand && found.member === undefined)) return undefined
   return causes.find(([name, fits]) => {
     const problem: Problem = problems[name]

@@ -36,7 +36,8 @@ export const problems = {
   },
   archiveGap: {
     ...ofArchive,
-    // The age in milliseconds up to which a gap is reported, because a gap rarely closes.
+    // How long a gap is reported, in milliseconds. A gap rarely closes, so without this limit the
+    // problem would never go away.
     threshold: 86_400_000,
     text: "the archive has a gap{detail}, which {servers} found {time} ago",
     advice:

@@ -148,7 +148,8 @@ export const failuresTolerated = (survey: ClusterAnswers): number => {
   const up = new Set(survey.servers.filter((one) => takesPart(survey, one)).map(({ id }) => id))
   const left = (ids: ReadonlyArray<string>): number => {
     const spare = ids.filter((id) => up.has(id)).length - majority(ids.length)
-    // A server that is out of memory can't make up for a failed one, but it still votes.
+    // A server that is out of memory still votes, so it counts for the present quorum (`spare`). It
+    // can't make up for a further failure, so it is left out of `able`.
     const able = ids.filter((id) => up.has(id) && survey.leader?.withoutMemory?.includes(id) !== true)
     const pairs = findPairs(currentStatuses(survey), able)
     return Math.min(spare, Math.max(0, spareDespite(pairs, able.length - majority(ids.length))))

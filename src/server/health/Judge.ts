@@ -100,7 +100,8 @@ const limits = (statuses: Statuses): Findings => {
   return [...new Set(near.map(({ limit }) => limit.name))].flatMap((name) => {
     const found = near.filter(({ limit }) => limit.name === name)
     const all = found.map(({ limit }) => limit)
-    // Only the leader refuses writes, so the others may use as much without having reached it.
+    // Prefer a server that reports the limit as reached. Only the leader refuses writes, so a
+    // follower may use just as much without reporting that.
     const worst = all.find(isReached) ??
       all.reduce((a, b) => usedShare(b) > usedShare(a) ? b : a)
     // A full quota protects the cluster, so it is only a warning.

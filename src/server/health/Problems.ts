@@ -285,7 +285,7 @@ export const problems = {
   },
   certificateExpires: {
     ...warn("certificates", "certificates"),
-    // In days, as in the log. The alerts come later, after automatic renewals have had their time.
+    // In days, as in the log. Prometheus alerts later, to let automatic renewals happen first.
     threshold: 30,
     text: "the {certificate} of {servers} expires in {time}",
     advice: "renew it: {how}",
@@ -375,7 +375,7 @@ export const problems = {
   },
   slowNetwork: {
     ...fail("round trips", "strain"),
-    // In election timeouts. `titan doctor` always shows this measurement, and advises earlier.
+    // In election timeouts. `titan doctor` always shows the round trip, and warns at a lower value.
     threshold: 0.5,
     text: "a round trip from the leader {leader} to {servers} takes {value} ms, and elections start after {timeout} ms",
     advice: "set --election-timeout-ms to at least {wanted} on all servers, or find the cause of the delay"

@@ -141,7 +141,8 @@ export class Recorder {
     }
     if (upgrade && (isTime(command) || isFramed(CommandLevels.read(command).content))) return this.#compare(entry)
     const before = { version: running.current.definition.version, state: running.current.held.state }
-    // A new machine begins with its newest version, and converts nothing.
+    // The entry that creates a machine sets its version too. That is no switch, because no state is
+    // converted.
     const isSwitch = !upgrade && VersionEntries.isMarked(command) && !VersionEntries.decode(command)?.beginning
     return Effect.map(this.#recorded.applyShown(entry), ({ reply, runs }) => {
       this.#noteSkipped(entry, reply)

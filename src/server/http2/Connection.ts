@@ -221,7 +221,8 @@ export class Connection {
     if (!(error instanceof Violation || error instanceof InvalidHeaders)) throw error
     this.#push(Frames.make(types.goAway, 0, 0, Frames.numbers(this.#last, code), Buffer.from(error.message)))
     this.#shared.output.flush()
-    // If the socket were closed at once, the client could lose the reason.
+    // Close only our side, and discard further input for a while. If the socket were destroyed at
+    // once, the client could lose the GOAWAY frame with the reason.
     this.#socket.removeAllListeners("data").resume().end()
     const timer = setTimeout(() => this.#socket.destroy(), lingerMs)
     this.#socket.once("close", () => clearTimeout(timer))

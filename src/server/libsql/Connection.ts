@@ -98,7 +98,8 @@ export class Connection {
     if (writes(statement.sql) && statement.isDescribed !== true) return write
     const read = Effect.flatMap(this.#access.ask({ _tag: "Read", statement }), (outcome) => {
       if (outcome._tag !== "Failed" || databaseReason(outcome) !== "NeedsWriter") return Effect.succeed(outcome)
-      // The shared readers lack this stream's `last_insert_rowid()` and `changes()`.
+      // The statement may need this stream's `last_insert_rowid()` or `changes()`, which the
+      // database's shared readers don't have. Try it on a snapshot of the stream's own.
       const reading = this.#readPhase()
       return Effect.ensuring(reading.read(statement), reading.close)
     })
@@ -137,8 +138,8 @@ export class Connection {
       Effect.map(({ results }) => afterBegin({ results: [...results, noResult] })),
       Effect.catchTag("DatabaseError", (cause): Running => {
         if (failed === undefined || cause.reason === "TimeLimit") return Effect.fail(cause)
-        // Some failures may not occur in an open transaction. It can return more data than one
-        // request, and it never treats the transaction as a single statement.
+        // Some failures come only from sending the transaction as one request, so retry those as an
+        // open transaction. That can return more data, and is never treated as a single statement.
         const mayPass = cause.reason === "Limit" || (cause.reason === "Refused" && statements.length === 1)
         if (mayPass || options.keepsResults !== true) return inSteps
         const { error, results } = failed
@@ -174,8 +175,9 @@ export class Connection {
     const rows = [[+this.state.hasForeignKeys]]
     if (isOn === undefined) return Effect.succeed({ results: [{ ...noResult, columns: ["foreign_keys"], rows }] })
     if (open === undefined) this.state = { ...this.state, hasForeignKeys: isOn }
-    // SQLite ignores this pragma inside a transaction, so rebuilding a table would delete the rows
-    // that refer to it. Turn foreign keys off anyway, if that is still possible.
+    // SQLite ignores this pragma inside a transaction. A migration that rebuilds a table would then
+    // delete the rows that refer to that table. So unlike SQLite, turn foreign keys off inside the
+    // transaction, if that is still possible.
     else if (!isOn) return open.migrate()
     return done
   }
@@ -194,7 +196,8 @@ export class Connection {
       else savepoints.unwind(kind, name)
       return answer
     })
-    // A savepoint that SQLite refuses has begun no transaction.
+    // If this `savepoint` was to begin the transaction and SQLite refused it, close the transaction
+    // again.
     return Effect.onExit(ran, () => isOfSavepoint && savepoints.all.length === 0 ? this.close : Effect.void)
   }
 

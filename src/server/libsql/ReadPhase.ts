@@ -17,7 +17,10 @@ import { keptBytesMax } from "./Limits.ts"
 
 type Reading<A> = Effect.Effect<A, SqlFailure | LibsqlError>
 
-/** The most attempts at one read. A statement may itself crash the process that runs it. */
+/**
+ * The most attempts at one read, which is repeated if its snapshot ends. The statement may itself
+ * crash the process that runs it, and would then be repeated for ever.
+ */
 const attemptsMax = 3
 
 const tooMany = `not applied: this server has ${snapshotLimits.count} read transactions of the database; try again`

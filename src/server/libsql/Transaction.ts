@@ -120,7 +120,8 @@ export class Transaction {
   #addResults(steps: OpenTransaction, given: Statements, results: Ran["results"]): void {
     for (const [i, result] of results.entries()) {
       const step = steps.transcript.addResult(given[i] as Statement, result)
-      // The client has got the rowid, so a second run must have the same.
+      // The client has seen this rowid. Record it, so that a repetition of the transaction after a
+      // change of leader must produce the same one.
       if (result.changes > 0) step.seen = { ...step.seen, lastInsertRowid: result.lastInsertRowid }
     }
   }
@@ -132,7 +133,8 @@ export class Transaction {
     if (outcome._tag === "Failed" || outcome._tag === "Stopped") {
       const results = outcome._tag === "Stopped" ? outcome.results : []
       const error = fromFailure(outcome)
-      // The leader gives up after an ordinary error only if SQLite has rolled back.
+      // An ordinary SQL error normally leaves the transaction open. If the leader reports one as
+      // `Failed` or `Stopped`, SQLite has rolled the transaction back, so abort it here too.
       if (outcome.reason === "TimeLimit" || isCatchable(outcome)) return this.abort(error, results)
       this.#addResults(steps, given, results)
       // If earlier statements had results, the limit may apply only to their sum. Report no error,
@@ -164,7 +166,8 @@ export class Transaction {
     const steps = new OpenTransaction(this.#access, this.#circumstances, {
       holdMs: lockHoldMs,
       keptBytes: keptBytesMax,
-      // Otherwise the crash of this server would block all writes until the idle timeout.
+      // Release the write lock when this server's connection to the leader closes. Otherwise a
+      // crash of this server would block all writes until the idle timeout.
       isTiedToConnection: true
     })
     for (const { seen, statement } of reads) steps.transcript.add(statement, seen)
@@ -172,7 +175,10 @@ export class Transaction {
     return this.#steps = steps
   }
 
-  /** SQLite compiles a write first, so it reports a mistake even with an outdated snapshot. */
+  /**
+   * Refuses a write because the snapshot is outdated. If the statement doesn't compile, it reports
+   * that error instead, as SQLite does.
+   */
   #refuseOutdated([first]: Statements): Running {
     const compiled = first === undefined ? Effect.undefined : this.#reading.read({ ...first, isDescribed: true })
     return Effect.flatMap(

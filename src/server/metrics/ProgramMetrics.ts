@@ -11,7 +11,10 @@ import type { Sources } from "./Metric.ts"
 import type { Family, Sample } from "./PrometheusText.ts"
 import * as Reading from "./Reading.ts"
 
-/** Exporters read the registry synchronously, so it holds a recent reading. */
+/**
+ * How often Titan's metrics are copied into the registry, in milliseconds. They can't be read on
+ * demand, because exporters read the registry synchronously.
+ */
 const refreshMs = 5000
 
 /** Marks the entries of all servers in the registry. */

@@ -69,7 +69,8 @@ const readQueue = Effect.fnUntraced(function*(store: Service, name: string, ageO
     yield* oldestFirst(store, keys.waiting, behindPriority),
     yield* oldestFirst(store, keys.waitingInGroups, behindPart)
   )
-  // The jobs of dead workers keep their running keys until there is another worker.
+  // Without workers, jobs that still have a running key belong to dead workers, and stay there
+  // until a new worker starts. Include them in the age of the oldest waiting job.
   const isAbandoned = counts.workers === 0 && counts.waiting > 0
   const abandoned = isAbandoned ? yield* oldestFirst(store, keys.running, behindPart) : Infinity
   const oldestMs = Math.max(

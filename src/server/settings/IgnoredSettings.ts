@@ -21,7 +21,8 @@ const peersText = (
   const left = members.filter((id) => !urls.has(id))
   if (added.length + left.length === 0) return undefined
   const ignored = `${name("peers")} differs from the members in force and is ignored, because this server has data`
-  // The advice below would make an operator remove the servers that have replaced dead ones.
+  // With `keepVoters`, skip the advice below. It would tell the operator to remove the servers that
+  // have replaced dead ones.
   if (keepsVoters) {
     return `${ignored}. With ${name("keepVoters")}, that is normal once a server has joined or was replaced. ` +
       `To add a server, start it with an empty data directory and ${name("join")} ${url}`

@@ -25,7 +25,7 @@ export type Type =
 export interface Setting {
   /** The flag of `titan serve`, without its dashes. */
   readonly flag: string
-  /** The name in variables and files if it differs, because the flag may be repeated. */
+  /** The plural of a flag that may be repeated. Variables and settings files use this name. */
   readonly plural?: string
   /** The option of `Server.layer` if it differs from the name in this table. */
   readonly option?: string

@@ -12,7 +12,10 @@ export type Name = (setting: Key | keyof Raft.Settings) => string
 
 const isKey = (setting: string): setting is Key => Object.hasOwn(settings, setting)
 
-/** Raft has two settings for the range of the election timeout. Others may have no flag. */
+/**
+ * Extends `nameOf` to the settings of Raft. The two ends of the election timeout's range share one
+ * flag. A setting without a flag keeps its own name.
+ */
 const named = (nameOf: (key: Key) => string): Name => (setting) => {
   if (setting === "electionTimeoutMsMin") return `the MIN of ${nameOf("electionTimeoutMs")}`
   if (setting === "electionTimeoutMsMax") return `the MAX of ${nameOf("electionTimeoutMs")}`

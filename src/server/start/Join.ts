@@ -86,8 +86,8 @@ const attempt = Effect.fnUntraced(function*(server: string, request: Request) {
   }
   const refusal = Result.getOrUndefined(decodeRefusal(body))
   const reason = `${server} answered ${status}: ${refusal?.message ?? refusal?._tag ?? body.slice(0, 200)}`
-  // Adding a learner never costs the quorum. So this refusal means that the leader has lost its
-  // quorum already, and a retry may reach its successor.
+  // Retry after `QuorumLost`. Adding a learner can't break a quorum, so this refusal means that the
+  // leader had already lost its quorum, and a retry may reach its successor.
   const lacksQuorum = refusal?.reason === "QuorumLost"
   // A proxy answers 502 while its server restarts. After that or a timeout (504), the outcome is
   // unknown, and the next request tells it.

@@ -6,7 +6,10 @@ import { awaitFree } from "../../layers/storage/wal/DirectoryLock.ts"
 import type { StorageError } from "../../services/Storage.ts"
 import type { Cluster, Place } from "../settings/ClusterSettings.ts"
 
-/** The system frees the ports of a killed process shortly after its directory. */
+/**
+ * Retries a port for a second, because the system frees the ports of a killed process slightly
+ * later than the lock on its directory.
+ */
 const portAttempts = { schedule: Schedule.spaced("50 millis"), times: 20 }
 
 const probe = ({ host, port }: Place): Effect.Effect<void, "InUse"> =>

@@ -45,9 +45,9 @@ const refusal = (request: Request, message: string): Effect.Effect<Answer> => {
 }
 
 /**
- * Returns true if the browser says that another site's page sends the request. Browsers leave out
- * `Sec-Fetch-Site` without TLS, except on their own machine. `Origin` then has to match `Host`,
- * which some proxies change.
+ * Returns true if the browser says that another site's page sends the request. It prefers
+ * `Sec-Fetch-Site`, which browsers send only over TLS or to their own machine. Without that header,
+ * `Origin` must match `Host`. That is only the fallback, because some proxies change `Host`.
  */
 const isForeign = ({ headers }: Request): boolean => {
   const { host = "", origin } = headers

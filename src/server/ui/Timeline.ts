@@ -9,7 +9,10 @@ const keptMs = 15 * 60_000
 /** An election takes less time than this. Only a longer gap without a leader is worth a line. */
 const leaderlessMs = 2000
 
-/** A server that starts again is reached by the others within this time. */
+/**
+ * If a server's start and another server's report of its return are less than this many
+ * milliseconds apart, the timeline shows them as one event.
+ */
 const returnMs = 10_000
 
 interface Merged {

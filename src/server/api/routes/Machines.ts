@@ -74,8 +74,9 @@ const propose = Effect.fnUntraced(function*(node: Node, machine: Running, comman
   const [parameter] = Object.keys(asked.query)
   if (parameter !== undefined) return yield* bad(`${parameter}: only for queries, but ${command._tag} is a command`)
   const inSession = yield* parseSession(asked.headers)
-  // If the session's stored reply doesn't decode, `write` advises a new sequence number. But an
-  // earlier version may have written that reply to this very command, which would then run twice.
+  // If the session's stored reply doesn't decode, `write` advises the client to retry with a new
+  // sequence number. That is unsafe after a switch of versions: an earlier version may have stored
+  // the reply for this very command, and the retry would run it twice.
   const mayBeOlder = inSession !== undefined && machine.version > 1
   const isOwn = ({ _tag }: AnyReply): boolean => _tag === command._tag || _tag === `${command._tag}.Failed`
   const reply = yield* write(node, inSession, (target) =>

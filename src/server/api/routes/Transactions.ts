@@ -18,7 +18,10 @@ export interface Options {
   readonly tokens?: Tokens | undefined
 }
 
-/** Base64 takes a third more than the values, and keys may have escapes. */
+/**
+ * The longest body of a transaction. It exceeds the limit for values, because base64 makes them a
+ * third longer, and keys may have escapes.
+ */
 export const bodyBytesMax = ({ valueBytesMax }: Options): number => 2 * valueBytesMax + (64 << 10)
 
 const respond = (operation: Operation) => ({ result, revision }: Extract<StoreAnswer, { readonly _tag: "Done" }>) =>

@@ -57,7 +57,8 @@ const eventStream = (events: Stream.Stream<string>): Answer =>
   HttpServerResponse.stream(Stream.map(events, (text) => Keepable.bytes(Buffer.from(text))), {
     contentType: "text/event-stream",
     headers: {
-      // Lets a client that connects again choose another server behind a load balancer.
+      // Close the connection when the watch ends, so that a load balancer can send the client to
+      // another server when it reconnects.
       connection: "close",
       // Without this, nginx would hold events back.
       "x-accel-buffering": "no"

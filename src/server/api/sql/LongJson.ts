@@ -143,7 +143,7 @@ class Parser {
       const value = yield* this.#value(depth + 1)
       if (name !== undefined && Object.hasOwn(fields, name)) this.#loss ??= JsonText.givenTwice(name)
       if (name === undefined) items.push(value)
-      // An assignment would treat the name `__proto__` differently.
+      // Don't assign: for the name `__proto__`, that would set the prototype instead of a field.
       else Object.defineProperty(fields, name, { value, configurable: true, enumerable: true, writable: true })
     }
     return isList ? items : fields

@@ -60,7 +60,7 @@ export const fromQuery = (table: TableOf<typeof inQuery>, query: object): object
     )
   )
 
-/** Refuses `after` for the next page if the items have another order than their keys. */
+/** Refuses `after`, which asks for the next page, unless the range is sorted by key. */
 export const pageCheck = Schema.makeFilter(
   (given: KeyRanges.Given & { readonly sortBy?: string; readonly "sort-by"?: string }) =>
     KeyRanges.parseAfter(given) === undefined || (given.sortBy ?? given["sort-by"] ?? "key") === "key"

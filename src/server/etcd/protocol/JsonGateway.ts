@@ -69,7 +69,10 @@ const refuseWebPage = ({ header }: Pick<Exchange, "header">, { isOwnHost }: Opti
   }
 }
 
-/** As in etcd, other metadata than the token needs a prefix. */
+/**
+ * Reads gRPC metadata from HTTP headers. As in etcd, all names except `authorization` have the
+ * prefix `grpc-metadata-`.
+ */
 const metadataOf = ({ header }: Exchange) => (name: string): string | undefined =>
   header(name === "authorization" ? name : `grpc-metadata-${name}`)
 

@@ -38,7 +38,8 @@ const status = unary({
   Effect.map(LocalState.header(call), (header) => ({
     header,
     enabled: call.tokens !== undefined,
-    // Clients only compare it with an earlier one, and 0 stands for a server that has no users.
+    // A constant is enough, because clients only compare this number with an earlier one. 0 stands
+    // for a server that has no users.
     authRevision: call.tokens === undefined ? 0n : 1n
   })))
 

@@ -36,7 +36,7 @@ const memberList = unary({
   routes: ["/v3/cluster/member/list"],
   request: Messages.MemberListRequest,
   response: Messages.MemberListResponse,
-  // `etcdctl --cluster` asks for the members without its user.
+  // No token is needed, because `etcdctl --cluster` lists the members without logging in.
   needs: undefined
 }, ({ linearizable }, call) =>
   Effect.gen(function*() {
@@ -63,8 +63,8 @@ const checkUrls = (urls: ReadonlyArray<string>): Effect.Effect<ReadonlyArray<str
 }
 
 /**
- * A request to add a member has no id for it, and a server of Titan needs one. The server itself
- * asks the cluster to add it.
+ * Adds no server, because etcd's request lacks the id that a server of Titan needs. A new server
+ * asks the cluster to add it when it starts with `--join`.
  */
 const memberAdd = unary({
   path: "/etcdserverpb.Cluster/MemberAdd",
@@ -144,7 +144,10 @@ const memberPromote = unary({
     return yield* change(call, ID, (learner) => ({ _tag: "Promote", id: learner }))
   }))
 
-/** A server that was started with another URL tells the others by itself. */
+/**
+ * Changes no URL. To get a new one, a server is restarted with it, and then announces it to the
+ * others. This method succeeds only if the member already has the requested URL.
+ */
 const memberUpdate = unary({
   path: "/etcdserverpb.Cluster/MemberUpdate",
   routes: ["/v3/cluster/member/update"],

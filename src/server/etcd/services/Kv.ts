@@ -55,8 +55,8 @@ export const run = <Tag extends OperationResult["_tag"]>(
 }
 
 /**
- * Runs a transaction for which the store's own rules would differ from etcd's. A cluster below
- * feature level 3 refuses it, which is better than the wrong branch.
+ * Runs a transaction by etcd's rules, where the store's own rules would differ. That needs feature
+ * level 3. Below it, the request fails, because the store's rules could choose the wrong branch.
  */
 const runAsEtcd = ({ client, store }: Call, operation: Operation): Done => {
   const done = mayWrite(operation)

@@ -53,7 +53,10 @@ export const toKeyValue = (item: StoreKeyValue): Given<KeyValue> => ({
 
 const numberMax = BigInt(Number.MAX_SAFE_INTEGER)
 
-/** The store has numbers from 0 to `MAX_SAFE_INTEGER`, which no revision reaches. */
+/**
+ * Clamps a 64-bit number to the store's range, 0 to `MAX_SAFE_INTEGER`. No revision reaches the
+ * upper bound.
+ */
 export const toNumber = (value: bigint): number => Number(value < 0n ? 0n : value > numberMax ? numberMax : value)
 
 const positive = <Name extends string>(name: Name, value: bigint): { readonly [K in Name]?: number } =>

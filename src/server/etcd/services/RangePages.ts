@@ -41,7 +41,10 @@ const readOwn = (call: Call, operation: Get): Effect.Effect<Page, EtcdError> => 
 const rest = ({ descending = false, keys }: Get, last: KeyValue): Keys =>
   descending ? { from: keys.from, to: last.key } : { ...keys, from: after(last.key) }
 
-/** Returns the order of the store. Keys with the same property stay in their own order. */
+/**
+ * Returns a comparator that sorts as the store does. Keys with an equal `property` keep their
+ * order.
+ */
 const orderBy = (property: Exclude<Get["sortBy"], "key" | undefined>, descending = false) => {
   const sign = descending ? -1 : 1
   return (a: KeyValue, b: KeyValue): number =>

@@ -156,7 +156,8 @@ export class WatchSession {
         yield* this.#send(revision, { watchId: watch.id })
       }
     })).pipe(
-      // No event may get between finding a revision and queueing it.
+      // Don't yield to other fibers between finding a revision and queueing its response. Otherwise
+      // a later event could be sent first, and the client would be told an outdated revision.
       Effect.provideService(Scheduler.PreventSchedulerYield, true)
     )
   }
@@ -292,8 +293,10 @@ export class WatchSession {
         watch.isActive = true
         return this.#send(update.revision, { watchId: id })
       case "Compacted": {
-        // Clients begin again at `compactRevision`. Revisions that a restore has skipped can't be
-        // watched. The compacted one can, unless this watch has tried that: see `WatchStart.ts`.
+        // `compactRevision` tells the client from which revision to watch again. That is the
+        // compacted revision itself (see `WatchStart.ts`), unless this watch has already failed to
+        // start there, or a restore has skipped revisions. In those cases it is the revision after
+        // the missing ones.
         const ended = Effect.flatMap(this.#described, ({ compactedRevision, revision }) => {
           const canBegin = update.revision === compactedRevision && request.startRevision !== BigInt(compactedRevision)
           const first = canBegin ? compactedRevision : update.revision + 1

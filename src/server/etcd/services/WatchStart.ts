@@ -27,7 +27,8 @@ export const keptEvents = (
       ? []
       : (yield* store.readStale({ _tag: "CompactedDeletions", keys, revision }, ["CompactedDeletions"])).answer.keys
     if (deleted === undefined) return undefined
-    // A key that the revision has both deleted and put exists only if the put came last.
+    // List the deletions before the puts. If the revision has both deleted and put a key, and the
+    // key still exists, then the put came last.
     const deletions = deleted.map((key) => toEvent({ _tag: "Delete", key }, revision))
     if (only === "delete") return deletions
     const operation = { _tag: "Get", keys, revision, minRevision: revision, maxRevision: revision } as const

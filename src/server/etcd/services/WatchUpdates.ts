@@ -74,7 +74,8 @@ export class WatchUpdates {
         this.#add(event)
         continue
       }
-      // The start is repeated when the cluster names its timeline.
+      // The store sends `Started` again when the cluster's timeline gets its id. Pass on only the
+      // first one, because the etcd client expects one start.
       if (event._tag === "Started" && this.reached >= 0) continue
       if (event._tag !== "Compacted") this.reached = event.revision
       updates.push(event)
