@@ -158,7 +158,8 @@ export const start = async <C extends Client>(
   })
   const simulated = Context.get(built, Scheduler.Scheduler) as SimulatedTime
   const time = simulated.pace = new ProgramTime(simulated, tick)
-  // `ProgramTime` follows the promises of programs, so the clock must not see their fibers.
+  // Run the programs' fibers on a scheduler that hides them from the simulated clock. `ProgramTime`
+  // already tracks what programs wait for, through their promises.
   const unwatched: Scheduler.Scheduler = Object.assign(new Scheduler.MixedScheduler(), {
     makeDispatcher: () => simulated
   })
@@ -170,7 +171,8 @@ export const start = async <C extends Client>(
   const later: Array<C> = []
   const closeAll = async (given?: Runner.CloseOptions): Promise<void> => {
     await Promise.all([first, ...later].map((client) => client.close(given)))
-    // The rules compare the servers, so the followers first apply the last commands.
+    // Let the followers apply the last commands before the cluster closes, so that the checks that
+    // compare the servers cover those commands too.
     const stop = Effect.andThen(Effect.sleep(catchUpMs), Scope.close(scope, Exit.void))
     await (stopped ??= run(stop).finally(() => time.close()))
   }

@@ -287,7 +287,8 @@ export const format = (
 ): string => {
   const { plan, trace } = report
   KnownOptions.check(options, { replay: true, lines: true }, "the report of a failure")
-  // The messages between servers don't explain a mistake in a function.
+  // If the mistake is in one of the user's functions, show no events by default. The messages
+  // between servers would not explain it.
   const isInFunction = [purity, noBugs, ...Object.values(properties)].includes(property)
   const lines = options.lines ?? (isInFunction ? 0 : 60)
   return [
@@ -466,8 +467,9 @@ export const check = <
       DerivedRequests.complete(previous?.machine, previous) as Previous,
       { ...workload, machine } as DeploymentWorkload.Changed
     )
-    // Removing the last server with the previous program would make a deployment final.
-    // `SessionClient` expects an entry for each answer, so only `RaftClient` has sessions here.
+    // A deployment runs without an operator, who could remove the last server with the previous
+    // program and so rule out the rollback. It also runs without `SessionClient`, which expects a
+    // log entry for each answer. `RaftClient` still uses its own sessions.
     const deploying = { ...overrides, operator: false, sessions: false }
     let hunted = none
     for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {

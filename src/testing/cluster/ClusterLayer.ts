@@ -88,7 +88,8 @@ export const inSimulatedTime = Effect.fnUntraced(function*<C extends Cluster>(
   )
   const cluster = yield* Effect.provideContext(make, services)
   time.isFinishing = Effect.map(cluster.statuses, isAnnouncing)
-  // The rules compare the servers, so the followers first apply the last commands.
+  // Let the followers apply the last commands before the cluster closes, so that the checks that
+  // compare the servers cover those commands too.
   yield* Effect.addFinalizer(() => time.clock.adjust(0))
   yield* Effect.addFinalizer(() => Effect.sync(() => time.work.abandonNamed()))
   // Reject an unknown node id. Otherwise a test with a misspelt id would pass without its crash.

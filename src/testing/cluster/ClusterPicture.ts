@@ -166,7 +166,8 @@ export class ClusterPicture {
       }), { file: picture, name: `cluster-seed-${seed}` })
     if (violation === undefined) return
     violation.message += `\n${saved}`
-    // A test runner shows only the first error, such as a timeout at the stopped node.
+    // If the test has already failed, print the violation too. A test runner shows only the first
+    // error, which may be a mere symptom, such as a timeout at the stopped node.
     if (Exit.isFailure(exit) && Cause.hasFails(exit.cause)) {
       process.stderr.write(`The test failed after its cluster had broken a rule: ${violation.message}\n`)
     }

@@ -223,7 +223,8 @@ export class IdleTime {
     }
     this.#asleepSinceMs = monotonicMs(this.#clock)
     this.#awake.closeUnsafe()
-    // A client learns of the end of its lease only from the next renewal.
+    // A lease has ended, and its client learns that only from its next renewal. Wake the cluster
+    // again, so that this renewal happens.
     if (hasEnded) this.onActivity()
   }
 
@@ -235,7 +236,8 @@ export class IdleTime {
     const isQuiet = (): boolean => this.#requests === 0 && leftMs() < roundingMs
     const watching = Effect.gen({ self: this }, function*() {
       for (let aheadMs = wallAheadMs();;) {
-        // The test can set its wall clock back, which counts whole milliseconds.
+        // If the test has set its wall clock back, count that as a disturbance. Allow 1 ms for
+        // rounding, because the wall clock counts whole milliseconds.
         if (wallAheadMs() < aheadMs - 1) {
           aheadMs = wallAheadMs()
           this.onActivity()

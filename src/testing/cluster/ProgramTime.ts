@@ -93,7 +93,8 @@ const onAwaited = <A>(promise: Promise<A>, listener: () => void): Promise<A> => 
     listener()
     return next
   }
-  // `await` calls `then` only if the constructor is not `Promise`.
+  // Hide the constructor. `await` bypasses the `then` method of a promise whose constructor is
+  // `Promise`, and `listener` would then never be called.
   return Object.defineProperties(promise, { constructor: { value: undefined }, then: { value: then } })
 }
 

@@ -168,7 +168,10 @@ export class SimulatedTime implements Scheduler.Scheduler, Scheduler.SchedulerDi
     this.#endWatch = Stalls.watch({ work: this.work, progress: () => this.#turns, explain: () => this.#explain() })
   }
 
-  /** Time still passes afterwards, because the test's own scope may close later, and need some. */
+  /**
+   * Stops watching for real work and stalls. The clock keeps moving, because the test's own scope
+   * may close later, and its finalizers may need time to pass.
+   */
   close(): void {
     this.#seesPromises = false
     this.work.disable()
@@ -189,9 +192,9 @@ export class SimulatedTime implements Scheduler.Scheduler, Scheduler.SchedulerDi
       this.pace?.onBegun(type)
       return true
     }
-    // The fiber of the test also runs outside of the layer, where this clock can't follow it.
+    // Outside of the cluster's layer, this clock would not see the end of a fiber's wait.
     const watching = fiber.getRef(WatchingClock)
-    // A stream begins with a tick, even if nothing ever arrives.
+    // A `nextTick` is not a wait: a Node stream schedules one even if no data ever arrives.
     if (watching === this && this.#isOfTest.has(fiber) && type !== "TickObject") this.#promised.begin(fiber)
     return watching !== "live"
   }
@@ -362,7 +365,7 @@ export class SimulatedTime implements Scheduler.Scheduler, Scheduler.SchedulerDi
     if (this.pace !== undefined && nextMs > this.#nowMs) return this.#follow(this.pace, nextMs)
     if (this.pace !== undefined) this.renewPatience()
     else if (this.#isHeld(nextMs)) return false
-    // Jobs are due at whole milliseconds of the wall clock, but their timers end at any fraction.
+    // Finish this wall-clock millisecond first: a job due in it may have a slightly later timer.
     if (goal !== undefined && this.#wallMsAt(goal.atMs) < this.#wallMsAt(firstMs)) {
       this.#nowMs = Math.max(this.#nowMs, goal.atMs)
       goal.reached()

@@ -53,7 +53,8 @@ export const replay = <S, C, R, Q, A>(
   const apply = (command: C, { index, key, term }: Applied, id?: number): void => {
     const first = key && replies.find(key)
     if (first !== undefined) {
-      // A reused key with another payload is refused, so only a true repetition is listed.
+      // The idempotency key was used before. With the same payload, the command gets the first
+      // result. With another payload it is refused, and so is not listed.
       if (first.key.fingerprint === key?.fingerprint) {
         replayed.push({ index, state, id, result: first.result, events: [] })
       }

@@ -26,7 +26,10 @@ const readTemplate = (): string => {
   throw new Error("the page for pictures is not built; run npm run build")
 }
 
-/** Returns the page with a recording. Base64 can't end the element that contains it. */
+/**
+ * Returns the page with a recording in it. The recording is embedded as base64, which can't contain
+ * a closing tag that would break the HTML.
+ */
 const toHtml = (recording: Recording): string => {
   const data = gzipSync(JSON.stringify(recording)).toString("base64")
   return readTemplate().replace(place, () => data)
@@ -36,7 +39,7 @@ const toHtml = (recording: Recording): string => {
 const write = (html: string, file: string): string => {
   const path = resolve(file)
   mkdirSync(dirname(path), { recursive: true })
-  // A browser that reloads the page must not get a part of it.
+  // Write to a temporary file first, so that a browser that reloads never gets half a page.
   const draft = `${path}.${randomUUID()}`
   try {
     writeFileSync(draft, html)

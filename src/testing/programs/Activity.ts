@@ -111,7 +111,8 @@ export class Activity {
   #followLeases(program: Program, action: Action | undefined, outcome: Outcome | undefined): void {
     if (outcome?._tag === "Refused") return
     if (outcome?._tag === "Granted") {
-      // A program that dies in the queue of a lock blocks it too, although it never holds it.
+      // Count every lease for `ttlMsLongest`, also one that holds nothing yet. A program that dies
+      // while it waits for a lock blocks the lock's queue until its lease expires.
       if (outcome.ttlMs <= ttlMsMax) this.ttlMsLongest = Math.max(this.ttlMsLongest, outcome.ttlMs)
       return void this.#ttlsMs.set(outcome.lease, outcome.ttlMs)
     }

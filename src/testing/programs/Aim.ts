@@ -59,7 +59,10 @@ export class Aim implements Director {
     return this.#outlasting !== undefined
   }
 
-  /** True while the run only waits for a lease to end. Requests would cost much and show little. */
+  /**
+   * True while the run only waits for a lease to expire. Requests in that time would slow down the
+   * simulation, and would test little.
+   */
   get isQuiet(): boolean {
     if (this.#outlasting === undefined) return false
     const passedMs = this.#stage.nowMs - this.#outlasting.sinceMs

@@ -22,7 +22,10 @@ const ratesOf = (deadlineMs: number): Record<Aimed["_tag"], Rate> => ({
   KillScheduled: { everyMs: 10_000, ms: 0 }
 })
 
-/** The longest deadline that a fault outlasts, because the other programs stay busy meanwhile. */
+/**
+ * Caps the client deadline that a fault outlasts. The other programs keep making requests for the
+ * whole fault, so a longer one would make the run slow.
+ */
 const deadlineMsMax = 60_000
 
 /**

@@ -128,7 +128,10 @@ export class Injector {
     })
   }
 
-  /** Stops all servers within a round trip after a cue. No other fault starts them meanwhile. */
+  /**
+   * Simulates a power cut: stops all servers within a round trip after the feature signals `cue`.
+   * No other fault restarts a server until the power is back.
+   */
   readonly #cutPower = Effect.fnUntraced({ self: this }, function*(this: Injector, cue: string) {
     const stage = this.#stage
     const servers = this.#servers

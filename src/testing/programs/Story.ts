@@ -95,7 +95,8 @@ export class Story {
 
   lines(): ReadonlyArray<string> {
     const chosen = new Set(this.#strikes.flatMap((strike) => this.#around(strike)))
-    // Without a victim, the last events say most, because a shrunk run ends soon after its mistake.
+    // If no fault has led to an event of a program, show the programs' last events instead. A
+    // shrunk run ends soon after its mistake, so these are the most likely to explain it.
     const hasVictim = [...chosen].some(({ program }) => program !== undefined)
     const last = hasVictim ? [] : this.#events.filter(({ program }) => program !== undefined).slice(-8)
     return this.#events.filter((event) => chosen.has(event) || last.includes(event))

@@ -42,7 +42,8 @@ export class WaitingSimulator extends Simulator {
     background,
     onNamed: () => this.#beginWait("realWork"),
     onBegun: (type) => {
-      // A stream begins with a tick, and may need other fibers to go on.
+      // Don't treat a `process.nextTick` as a wait, which would stop all fibers. A Node stream
+      // schedules one when it starts, and may need other fibers to run before it gets data.
       if (type === "TickObject") this.#hasTicks = true
       else this.#beginWait(type)
       return true

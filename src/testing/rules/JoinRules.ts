@@ -15,7 +15,10 @@ import { type Observed, sentBy } from "./Observed.ts"
 
 /** The facts about a joiner since its start. */
 interface Joiner {
-  /** The last entry that was committed at its start. That covers the removal of its id. */
+  /**
+   * The index of the last committed entry when the joiner started. If an earlier server had the
+   * same id, the entry that removed it is at or before this index.
+   */
   readonly presentIndex: LogIndex
   readonly asks: Set<number>
   /** For each term, the lowest index that a leader has given in answer to the joiner's requests. */

@@ -164,8 +164,8 @@ export class MembershipRules {
   }
 
   /**
-   * Returns the configurations along the log after the step: with what the step writes, and without
-   * what the log gives up.
+   * Returns the configurations in the log after the step. It adds those that the step writes, and
+   * drops those whose entries the step removes.
    */
   #follow(known: Along, { after, before, commands }: Observed): Along {
     let along = known
@@ -233,7 +233,7 @@ export class MembershipRules {
     demand(isWanted, "a change is the one that was requested (M3)", detail)
   }
 
-  /** Records the last index of a leader's log over time, for as long as that matters. */
+  /** Records how a leader's last index grows, and keeps the last two election timeouts of that. */
   #grew({ after, nowMs }: Observed): void {
     if (!isLeader(after)) return void this.#lengths.delete(after.id)
     const { term, log: { lastIndex }, settings } = after

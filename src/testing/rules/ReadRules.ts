@@ -92,9 +92,10 @@ export class ReadRules {
   }
 
   /**
-   * Checks that a leader's answer is used. The leader may leave the cluster, and answers until
-   * then. In a new cluster, a server whose log has begun (`domain/Bootstrap.ts`) uses no index from
-   * before the beginning.
+   * Checks that a follower serves its waiting reads when its leader sends their read index. That
+   * holds even if the leader is leaving the cluster. There is one exception: a new cluster's log
+   * jumps to a starting index (`domain/Bootstrap.ts`), and a follower that has made this jump
+   * ignores read indices from before it.
    */
   #answers({ before, commands }: Observed, from: NodeId, { ask, readIndex, term }: RequestReadIndexResponse): void {
     const { askedReads: { asked, ask: latest }, log, numbering: { clockTermMin, indicesPerTerm } } = before
@@ -157,8 +158,8 @@ export class ReadRules {
   }
 
   /**
-   * Returns when the message that a voter answered last was sent. The leader counts as asked and
-   * answering now.
+   * Returns the time at which the leader sent the latest message that `voter` has answered. For the
+   * leader itself, that is the present time.
    */
   #askedMs({ id, term }: NodeState, at: Point, voter: NodeId): number {
     return voter === id ? at.ms : this.#latest.get(`${id} ${term} ${voter}`)?.ms ?? -Infinity

@@ -147,7 +147,10 @@ export class SessionRules {
     this.#executed.set(name, index)
   }
 
-  /** A recovered log moves to `index`, which ends the sessions opened after `keptIndex`. */
+  /**
+   * Records that the log of a cluster has jumped ahead to `index` after `titan recover`. The jump
+   * ends the sessions that were opened after `keptIndex`.
+   */
   moved(index: LogIndex, keptIndex: LogIndex): void {
     const last = this.#tableAt(index)
     this.#tables.push({ index, table: { ...last, sessions: last.sessions.filter(({ id }) => id <= keptIndex) } })
@@ -202,7 +205,8 @@ export class SessionRules {
 
   /** A client has received the answer to its command. */
   answered(sequenced: Pick<Sequenced, "session" | "sequence">, answer: Uint8Array): void {
-    // The leader explains why a command is too new. Its state machine only refuses it.
+    // For a command that needs a higher feature level, the leader gives the client an explanation,
+    // but the state machine's result is just `unreadable`. Treat the two as the same answer.
     const result = isTooNew(answer) ? unreadable : answer
     const index = this.#executed.get(describeCommand(sequenced))
     demand(

@@ -55,8 +55,8 @@ export class TransferRules {
       demand(isLeader(before) && message.term === before.term, "only a leader tells another to stand (M7)", detail)
       demand(isSuccessor, "only a voter is told to stand (M7)", detail)
       const disk = this.#diskOf(to)
-      // A leader that steps down in this step has no time to wait until the successor has the whole
-      // log.
+      // Skip the check if the leader steps down in this step, because it then can't wait until its
+      // successor has the whole log.
       if (!isLeader(after) || disk === undefined || disk.hardState.term > before.term) continue
       demand(holds(disk, Log.lastId(before.log)), "only a server with the whole log is told to stand (M7)", detail)
     }

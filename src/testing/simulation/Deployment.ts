@@ -74,8 +74,9 @@ export class Deployment {
   }
 
   /**
-   * Upgrades all nodes but one, rolls them back, and then upgrades all. The node that is left out
-   * comes last, so that nothing becomes final while another one has the earlier program.
+   * Upgrades all nodes but one, rolls them back, and then upgrades all. The node that was left out
+   * is upgraded last. As long as it has the earlier program, the cluster can't switch versions, so
+   * the other nodes can still roll back.
    */
   performWithRollback(parts: Parts, faultyMs: number, draws: Draws): Effect.Effect<void> {
     const ids = draws.shuffled(parts.cluster.ids)

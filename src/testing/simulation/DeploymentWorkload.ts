@@ -88,7 +88,8 @@ const start = (previous: Program, next: Program, programs: Programs, nowNs: () =
     const value = isRead ? query(draws) : command(draws)
     const ended = calls.begin(number, nowNs(), () => ({ text: `${name}: ${isRead ? "read " : ""}${lineOf(value)}` }))
     const outcome = yield* ask((asked) => {
-      // Real clients of version 1 compare layouts too, and so survive a result that they lack.
+      // `passingAll` makes requests carry the layouts that the client expects, as those of real
+      // clients do, even at version 1. A client then survives a result that its schema lacks.
       const access = machine.on(passingAll(asked))
       return isRead ? access.read(value) : access.propose(value)
     })
@@ -101,8 +102,8 @@ const start = (previous: Program, next: Program, programs: Programs, nowNs: () =
     earlierStateMachine: recording(previous, log),
     rollsBack: true,
     request,
-    // The version is enough here, because the servers compare their states themselves, and every
-    // result is compared too.
+    // Compare only the running versions at the end of the run. The servers already compare their
+    // states with each other, and the test compares every result.
     contents: ({ nodeHooks }) => Effect.succeed(`version ${nodeHooks?.versions?.running()}`),
     mistake: () => mistakeIn(programs, [...log.values()].toSorted((a, b) => a.index - b.index)),
     findings: () => [],

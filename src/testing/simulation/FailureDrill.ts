@@ -54,7 +54,10 @@ const mustCommit = Effect.fnUntraced(function*(running: Running, draws: Draws, o
   }
 })
 
-/** Writes until one leader has had the time to notice a hung disk. Each leader measures anew. */
+/**
+ * Writes until one leader has led for long enough to notice a hung disk. The wait starts again
+ * after each election, because a new leader measures the disks from scratch.
+ */
 const writeUntilNoticed = Effect.fnUntraced(function*(running: Running, draws: Draws) {
   const { cluster, simulator } = running
   const { leaders } = cluster.figure3

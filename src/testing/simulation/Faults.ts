@@ -73,7 +73,7 @@ export type Fault =
   | { readonly _tag: "SlowDisk"; readonly node: Target; readonly syncMs: number }
   | { readonly _tag: "FailedSync"; readonly node: Target }
   | { readonly _tag: "FullDisk"; readonly node: Target }
-  /** The disk has room for what was accepted, and reports that it has none for more. */
+  /** The disk still stores the writes that it has accepted, but reports no room for more. */
   | { readonly _tag: "NoRoom"; readonly node: Target }
   /** The node crashes and cannot read its disk until the fault ends. */
   | ({ readonly _tag: "UnreadableSector" } & Death)
@@ -209,13 +209,16 @@ export class Injector {
   readonly #onFault: OnFault | undefined
   readonly #active = new Set<Active>()
   readonly #starting = new Set<NodeId>()
-  /** Nodes that were started again while they were starting, in case the first start fails. */
+  /**
+   * Nodes that were asked to start while they were already starting. If the start under way fails,
+   * they get another attempt.
+   */
   readonly #again = new Set<NodeId>()
   /** Nodes whose snapshot was damaged, until they have received another one from the leader. */
   readonly #damaged = new Set<NodeId>()
   /**
-   * The number of changes under way that may leave too few voters for one of them to lose its
-   * state.
+   * The number of membership changes under way that may reduce the number of voters. While there
+   * are any, no snapshot is damaged, because too few healthy voters might remain.
    */
   #damageHolds = 0
   /** Nodes that `layDown` has stopped. */

@@ -90,8 +90,8 @@ const drawAsks = (
   client: Client,
   isRead: boolean
 ): Asks => {
-  // Bursts write to keys that nobody reads. So many writes of unknown outcome would hide what the
-  // reads of a key show.
+  // Bursts write to keys that nobody reads. They leave many writes of unknown outcome, and on a key
+  // that is read, those could explain almost any answer and so hide a wrong one.
   if (client.isBurst) return { op: "put", key: `burst${client.draws.below(5)}`, value: value(), expected: null }
   const key = client.draws.pick(keys)
   if (isRead) return { op: "get", key, value: null, expected: null }

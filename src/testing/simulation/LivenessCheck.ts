@@ -146,7 +146,8 @@ const wholeness = Effect.fnUntraced(function*({ cluster, plan, session }: Runnin
   }
   if (!Configuration.isSame(leader.configuration, inForce)) return not(`${leader.id} has another configuration`)
   const { leaderContactAgeMs = 0 } = yield* cluster.node(leader.id).measures
-  // After a pause, a leader has not noticed yet that it must step down.
+  // A leader that was paused may have lost its majority without having stepped down yet. Don't
+  // count the cluster as recovered with such a leader.
   if (leaderContactAgeMs >= completeSettings(plan).electionTimeoutMsMax) {
     return not(`${leader.id} has heard no majority`)
   }

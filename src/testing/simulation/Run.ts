@@ -373,7 +373,8 @@ const hasOwnLayers = ({ storage, transport }: Plan): boolean => (storage ?? tran
 const closeLayers = ({ cluster, simulator }: Running): void => {
   const crashes = cluster.ids.map((id) => cluster.crash(id))
   const stop = () => simulator.run(Effect.all(crashes, { concurrency: "unbounded" }), { until: () => true })
-  // A run that has ended in a livelock throws again, and its report has that error already.
+  // Ignore errors. After a livelock the simulator throws again, and the run's report already has
+  // that error.
   Effect.runSync(Effect.ignore(Effect.try(stop)))
 }
 

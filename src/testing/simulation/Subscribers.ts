@@ -40,7 +40,8 @@ export class Subscribers<S, C, R, Q, A> {
 
   #follow<T>(stream: Stream.Stream<T, unknown>, keep: (item: T) => void): Effect.Effect<unknown, never, Scope.Scope> {
     return Stream.runForEach(stream, (item) => Effect.sync(() => keep(item))).pipe(
-      // Faults can keep a new cluster from raising its level, and a query may throw for a while.
+      // Subscribe again after `Malformed`, which can be temporary: faults may delay the feature
+      // level that subscriptions need, and a query may throw in some states.
       Effect.retry({ while: (error) => error instanceof Malformed, schedule: Schedule.spaced(100) }),
       // The machine has no events.
       Effect.catchIf(

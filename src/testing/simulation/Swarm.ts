@@ -410,7 +410,8 @@ export const numbersOf = (plan: Plan): ReadonlyArray<number> => {
 
 /** Draws limits under which sessions expire by their number, by time, or not at all. */
 const drawLimits = (draws: Draws, electionMs: number): Partial<Settings.Settings> => ({
-  // Recorded seeds depend on this draw, and on a limit that no run reaches.
+  // No run reaches any of these limits. Keep the draw anyway: without it, all later draws would
+  // change, and recorded seeds would no longer repeat their runs.
   promotionLagEntriesMax: draws.pick([1e6, 1e7, 1e8, 1e9]),
   // At least as many as there are clients, because a leader refuses new sessions while all others
   // are in use.
@@ -528,8 +529,8 @@ export const plan = (seed: number, overrides: Overrides = {}): Plan => {
     kinds: (overrides.kinds ?? kinds).filter((kind) => kind !== "ClockJump" || settings.leaseReads !== true),
     rates: settings.leaseReads === true ? clockRatesOfLeases : [0.25, 0.5, 0.9, 1.1, 2, 4]
   })
-  // Without room for a snapshot a full log stays full, and the next attempt comes only after five
-  // seconds.
+  // Limit the log only in runs whose disks never fill up. A snapshot that fails for lack of room is
+  // retried only after five seconds, and a full log would refuse writes for all that time.
   const isSnapshotting = faults.every(({ fault: { _tag } }) => _tag !== "NoRoom" && _tag !== "FullDisk")
   const logEntriesMax = isSnapshotting ? drawLogEntriesMax(seed, settings) : undefined
   const operator = spares === 0 ? undefined : drawOperator(changing, { electionMs, faults, faultyMs, spares })

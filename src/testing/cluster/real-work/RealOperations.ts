@@ -119,7 +119,8 @@ export const of = (type: string, resource: Resource): Operation | undefined => {
     case "PIPECONNECTWRAP":
       return request("a new connection")
     case "PROCESSWRAP":
-      // Its pipes deliver their data, end and close in a turn each, and no resource shows that.
+      // After the process ends, its pipes need three more turns of the event loop: to deliver their
+      // data, to end and to close. No async resource shows that work.
       return { ...request("a child process", isReferenced), source: resource, laterTurns: 3 }
     case "WORKER":
       return { ...request("a worker thread", isReferenced), source: resource }

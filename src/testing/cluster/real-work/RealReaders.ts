@@ -6,7 +6,10 @@ import type { Resource } from "./RealOperations.ts"
 export class RealReaders {
   readonly #streams = new Set<Readable>()
 
-  /** A stream that gets a reader schedules a tick, with itself as the argument. */
+  /**
+   * Remembers a stream that a fiber has begun to read. Such a stream calls `process.nextTick` with
+   * itself as the argument, which is how it is found.
+   */
   onTick({ args }: Resource): void {
     const stream = args?.[0]
     if (!(stream instanceof Readable) || Fiber.getCurrent() === undefined) return

@@ -9,13 +9,19 @@ import type { RealSockets } from "./RealSockets.ts"
 export interface Handler {
   socket: Socket | undefined
   readonly response?: ServerResponse
-  /** The number of Titan's calls that it awaits. Meanwhile its timers are time limits. */
+  /**
+   * The number of Titan's calls that the handler awaits. While there are any, its timers are taken
+   * for time limits of those calls, and the clock doesn't wait for them.
+   */
   waits: number
   /** The number of its timers that have fired while its socket stayed at `written` bytes. */
   silence?: { readonly written: number | undefined; readonly timers: number }
 }
 
-/** The clock doesn't wait for a longer timer before a response, because it would give up first. */
+/**
+ * The longest timer that the clock waits for before a response begins, in milliseconds. Waiting for
+ * a longer one is useless, because the clock gives up on real work after two seconds.
+ */
 const delayMsMax = 2000
 
 /**

@@ -9,7 +9,10 @@ const answerRestMs = 5
 /** The longest gap in a stream of an unknown protocol, in milliseconds. */
 const streamGapMs = 100
 
-/** A socket of an unknown protocol that has no answer after this time may only write. */
+/**
+ * How long the clock waits for an answer on a socket of an unknown protocol, in milliseconds. There
+ * is a limit because the program may only write to the socket, and never get an answer.
+ */
 const answerMsMax = 250
 
 /** Returns true for server-sent events. Such a response may never end. */

@@ -150,7 +150,10 @@ export class RealWork {
     }
   })
 
-  /** `fetch` compiles its parser before its first request, which no resource shows. */
+  /**
+   * Listeners for the diagnostics channels of `fetch`. Async hooks alone are not enough: `fetch`
+   * compiles its parser before its first request, and no async resource shows that work.
+   */
   readonly #channels = Object.entries({
     "undici:request:create": (message: unknown): void => {
       const { request } = message as { readonly request: HttpRequest }
@@ -216,7 +219,8 @@ export class RealWork {
     if (type === "PROMISE" || isClusterTask(type)) return
     if (type === "TickObject") return this.#readers.onTick(resource)
     if (type === "Timeout") return this.#add(id, this.#ofTimer(resource))
-    // The server may accept the connection before the next scan.
+    // Scan the sockets now, because a server in this process may accept the new connection before
+    // the next regular scan.
     if (type === "TCPCONNECTWRAP") this.#sockets.scan()
     const operation = RealOperations.of(type, resource)
     if (operation === undefined) return
