@@ -165,9 +165,10 @@ export interface Recovered {
    */
   readonly damage: string | undefined
   /**
-   * The first index of a cluster that `titan recover` has made, if the log still begins before it.
-   * The server moves its log there before it takes requests. The storage keeps this value until the
-   * log begins there.
+   * `titan recover` makes a new cluster, whose log must continue at an index that the old cluster
+   * never used. This is that index, present while the log still begins before it. Before it takes
+   * requests, the server writes a snapshot at this index, and continues its log from there. The
+   * storage must keep this value until its log begins at this index.
    */
   readonly movesTo?: LogIndex
 }
@@ -296,15 +297,16 @@ export class Storage extends Context.Service<Storage, {
     readonly write: (notes: Uint8Array) => Effect.Effect<void, StorageError>
   }
   /**
-   * Returns false for a simulated disk that has crashed, or that waits for the clock of a test.
+   * Returns false if a stopping node must not write its final snapshot. That is the case for a
+   * simulated disk that has crashed, or that waits for the clock of a test.
    *
    * @internal
    */
   readonly canWriteAtStop?: () => boolean
   /**
    * Reads the stored data. Called once, before anything is persisted. In a new storage, this first
-   * makes `initial` durable as the configuration. The log keeps the memory of the entries, so it
-   * must never change.
+   * makes `initial` durable as the configuration. The node keeps the bytes of the returned entries
+   * without copying them, so the storage must never change or reuse these bytes.
    */
   readonly recover: (initial: Configuration) => Effect.Effect<Recovered, StorageError>
   /**

@@ -217,10 +217,10 @@ export class Transport extends Context.Service<Transport, {
    * `stayed` lists the members that were not removed since the previous configuration. They are
    * still the same servers, even at another address.
    *
-   * The first call of a server with an empty log passes `empty`. `hasWaited` is true if the server
-   * has met a cluster before that it was not a member of. The transport may then ask the other
-   * servers which cluster this one belongs to. In that case `isNew` returns true, and the transport
-   * delivers `Begins` when it knows.
+   * A server with an empty log passes `empty` in its first call. The transport may then ask the
+   * other servers which cluster this one belongs to. If it does, `isNew` returns true, and the
+   * transport delivers `Begins` once it has the answer. `empty.hasWaited` is true if the server has
+   * earlier met a cluster that it was not a member of.
    */
   readonly reconfigure: (
     configuration: Configuration,
@@ -282,8 +282,9 @@ export class Transport extends Context.Service<Transport, {
   readonly supportedMachines?: () => ReadonlyMap<NodeId, Readonly<Record<string, number>>>
   /**
    * Calls `deliver` synchronously for every incoming event until the scope closes. Allows one
-   * receiver at a time. Messages and reports such as `PeerLost` come in only here. The log keeps
-   * the memory of messages, so they must never change.
+   * receiver at a time. Messages and reports such as `PeerLost` come in only here. The node's log
+   * keeps the bytes of a message without copying them, so the transport must never change or reuse
+   * these bytes.
    */
   readonly inbound: (deliver: (event: Inbound) => void) => Effect.Effect<void, never, Scope.Scope>
   /**

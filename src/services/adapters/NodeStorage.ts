@@ -139,7 +139,8 @@ export const adapt = (given: Service): NodeStorage => {
     save.call(storage, of, pages === undefined ? content : allowReuse(content, warn("reuse")))
   return {
     ...attached(storage),
-    // A program may replace these later, for example to inject a fault.
+    // Look these methods up at each call, because a program may replace them later, for example to
+    // inject a fault.
     persist: (write) => storage.persist(write),
     compact: (start) => storage.compact(start),
     discardSnapshot: (last) => storage.discardSnapshot(last),

@@ -57,7 +57,8 @@ export const adapt = (given: Service): NodeTransport => {
   const transport = bound(given)
   const first = transport.send
   const firstNow = Eager.of(transport, "send")
-  // The methods of a plain object may use `this` too.
+  // Keep the methods attached to the given transport, because even those of a plain object may use
+  // `this`.
   return {
     send: (to, message) => transport.send(to, message),
     // A program may replace `send` later, for example to inject a fault.

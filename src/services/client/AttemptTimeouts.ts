@@ -35,7 +35,7 @@ export class AttemptTimeouts {
 
   /** Records a successful attempt. Servers that were silent get the short limit again. */
   answered(url: string, tookMs: number): void {
-    // `clear` makes a new table even if nothing is in the old one.
+    // Skip `clear` for an empty map, because V8 would allocate a new table even then.
     if (this.#afterTimeout.size > 0) this.#afterTimeout.clear()
     if (tookMs > this.#attemptMs) this.#afterAnswer.set(url, Math.min(this.#msMax, 2 * tookMs))
     else if (this.#afterAnswer.size > 0) this.#afterAnswer.delete(url)

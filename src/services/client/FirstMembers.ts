@@ -22,7 +22,8 @@ export const learning = Effect.fnUntraced(function*(
     yield* isLeaderless.await
     yield* isLeaderless.close
     const status = yield* (yield* connect(only)).status
-    // A leader may have named newer members meanwhile.
+    // A leader may have sent a newer list of members while this request was under way, so use this
+    // answer only if the client still knows just one server.
     if (endpoints.all.length === 1 && !status.members.some(({ url }) => url === only)) endpoints.learn(status)
   })
   yield* Effect.forkScoped(Effect.forever(Effect.ignore(ask)))

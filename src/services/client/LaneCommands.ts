@@ -23,9 +23,10 @@ export const writes = (plain: Writes["propose"], lane: Lane): Required<Writes> =
 }
 
 /**
- * Proposes a command by calling `inLane`. If `client.propose` is decorated, the decorator gets the
- * bytes of `plain` instead. Those work without a lane, because a decorator may change them or send
- * them elsewhere. If it passes them on unchanged, `inLane` is called after all.
+ * Proposes a command by calling `inLane`. If a program has decorated `client.propose`, the
+ * decorator must see the command, so this calls it with the bytes from `plain` instead. These bytes
+ * must work without a lane, because the decorator may change them or send them elsewhere. If it
+ * passes the same array on to the original `propose`, that one calls `inLane` after all.
  */
 export const propose = (client: Writes, plain: () => Uint8Array, inLane: (lane: Lane) => Sent): Sent => {
   const { lane } = client

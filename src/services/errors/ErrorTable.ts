@@ -14,7 +14,7 @@ export interface Row {
   readonly exitCode?: 2 | 3 | 4
   /** The name of etcd's error in `etcd/Errors.ts`. Without one, the error keeps its own text. */
   readonly etcd?: string
-  /** Set if the error passes by itself, so that work without a deadline asks again. */
+  /** Set if the error is temporary, so that work without a deadline retries. */
   readonly transient?: true
   /** The page that explains the error, relative to `docs/reference`. */
   readonly page: string

@@ -20,7 +20,7 @@ export const peerReason = (message: string): "SameClusterId" | undefined =>
  */
 export const stillJoining = "is still joining its cluster"
 
-/** Returns true if a peer's refusal ends by itself, because the peer has only just joined. */
+/** Returns true if a peer's refusal is temporary, because the peer has only just joined. */
 export const isPassingRefusal = (message: string): boolean => message.includes(stillJoining)
 
 /** Returns the problem that has interrupted a subscription, if the message advises a new one. */

@@ -46,8 +46,8 @@ const openingProblem = (
   const advice = "Start this server with the program that the other servers run"
   const { builtIn, kind, name: known } = parts.wordsFor(name)
   if (part === undefined && builtIn !== undefined) {
-    // Leave out the field `problem`, so that a replay shows this whole message: what it tells the
-    // operator to do is right there too.
+    // Leave out the field `problem`. The replay of a restored log would then show only that field
+    // and its own advice, but the advice in this message is correct for a replay too.
     const message =
       `the cluster has the ${kind} ${known} since entry ${index}, and this server does not have it. Start it with `
       + `${builtIn.setting}. A ${kind} can't be removed or renamed, because its ${builtIn.commands} are in the log`

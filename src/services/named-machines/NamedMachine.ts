@@ -56,8 +56,9 @@ const isFirstOpening = (before: Opened | undefined, version: number): boolean =>
   before === undefined || (before.writers[0]?.version ?? 1) !== version
 
 /**
- * Returns the commands of one machine. Earlier versions of Titan declared no schema for a wrapped
- * machine, so the next declared one, if any, counts for their commands.
+ * Returns the commands of one machine, each with the schema that it was written with. Earlier
+ * versions of Titan declared no schema for a wrapped machine. Such commands are assumed to have the
+ * next schema that the log declares, if there is one.
  */
 const storedFor = (
   name: string,

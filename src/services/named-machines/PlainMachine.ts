@@ -158,8 +158,8 @@ const oneVersionOf = (given: PlainMachine, version: number | undefined, mode: Mo
     ...schemas,
     version,
     // Below the feature level `strictDrafts`, writing a state that still contains a draft
-    // (`JsonDraft.ts`) fails, as in earlier releases. A server that started from such a snapshot
-    // would answer later commands differently than the others.
+    // (`JsonDraft.ts`) must fail, as in earlier releases. If it succeeded, a server that started
+    // from that snapshot would answer later commands differently than the others.
     state: jsonBy((state) => DeepJson.stringify(state, !mode.isLegacy)).annotate(asJsonText) as Schema.Codec<
       object,
       string

@@ -1,7 +1,7 @@
 /**
- * Interfaces for the rules that share a node fairly between callers. By itself, a node has only
- * overall limits, and serves requests in the order of arrival. Each request may carry such rules
- * with it, so a port that accepts limited tokens needs no option on the node.
+ * Interfaces for the rules that share a node fairly between callers. Without such rules, a node has
+ * only overall limits, and serves requests in the order of arrival. Each request may carry the
+ * rules with it, so a port that accepts limited tokens needs no option on the node.
  */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"

@@ -82,7 +82,7 @@ export interface NodeParts extends MainLoops, Pick<SnapshotWork.SnapshotWork, "c
   readonly levels: FeatureLevels
   /**
    * Writes the id of the timeline, which is new after each creation, restore or recovery of the
-   * cluster. Requests wait until then.
+   * cluster. Requests wait until it is written.
    */
   readonly timelines: Timelines
   /** Writes the leader's time into the log, for the machines that use it. */

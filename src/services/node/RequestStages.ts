@@ -70,7 +70,7 @@ const entering = (parts: NodeParts): CommandRequests.Enter => {
     if (admitted < proposals.length) proposals.length = admitted
     if (admitted === 0) return proposals
     // The pacing of an origin's writes may drop some commands of a batch. The remaining ones would
-    // then keep the whole buffer alive.
+    // then keep the whole buffer alive, so such a batch is copied.
     const staysWhole = origin === undefined || admitted === 1
     if (!sharesMemory || !staysWhole || !fillTheirMemory(proposals)) {
       // The log may send a command again long after the caller has reused its buffer.

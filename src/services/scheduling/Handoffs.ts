@@ -24,7 +24,8 @@ export const asEvent = (handle: Task): void => {
     while (begun < tasks.length) tasks[begun++]?.()
   } finally {
     following = undefined
-    // A program may survive an exception, and its nodes must not wait for ever then.
+    // If a task has thrown, still run the remaining ones. The program may survive the exception,
+    // and its nodes would otherwise wait for ever.
     while (begun < tasks.length) queueMicrotask(tasks[begun++] as Task)
   }
 }

@@ -46,8 +46,8 @@ export const ReuseOffer = Context.Reference<
 >("titan/PageReuseOffer", { defaultValue: () => undefined })
 
 /**
- * A database provides this while it pulls a piece that it can do without. If that piece
- * is damaged, the storage passes on the result, of the same length, instead of failing.
+ * A database provides this function while it pulls a piece that it can do without. If that piece is
+ * damaged, the storage doesn't fail, but emits the function's result for the piece's length.
  */
 export const Substitute = Context.Reference<((length: number) => Uint8Array) | undefined>("titan/PieceSubstitute", {
   defaultValue: () => undefined

@@ -10,7 +10,10 @@ export interface Gap {
    * election, which is short.
    */
   readonly wasLed: boolean
-  /** The milliseconds by which grace may prolong the elections of this gap; absent if none. */
+  /**
+   * The milliseconds by which the elections of this gap may take longer because of *grace*, the
+   * time that servers add to their timeouts after they have seen delays. Absent if there is none.
+   */
   readonly graceMs?: number
 }
 
@@ -49,9 +52,9 @@ export class LeaderlessClock {
   }
 
   /**
-   * Updates by how much grace may prolong the current gap. Call it after each turn of the node. A
-   * server without grace may still be held back by the grace of others, so it allows for that once
-   * a majority has answered its pre-vote.
+   * Updates the time by which grace may prolong the current gap. Call it after each turn of the
+   * node. A server without grace may still have to wait for the grace of others. So once a majority
+   * has answered its pre-vote, this assumes the largest grace that the settings allow.
    */
   observe(state: NodeState): void {
     const othersMs = isAnswered(state, this.#wasAsking) ? state.settings.electionGraceMsMax : 0

@@ -127,7 +127,8 @@ export class LogProgress {
     this.#applying.observe(lastApplied, lastApplied < commit, this.#parts.machine.isWorking ? 0 : elapsedMs)
     const wasAbsent = !isLeader(state) && absentMs >= patienceMs(state)
     if (wasAbsent || this.#applying.ms >= unappliedMsMax || lastApplied < log.prev.index) this.#fallBehind()
-    // Chunks of a snapshot name the leader, but not its commit index.
+    // A follower can judge its progress only after `heard` has seen this term's leader. The chunks
+    // of a snapshot name the leader too, but don't tell its commit index.
     if (this.#isCatchingUp && (isLeader(state) || state.term === this.#leaderTerm)) this.#catchUp(state, commit, nowMs)
   }
 

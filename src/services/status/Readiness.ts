@@ -198,8 +198,9 @@ const comparison = (status: Status): ReadonlyArray<Check> => {
   const { disputed = [], diverged = [], suspicion } = status.comparison ?? {}
   const problems = [
     ...diverged.map(({ index }) => `${divergedText} at index ${index}; ${adviceFor("diverged", suspicion)}`),
-    // With a member down, no majority may show whose state is right. If this server has just
-    // restarted, it still counts as not ready, so that a deployment of a changed handler stops.
+    // With a member down, there may be no majority that shows whose state is right. If this server
+    // has just restarted, it counts as not ready even so, to stop the deployment of a changed
+    // handler.
     ...suspicion === "OwnProgram" && disputed.length > 0 ? [`${disputedText}; ${adviceFor("disputed", suspicion)}`] : []
   ]
   return problems.slice(0, 1).map((problem) => check("comparison", problem, ""))

@@ -50,7 +50,10 @@ export interface TestHooks {
    * idle, the pause is extended by the time that `dueInMs` returns at that point.
    */
   readonly pause: (ms: number, dueInMs?: () => number) => Effect.Effect<void>
-  /** Sleeps between two requests for the same data. Goes on while the cluster is unchanged. */
+  /**
+   * Sleeps between two requests for the same data. In a simulation, the sleep is extended for as
+   * long as the cluster is unchanged, because the next request would get the same answer.
+   */
   readonly pausePolling: (ms: number) => Effect.Effect<void>
   /**
    * Names the clock by which a lease is renewed from now on, or none. Skipped time does not shorten

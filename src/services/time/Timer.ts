@@ -30,14 +30,14 @@ export const make = (now: () => number, onDue: () => void, onLate?: (lateMs: num
   const awaitDue = Effect.gen(function*() {
     while (deadlineMs > now()) {
       sleepingUntilMs = deadlineMs
-      // `arm` starts the next sleep.
+      // Without a deadline, end this fiber. The next call of `arm` starts a new one.
       if (deadlineMs === Infinity) return
       yield* Effect.sleep(Math.ceil(deadlineMs - now()))
       onLate?.(now() - sleepingUntilMs)
     }
     if (now() - deadlineMs > heldUpMs) {
-      // Let the process first handle what arrived while it was held up. `arm` must not prolong
-      // that.
+      // The process was held up. Sleep once more, so that it handles what has arrived in that time
+      // before `onDue` runs. `-Infinity` keeps `arm` from restarting this sleep.
       sleepingUntilMs = -Infinity
       yield* Effect.sleep(1)
     }
@@ -53,7 +53,8 @@ export const make = (now: () => number, onDue: () => void, onLate?: (lateMs: num
         stop()
         sleeper = undefined
         const latest = fork(awaitDue)
-        // If the deadline has passed already, `onDue` may have called `arm`, which started another.
+        // If the deadline had passed, `fork` has already run `onDue`, which may have called `arm`
+        // and so started a newer sleeper. Don't overwrite that one.
         sleeper ??= latest
       }
       arm(deadlineMs)

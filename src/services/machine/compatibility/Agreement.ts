@@ -160,8 +160,9 @@ export class Agreement {
   }
 
   /**
-   * A server that lacks a declared part encodes each command again, and stops if the bytes differ
-   * (`CommandGuard.ts`). Returns a description of that part if this command would stop the leader.
+   * If the declared layout has a part that a server lacks, that server decodes and re-encodes each
+   * command, and stops if the bytes differ (`CommandGuard.ts`). The leader can be such a server.
+   * Returns a description of the part if this command would make the leader stop in this way.
    */
   #unguarded(command: Uint8Array): string | undefined {
     const { knowsAll, toOwn: { lost } } = this.#declared

@@ -87,7 +87,7 @@ export const editedCheck = (theirs: CheckPlaces, own: CheckPlaces, furtherLevels
 
 /**
  * Returns the checks that `from` has and `to` lacks. If `to` also lacks a field or a command, it
- * returns none, because the checks may belong to that.
+ * returns none, because the missing checks may just be those of that field or command.
  */
 const lacked = (from: SchemaLayout, to: SchemaLayout): Checks =>
   between(from, to, "command").lost !== undefined

@@ -115,8 +115,9 @@ export const refusing = <A>(restored: Effect.Effect<A, StorageError>): Effect.Ef
   )
 
 /**
- * Removes the entries that the snapshot covers, if this program would misread them. A follower with
- * the same program would misread them too, and now gets the snapshot instead.
+ * Removes the log entries that the snapshot covers, if this program would misread them. A follower
+ * with the same program would misread them too. Without the entries, this server sends such a
+ * follower the snapshot instead.
  */
 const withoutTail = Effect.fnUntraced(function*(
   storage: Storage["Service"],

@@ -14,8 +14,8 @@ import type { StateMachine } from "../interface/MachineService.ts"
 export const LostPart = Context.Reference<string | undefined>("titan/LostPart", { defaultValue: () => undefined })
 
 /**
- * Titan's feature level in the snapshot that a machine is restoring. The node reports the level
- * only after the restore, which is too late for reading the snapshot.
+ * Titan's feature level in the snapshot that a machine is restoring. The machine needs it to read
+ * the snapshot, but the node's usual report of the level comes only after the restore.
  */
 export const SnapshotLevel = Context.Reference<number>("titan/SnapshotLevel", { defaultValue: () => 0 })
 

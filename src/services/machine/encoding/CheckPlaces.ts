@@ -27,9 +27,9 @@ const isLiteral = ({ _tag }: SchemaAST.AST): boolean => _tag === "Literal" || _t
 const isEmpty = ({ _tag }: SchemaAST.AST): boolean => _tag === "Null" || _tag === "Undefined"
 
 /**
- * True for a union of several types without checks of its own. Its checks are listed under its
- * members. If it had only one member in an earlier program, they were listed at the union's own
- * place, so comparing that place would report a change that isn't one.
+ * True for a union of several types that has no checks of its own. The checks of its members are
+ * listed at the members' places. An earlier program may have had just one of these types here, with
+ * its checks at this place. Comparing this place would then report a change that isn't one.
  */
 const isMixed = (ast: SchemaAST.AST): boolean =>
   ast._tag === "Union" && ast.checks === undefined && ast.types.filter((type) => !isEmpty(type)).length > 1

@@ -1,4 +1,4 @@
-/** The typed forms from which `StateMachine.ts` builds a machine over bytes. */
+/** The typed interfaces and options from which `StateMachine.ts` builds a machine over bytes. */
 import type * as Effect from "effect/Effect"
 import type * as Stream from "effect/Stream"
 import type { LogIndex, Term } from "../../../domain/Entry.ts"

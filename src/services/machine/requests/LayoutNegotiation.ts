@@ -196,10 +196,11 @@ export class LayoutNegotiation {
         const actual = this.#learn("command", noticed?.layouts ?? this.#comparisons("command").oldest.encoded)
         const problem = actual.fitting(command) === undefined ? actual.request(command) : undefined
         if (problem !== undefined) return this.#refuse("command", actual, problem)
-        // Decide whether to send the command again. If the server knows no envelopes, no later
-        // version can have applied an earlier attempt, so try as version 1. If it has told other
-        // layouts, try with these. If they are the expected ones, try once more, because the
-        // session may have repeated the refusal of an earlier leader.
+        // Decide whether to send the command again. A reply without layouts comes from a server
+        // that knows no envelopes. No later version can then have applied an earlier attempt, so
+        // retry as version 1. If the reply has other layouts than expected, retry with those. If it
+        // has the expected ones, retry once, because the session may have repeated an earlier
+        // leader's refusal.
         const mayWork = noticed === undefined
           ? expected.version > 1 && actual.version === 1
           : actual !== expected || attempt === 1

@@ -35,7 +35,10 @@ export type Layouts = typeof Layouts.Type
 
 export const json: Codec<Layouts> = jsonBytes(Layouts)
 
-/** Returns the layouts of `running`. It reads the commands of an older client as `reader` does. */
+/**
+ * Returns the layouts of the version `running`. For the commands of an older client, pass that
+ * client's version as `reader`, which then supplies the layout of requests.
+ */
 export const of = (kind: Kind, running: VersionSchema, reader: VersionSchema = running): Layouts => ({
   version: running.version,
   request: describe(requestSchema(reader, kind)),

@@ -178,9 +178,9 @@ export class Translator {
     const command = tooLong === undefined ? sent : voided
     const offer = this.#offer("command", running, reader)
     if (client !== undefined && !Envelope.hasFingerprint(head, offer.fingerprint)) {
-      // The client may expect the layouts of an earlier version. If that version has applied an
-      // earlier attempt, the client can read its result, so send the new layouts only with a
-      // refusal.
+      // The client may expect the layouts of an earlier version, and that version may have applied
+      // an earlier attempt. The client can read that stored result with the layouts that it has. So
+      // tell such a client the new layouts only if the reply is a refusal.
       const wasRight = this.#expectsEarlier(head, client, running)
       return { command, refusal: Reply.unreadable, finish: wasRight ? offer.tellIfUnreadable : offer.tell }
     }

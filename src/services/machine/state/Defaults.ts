@@ -1,6 +1,7 @@
 /**
- * Marks the fields of a snapshot that have their defaults, so that a program without such a field
- * knows that it loses nothing. The value stays, because a later program may have another default.
+ * Marks the fields of a snapshot whose value is their default. A later program that has removed
+ * such a field then knows that dropping it loses no data. The value is stored all the same, because
+ * a later program may have another default.
  *
  * ```
  * marked field = Box "Default" of its tree

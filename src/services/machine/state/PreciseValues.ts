@@ -145,7 +145,10 @@ const boxed = (content: Content, run: Run): Box => {
   return new Box(preciseType, content)
 }
 
-/** Returns the part of a tree that may be unreadable. The raw form of a decimal never is. */
+/**
+ * Returns the part of a tree that must be read back to prove that the tree is readable. For a boxed
+ * decimal, it leaves out the exact value, which is always readable.
+ */
 export const doubtfulPart = (tree: unknown): unknown => {
   const content = contentOf(tree)
   return content?.[0] === "BigDecimalFromString" ? content[1] : tree
@@ -223,7 +226,10 @@ const leaf = (name: string, ast: SchemaAST.AST, encode: Convert): Convert => {
   })
 }
 
-/** Boxes each instance. The outer box tells a union that its untyped member has the value. */
+/**
+ * Converts an untyped value, and puts each class instance within it into a box. If there is any, it
+ * also boxes the whole value, so that a union knows that it belongs to the untyped member.
+ */
 const untypedLeaf = (encode: Convert): Convert => {
   const boxInstances = replacing(leaf("Unknown", SchemaAST.unknown, (value) => value))
   return inSlices(function*(value, run) {
@@ -253,11 +259,11 @@ const watched = (ast: SchemaAST.AST, convert: Convert): Convert => {
     if (tree instanceof Refusal) return tree
     try {
       const copy = yield* attempt(reader.of(ast), yield* copyOf(tree, isLenient), { ...run, ...aside(run) })
-      // `ExactState.ts` handles a value whose tree is unreadable. Its check is never lenient, so
-      // only a strict read here can stand in for it.
+      // Leave an unreadable tree to `ExactState.ts`. That module reads a tree back strictly,
+      // unless `run.readBack` says that this is done. So set that only after a strict read.
       if (copy instanceof Refusal) return tree
       if (!isLenient) run.readBack = ast
-      // Losses on the encoded side don't matter if the value comes back.
+      // If the value is restored exactly, forget the losses that were noted on its encoded side.
       if (yield* isExact(value, copy, run)) run.inexact = inexact
       else noteLoss(run, problem)
     } catch (cause) {

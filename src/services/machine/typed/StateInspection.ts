@@ -1,6 +1,6 @@
 /**
- * Shows the commands, the results and the state of a machine that `make` has made as JSON, as their
- * schemas encode them.
+ * Converts the commands, the results and the state of a machine from `StateMachine.make` to JSON
+ * for display. It uses the encoded side of their schemas.
  */
 import { memoize } from "effect/Function"
 import * as Schema from "effect/Schema"

@@ -90,8 +90,9 @@ export class KeyMatching {
   }
 
   /**
-   * Returns true if another fingerprint proves another payload. It doesn't if the first call used
-   * another procedure, or an earlier version whose command can't be worked out from this one.
+   * Returns true if a differing fingerprint proves that the payload differs from the first call's.
+   * It proves nothing if the first call used another procedure, or an earlier version whose command
+   * can't be worked out from this one.
    */
   #isComparable({ reply, version }: Kept, forms: ReadonlyArray<Form>, running: Form): boolean {
     const first = this.#chain.find((one) => one.version === version)
@@ -106,8 +107,8 @@ export class KeyMatching {
 
   /** Gives a command the stored fingerprint, if the first call had the same payload. */
   #compared(command: Uint8Array, kept: Kept, running: Form): Matched {
-    // An earlier version may lack a field, which a first call in that version has then got by
-    // default. So that version can't match if this command sets the field to another value.
+    // An earlier version may lack a field, so a first call in that version has got the field's
+    // default. If this command gives the field another value, it can't repeat that call.
     const fits = ({ contract, value }: Form): boolean =>
       contract.version >= kept.version ||
       !fieldsOf(running.contract.schemas.command.ast, running.value, value).some(departs)
@@ -127,8 +128,9 @@ export class KeyMatching {
   }
 
   /**
-   * True if all servers have computed the same key for this procedure's sample. Otherwise its
-   * `primaryKey` may read the clock or the host's name, and give the key of another call.
+   * True if all servers have computed the same key for this procedure's sample command. If they
+   * haven't, its `primaryKey` may depend on the clock or the host's name. A key that the leader
+   * computes could then be that of another call.
    */
   #isAgreed({ contract, value }: Form): boolean {
     const mark = this.recordOf(contract.version)?.marks[tagOf(value)]
@@ -136,9 +138,10 @@ export class KeyMatching {
   }
 
   /**
-   * Takes the command of a client with another `primaryKey` function, under the leader's key. That
-   * key counts only if it is stored, and not for another payload. Otherwise the client keeps its
-   * own, which may rightly tell more calls apart.
+   * Handles a client whose `primaryKey` function differs from the leader's. `command` already has
+   * the key that the leader has computed. Returns it only if that key is stored, and isn't known to
+   * belong to another payload. Otherwise returns `undefined`, so that the client's own key stays,
+   * which may rightly tell more calls apart.
    */
   #rekeyed(command: Uint8Array, running: Form): Matched | undefined {
     if (!this.#keys.has(command) || !this.#isAgreed(running)) return undefined
@@ -155,9 +158,10 @@ export class KeyMatching {
     const procedure = procedureIn(command)
     if (keyOf === undefined || this.#withoutKey.get(procedure) === contract) return undefined
     const isKeyed = KeyEntries.isKeyed(command)
-    // A later version may have lost the key by mistake, and the running version's promise still
-    // holds. But a client from before the key may send the same value in all its calls, such as a
-    // default. If the leader made a key of that, only the first call would run.
+    // For a command without a key, compute one only if its client has a later version. That version
+    // may have dropped `primaryKey` by mistake, while the running one still promises to run each
+    // call once. A client from before `primaryKey` was added may instead send the same value, such
+    // as a default, in all its calls. With a key made of that value, only its first call would run.
     if (!isKeyed && !isOfLaterVersion) return undefined
     const isKnown = isKeyed && this.#keys.has(command)
     if (isKnown && !this.#keys.isReused(command)) return undefined

@@ -1,6 +1,7 @@
 /**
- * Replaces the indices of a recovered log's last entries wherever the state has stored them
- * (`domain/Bootstrap.ts`).
+ * After `titan recover`, gives the old log's last entries unused indices wherever the state has
+ * stored them. The lost servers may have had other entries at the old indices, which clients may
+ * still hold as revisions or ids (`domain/Bootstrap.ts`).
  */
 import * as Effect from "effect/Effect"
 import type { LogIndex } from "../../../domain/Entry.ts"

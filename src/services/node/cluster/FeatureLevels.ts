@@ -203,8 +203,8 @@ export class FeatureLevels {
   /**
    * Returns a function that turns a refusal into "Soon", so that the client tries again, while some
    * member has not announced its level. Otherwise the first commands of a new cluster would fail
-   * only because a member is still connecting. It stops doing so `absenceMsMax` after the first
-   * refusal.
+   * only because a member is still connecting. From `absenceMsMax` after the first refusal on, the
+   * function leaves refusals unchanged.
    */
   patience(now: () => number): (state: LeaderState, refusal: Refusal) => Refusal {
     let untilMs: number | undefined

@@ -66,8 +66,8 @@ const none: Attempt = { atMs: -Infinity, term: 0, count: 0, pauseMs: 0 }
 /**
  * The pauses between two handovers for the same reason, in milliseconds. A pause doubles from `min`
  * to `max`, because servers with the same trouble would otherwise pass the leadership around
- * forever. It returns to `min` once there was no attempt for four times the last pause, and for at
- * least `calm`. For `Priority`, it does so `calm` after the end of the last pause.
+ * forever. It falls back to `min` after a quiet time without an attempt. That time is four times
+ * the last pause, but at least `calm`. For `Priority`, it is the last pause plus `calm`.
  */
 const pauses = {
   SlowDisk: { min: 10_000, max: 3_600_000, calm: 0 },

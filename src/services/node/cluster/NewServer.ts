@@ -1,8 +1,8 @@
 /**
- * Starts a server whose log is empty. Such a server has neither voted nor stored anything, so the
- * list of voters that it is given now counts, and starting it again corrects a mistake in an
- * earlier list. If the transport may still find an existing cluster (`Transport.isNew`), the server
- * waits for that.
+ * Starts a server whose log is empty. Such a server has neither voted nor stored anything. So it
+ * uses the list of voters from this start, not a stored one, and a restart can correct a mistake in
+ * an earlier list. If the transport may still find an existing cluster (`Transport.isNew`), the
+ * server waits for the result of that search.
  */
 import * as Effect from "effect/Effect"
 import * as Queue from "effect/Queue"

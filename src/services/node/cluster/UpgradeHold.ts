@@ -34,9 +34,9 @@ export class UpgradeHold {
   }
 
   /**
-   * Notices if the cluster begins with this process. Only then does an empty server have entries
-   * before any is committed, because a server that joins later gets committed ones first. Called
-   * after each turn.
+   * Detects that the cluster was founded while this process ran. A server that started empty then
+   * has entries although none is committed. One that joins an existing cluster never does, because
+   * it gets committed entries first. Called after each turn of the node's main loop.
    */
   observe({ commitIndex, log }: NodeState): void {
     this.#isFounder ||= this.#wasEmpty && commitIndex === 0 && log.lastIndex > 0

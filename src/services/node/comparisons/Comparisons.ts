@@ -198,7 +198,7 @@ export class Comparisons implements NodePart {
   #onWanted(from: NodeId, { isFirst, isWaiting }: Extract<Note, { readonly _tag: "Wanted" }>): void {
     if (isWaiting && isLeader(this.#parts.state())) return this.#rounds.hurryFor(from)
     if (this.#rounds.isRunning) return
-    // A diverged server has restarted, perhaps after its repair.
+    // Hurry if a server that had diverged has restarted, because it may have been repaired.
     this.#schedule.onWanted(isFirst && this.#suspects.delete(from))
   }
 
@@ -208,7 +208,8 @@ export class Comparisons implements NodePart {
     this.#running?.visit(round.index, (isExact) => {
       const state = this.#parts.state()
       // Abstain if the state is not that of the round's index. A machine's files may be ahead of
-      // the log, and the indices of a new or recovered log are still going to change.
+      // the log. Also, a cluster that is new or comes from `titan recover` may not have jumped to
+      // its first index yet (`domain/Bootstrap.ts`).
       const isFit = isExact && round.index >= state.aheadIndex && !mustMove(state) && this.#hashing < hashingMax
       if (!isFit) return Effect.sync(() => this.#report(leaderId, round, abstention))
       this.#hashing++

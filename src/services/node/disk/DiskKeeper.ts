@@ -145,8 +145,8 @@ export class DiskKeeper implements DiskAccess {
 
   /**
    * Deletes this server's database files if a leader's snapshot of `sizeBytes` fits only without
-   * them. The plan holds no space for pages that snapshots share, but the leader's snapshot may
-   * differ in all of those pages.
+   * them. This can be necessary because `DiskPlan.ts` keeps no space free for the pages that
+   * snapshots share, while the leader's snapshot may differ in all of those pages.
    */
   readonly makeRoomFor = Effect.fnUntraced(
     { self: this },

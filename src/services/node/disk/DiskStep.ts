@@ -99,8 +99,9 @@ export const initial: State = {
 }
 
 /**
- * Returns true if a full disk justifies a snapshot on trial. No machine reports the size of some
- * parts of a snapshot, such as the sessions, so only a new snapshot shows whether they have shrunk.
+ * Returns true if a full disk justifies a snapshot that the estimates say won't help. No machine
+ * reports the size of some parts of a snapshot, such as the sessions, so only a new snapshot shows
+ * whether they have shrunk.
  */
 const mayHaveShrunk = ({ condition, doubtedAtMs }: State, { now, otherBytes, plan }: Facts): boolean =>
   conditions[condition].isFull && otherBytes > plan.marginBytes && now.atMs >= doubtedAtMs + doubtfulMs
@@ -180,7 +181,8 @@ export const step = (state: State, event: Event, facts: Facts): Step => {
  * half of the capacity is still free, because the write was then simply huge.
  */
 export const onRefused = (state: State, { latestBytes, plan, space }: Measurement, atMs: number): State => {
-  // The refused write may still take room.
+  // The refused write may still occupy disk space, so the present room may be too low. Use the room
+  // after the latest attempt to make room for a write, if that is more.
   const roomBytes = Math.max(plan.roomBytes, state.settledBytes)
   return 2 * roomBytes >= DiskPlan.capacityOf(space, latestBytes) ? state : { ...state, refused: { atMs, roomBytes } }
 }

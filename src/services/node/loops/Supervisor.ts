@@ -52,8 +52,8 @@ export const supervise = Effect.fnUntraced(function*(
     startImmediately: true
   })
   const finish = lastWork === Effect.void ? lastWork : Effect.raceFirst(lastWork, Effect.asVoid(Fiber.await(running)))
-  // The closing scope stops the node before it interrupts the loops, because any other interruption
-  // of a loop is a defect.
+  // When the scope closes, this marks the node as stopped before the loops are interrupted. An
+  // interruption of a loop while the node still runs would count as a defect.
   yield* Effect.addFinalizer(() => Effect.flatMap(end, (isFirst) => isFirst ? finish : Effect.void))
   return { halted: Deferred.await(halted), stopped: Deferred.await(ended) }
 })

@@ -22,8 +22,8 @@ export const BatchClock = Context.Reference<BatchClock | undefined>("titan/Batch
 
 /**
  * The session of these entries. A session's id is the index of its entry, and no log gets this far.
- * The highest id is taken, because `SessionOwners.ts` uses it for commands in a session that the
- * client doesn't own.
+ * This is the second highest id, because `SessionOwners.ts` already uses the highest one for
+ * commands in a session that the client doesn't own.
  */
 const sequenced: Sequenced = { session: sequenceMax - 1, sequence: 1, firstUnanswered: 1 }
 

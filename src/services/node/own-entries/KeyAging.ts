@@ -58,9 +58,9 @@ export class KeyAging implements Source {
       this.#sinceMs = undefined
     }
     const sinceMs = this.#sinceMs ??= nowMs
-    // Time that a leader has not reported is lost when it fails. So never wait longer than this
-    // server had already led. The pauses then at most double, and keys still expire if leaders
-    // change often.
+    // If a leader fails, the time that it has not reported never counts towards the keys' age. So
+    // wait at most as long as this server had led when the wait began. A new leader then reports
+    // early, and keys still expire if leaders change often. The pauses at most double.
     const dueMs = sinceMs + Math.max(pauseMs, Math.min(keys.dueInMs, sinceMs - this.#ledSinceMs))
     const isDue = nowMs >= dueMs && !isFrozen(hosted.addressed(KeyEntries.aging(pauseMs)))
     if (!isDue) this.#timer.arm(nowMs < dueMs ? dueMs : nowMs + pauseMs)

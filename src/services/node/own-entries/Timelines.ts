@@ -146,8 +146,8 @@ export class Timelines implements Source {
 
   /** Returns whether the state comes from an earlier version of the program in this cluster. */
   #isUpgraded(state: NodeState): boolean {
-    // After the log has moved to its first index (`domain/Bootstrap.ts`), `lastApplied` may still
-    // be lower than that index.
+    // A new cluster's log jumps ahead to its first index (`domain/Bootstrap.ts`). Right after that
+    // jump, `lastApplied` may still be lower than the start of the log.
     const index = Math.max(state.lastApplied, state.log.prev.index)
     return !mustMove(state) && this.#parts.machine.timelines?.isUpgraded(index) === true
   }
@@ -176,8 +176,8 @@ export class Timelines implements Source {
       const isFull = this.#requests.size >= waitingMax || this.#waitingBytes >= waitingBytesMax
       if (isFull || !this.#requests.isNeeded) return Effect.void
       this.#waitingBytes += bytes
-      // Wait a little longer than the node waits for members. A command that went on sooner would
-      // be refused as too early.
+      // Wait a little longer than the node waits for missing members. If the command stopped
+      // waiting first, the leader would refuse it for coming before the timeline.
       return Effect.ensuring(
         Effect.asVoid(Effect.timeoutOption(this.#requests.ended, waitMsMax + retryMs)),
         Effect.sync(() => void (this.#waitingBytes -= bytes))

@@ -159,7 +159,8 @@ export class LongQueries {
    */
   start(index: LogIndex, max: number = longQueriesMax): void {
     const onStart = (query: unknown): void => {
-      // After a restore, a second copy still comes from the state that the query has begun with.
+      // Keep the index of the first copy. A restore may have replaced the state since, but a second
+      // copy still comes from the state that the query began with.
       if (!this.#copiedAt.has(query)) this.#copiedAt.set(query, index)
     }
     for (const lane of this.#lanes) lane.start(max, onStart)

@@ -155,7 +155,8 @@ export const make = (parts: Parts): Admit => {
     }
     // The level is about to rise, so the client tries again.
     if (tooNew === "Soon") return refuse(new Overloaded())
-    // An earlier attempt may have been applied, which only the log can tell (rule R4).
+    // The command was refused during its translation. In a session, its placeholder still goes
+    // through the log, which alone can tell whether an earlier attempt was applied (rule R4).
     if (isVoided) return sequenced === undefined ? { _tag: "Answer", answer: unreadable } : accepted
     // A copy of a session's command may arrive after the level has risen, and must get the same
     // answer (rule R4). So that command goes through the log even if it is too new.

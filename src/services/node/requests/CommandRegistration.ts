@@ -62,10 +62,10 @@ const earlyCaller = ({ resume }: Batch, at: number, finish: Finish | undefined) 
   resume(finish === undefined ? ending : Exit.map(ending, finish), at)
 
 /**
- * Returns a function that lets the machine run a command before the log (`EarlyCommands.ts`). The
- * function returns false if the command must not run, and gets its answer from its session instead.
- * Even then the log gets only a placeholder, because a client could otherwise forge the entries
- * that only leaders may write.
+ * Returns a function that lets the machine run a command before it is in the log
+ * (`EarlyCommands.ts`). The function returns false if the command must not run, and must get its
+ * answer from its session instead. The log then gets a placeholder and never the client's bytes,
+ * because a client could otherwise forge the entries that only leaders may write.
  */
 const runningEarly = ({ requests, turns: { state } }: Parts, early: EarlyCommands) => {
   const copy = ByteArena.make()
@@ -81,7 +81,8 @@ const runningEarly = ({ requests, turns: { state } }: Parts, early: EarlyCommand
       caller(Exit.fail(requests.counts.refuse(new NotLeader(leader === undefined ? {} : { leader }))))
     } else if (ifUnreadable !== undefined || isRetry === true) return false
     else if (!isSettled(state())) {
-      // A new leader may not know the session yet, nor an earlier attempt.
+      // A new leader may not have applied the session or an earlier attempt yet, and could run the
+      // command twice. So let the client try again.
       release?.()
       caller(Exit.fail(new Overloaded()))
     } else early.run(work, { command: copy(command), sequenced, span }, origin, caller, release)
@@ -115,7 +116,7 @@ export const make = (parts: Parts, early: EarlyCommands, admit: Admit) => {
     try {
       admission = admit(command, sequenced, received, origin)
     } catch (defect) {
-      // The state machine threw at this command. Others may have arrived with it.
+      // The state machine threw at this command. Fail only this one, and not the rest of its batch.
       resume(Exit.die(defect), at)
       return undefined
     }

@@ -136,7 +136,8 @@ export const make = (parts: Parts): (name: string) => OwnedRequests => {
     return {
       proposeInSession: held.proposeInSession,
       proposeAll: held.proposeAll,
-      // The level is checked afterwards, because the request may have waited for missing members.
+      // Check the level only after the request has failed. It may have waited for missing members,
+      // which can have connected since it began.
       openSession: Effect.catchTag(
         held.openSession,
         "Overloaded",

@@ -122,8 +122,8 @@ const postponed = "a database cannot be copied into a snapshot at the moment, an
 const stillRecovering = "this server was recovered, and is still saving the recovered state: try again later"
 
 /**
- * Replaces `reports` on a recovered server, which takes no requests before it has written its first
- * snapshot (`domain/Bootstrap.ts`).
+ * Replaces `reports` after `titan recover`. The server then takes no requests until it has written
+ * its first snapshot (`domain/Bootstrap.ts`), so the messages must say that.
  */
 const reportsOfRecovered = {
   StorageError:
@@ -175,8 +175,8 @@ const capture = Effect.fnUntraced(function*({ applier, state }: Parts, released:
 })
 
 /**
- * Writes the state with which a new or recovered cluster begins as a snapshot that ends at `last`.
- * The core decides whether it is still valid.
+ * Writes the first snapshot of a new cluster, or of one that `titan recover` has made. It ends at
+ * `last`, where the log is to continue. The core then decides whether to install it.
  */
 const prepare = Effect.fnUntraced(function*({ applier, offer, state, storage }: Parts, last: EntryId) {
   const renumbering = Bootstrap.findRenumbering(state())
@@ -298,8 +298,8 @@ export const make = Effect.fnUntraced(function*(parts: Parts) {
   return {
     offer: (job) => void Queue.offerUnsafe(jobs, job),
     take: Effect.suspend(() => {
-      // A recovered server can't offer its latest snapshot, which lacks the last entries of the old
-      // log.
+      // Right after `titan recover`, the latest snapshot lacks the last entries of the old log, so
+      // the caller must not get it.
       if (isRecovering(state())) return Effect.fail(new SnapshotFailed({ message: stillRecovering }))
       if (requested !== undefined) return Deferred.await(requested)
       const waiting = Deferred.makeUnsafe<Snapshot, SnapshotFailed>()

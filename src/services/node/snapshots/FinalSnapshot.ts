@@ -1,6 +1,6 @@
 /**
- * Takes a snapshot at a planned stop, so that the next version of a program applies no command
- * again, perhaps by another rule.
+ * Takes a snapshot at a planned stop. The next start would otherwise replay the commands in the
+ * log, and a new version of the program might compute other results for them.
  */
 import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"

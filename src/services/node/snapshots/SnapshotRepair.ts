@@ -1,13 +1,17 @@
 /**
- * Replaces the latest snapshot by a new one if it is damaged. That concerns the parts that a
- * starting server doesn't read, and the pages that later snapshots would share.
+ * Replaces the latest snapshot by a new one if it is damaged. It looks for damage that the start
+ * doesn't find: in the parts that a starting server doesn't read, and in the database pages that
+ * later snapshots would share.
  */
 import * as Effect from "effect/Effect"
 import type { NodeId } from "../../../domain/NodeId.ts"
 import type { PageStorage } from "../../snapshot-content/SharedPages.ts"
 import type { Compactor } from "./Compactor.ts"
 
-/** The pause between two attempts. A machine that is ahead of the log can't be copied yet. */
+/**
+ * The pause between two attempts. An attempt can fail for a while, because a machine whose files
+ * are ahead of the log can't be copied.
+ */
 const pauseMs = 5000
 
 /** The pause between two checks of all shared pages. */

@@ -115,7 +115,8 @@ const isWorthBeginningAgain = (
   result: InstallSnapshotResult | undefined
 ): boolean => {
   const hasNothing = result?._tag === "Expects" && result.offset === 0
-  // A follower that has dropped the transfer has kept its pages, and new questions find them.
+  // The follower has dropped this transfer, but has kept the pages that it received. Begin again by
+  // asking which pages it has, so that these aren't sent twice.
   if (hasNothing && isDifference && acknowledged > 0) return true
   return (hasNothing || result === undefined) && isOutdated(state, snapshot.last.index)
 }
@@ -269,8 +270,8 @@ const serve = Effect.fnUntraced(function*(parts: Parts, transfer: Transfer, isDo
     const outcome = yield* Effect.scoped(sendLatest(parts, transfer))
     transfer.sending = undefined
     const { electionTimeoutMsMax, heartbeatIntervalMs } = parts.state().settings
-    // The first leader of a cluster is still writing its first snapshot. No command is committed
-    // before other servers have received it.
+    // The first leader of a cluster may still be writing its first snapshot. Retry soon, because no
+    // command can be committed until other servers have received it.
     if (outcome === "Missing") yield* Effect.sleep(heartbeatIntervalMs)
     // The follower's next heartbeat answer tells the core that the snapshot is installed. After
     // damage, pause for longer, because it may happen again.

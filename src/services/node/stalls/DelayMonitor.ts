@@ -97,11 +97,12 @@ export class DelayMonitor {
   #notePause(pauseMs: number, nowMs: number): void {
     const { electionGraceMsMax, electionTimeoutMsMax, electionTimeoutMsMin, heartbeatIntervalMs } = this.#settings
     if (pauseMs + heartbeatIntervalMs < electionTimeoutMsMin) return
-    // The shortest timeout gets only its share of the grace.
+    // Compute the grace with which even the shortest election timeout outlasts such a pause. That
+    // timeout gets only a proportional share of the grace (`domain/AdaptiveTimeouts.ts`).
     const timeouts = (pauseMargin * pauseMs + heartbeatIntervalMs) / electionTimeoutMsMin
     const neededMs = Math.min(electionGraceMsMax, (timeouts - 1) * electionTimeoutMsMax)
     const keptMs = this.#bridgeMs(nowMs)
-    // Short pauses must not keep the grace of a long one for ever.
+    // Ignore a much shorter pause, or such pauses would renew the grace of a long one for ever.
     if (neededMs < keptMs / 2) return
     const intervalMs = nowMs - this.#bridge.atMs
     const keepMs = Math.max(fadeMs, intervalMs <= recurringMsMax ? 2 * intervalMs : 0)
