@@ -92,7 +92,7 @@ export class HeldJobs {
     return this.#prefetched.length > 0
   }
 
-  /** The attempts that the next waiting fiber allows. */
+  /** The limit on attempts that the next waiting fiber has passed to `take`. */
   get nextAttempts(): number | undefined {
     const [taker] = this.#takers
     return taker?.attempts
@@ -137,7 +137,8 @@ export class HeldJobs {
    */
   end(job: HeldJob, outcome: Ending, takesNext: boolean = false): Deferred.Deferred<void> {
     const isStored = Deferred.makeUnsafe<void>()
-    // A late step must not interrupt the next job of the same fiber.
+    // Clear the callback. Otherwise, a step that is still running could report this job as lost,
+    // and interrupt the next job of the same fiber.
     job.onLost = undefined
     job.isCompleted = outcome._tag === "Completed"
     const isQuick = this.#running.delete(job) && this.#clock.elapsedMs - job.sinceMs < quickMs

@@ -41,7 +41,8 @@ const toBackoff = (given: NonNullable<JobOptions["backoff"]>): Backoff => {
   if (!isGrowing(given)) return { firstMs: toMs(given), factor: 1, longestMs: toMs(given) }
   const firstMs = toMs(given.first)
   const longestMs = given.longest === undefined ? Math.max(firstMs, backoffDefault.longestMs) : toMs(given.longest)
-  // A factor such as "2" passes the check, but workers ignore all options if one of them is text.
+  // A factor given as text, such as "2", passes the check. Convert it, because workers would
+  // otherwise ignore all stored options of the job.
   return { firstMs, factor: Number(given.factor ?? backoffDefault.factor), longestMs }
 }
 

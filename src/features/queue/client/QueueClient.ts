@@ -49,7 +49,7 @@ export const makeKeys = (name: string): Effect.Effect<QueueKeys, Malformed> => {
   if (typeof name !== "string") return Effect.fail(malformed("the name of a queue must be a string"))
   if (name === "") return Effect.fail(malformed("the name of a queue must not be empty"))
   const keys = keysOf(name)
-  // The key of a job adds a place and an id to the name.
+  // Check a sample key of a job, because it is longer than the name: it adds a place and an id.
   const problem = byteKey(keys.waitingAt(placeAfter(0, 0), "-"))
   return problem === undefined
     ? Effect.succeed(keys)
@@ -289,7 +289,9 @@ export class QueueClient {
   #tooNew(what: string, level: number): Effect.Effect<never, RequestError> {
     const advice = "upgrade all servers of the cluster, and try again"
     const message = `not applied: ${what} need feature level ${level}; ${advice}`
-    // An `Unauthorized` may be a real lack of rights. Adding no jobs fails in that case.
+    // Old servers refuse an unknown command as `Unauthorized`, but the token may also really lack
+    // the right. Adding an empty list of jobs tells these apart, because it fails only in the
+    // second case.
     return Effect.flatMap(this.add([]), () => new Malformed({ message, reason: "TooNew" }))
   }
 

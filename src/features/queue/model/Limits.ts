@@ -58,7 +58,10 @@ export const cachedStepBytesMax = 32 << 20
 export const missingCallMs = 1000
 /** The shorter wait that applies if the handler asks only for steps that have not run yet. */
 export const changedWorkMs = 50
-/** It allows for a timer of up to this time that has won against a step, and has begun no call. */
+/**
+ * A replay waits for a timer that has won against a step in an earlier run. If the timer began no
+ * call itself, it adds at most this time to the wait for the next call (`CallTimes.ts`).
+ */
 export const rivalMsMax = 60_000
 /** The most calls that one note in a job's history lists, and the most jumps. */
 export const noteCallsMax = 100
@@ -70,17 +73,26 @@ export const unfinishedMs = 30_000
 export const nameMax = 200
 /** The number of scheduler turns that concurrent fibers may need to decide a race. */
 export const settleTurns = 3
-/** An outcome waits for so many reports in a row, because a loop can report for ever. */
+/**
+ * The next outcome is held back until pending log lines and progress reports are stored, but at
+ * most this many times in a row, because a loop can report for ever.
+ */
 export const reportsMax = 16
 /** A job with a timer waits so long for a request outside of steps. */
 export const requestStayMs = 60_000
 /** A waiting job stays in its worker for a timer that is due so soon after its latest call. */
 export const timerStayMs = 10_000
-/** The history notes so many timers that fire between two calls. Further ones are a heartbeat's. */
+/**
+ * The most timers that the history records as fired between two calls. Further ones are assumed to
+ * belong to a heartbeat.
+ */
 export const notedFiringsMax = 1000
-/** Timers wake a waiting job so often in a row on time. Then each pause doubles. */
+/**
+ * A repeating timer wakes a waiting job on time this many times in a row. After that, the pause
+ * between two wake-ups doubles each time.
+ */
 export const timelyWakesMax = 16
-/** A job stays in its worker for a shorter wait. */
+/** A job doesn't leave its worker for a wait that ends within this time. */
 export const briefWaitMs = 100
 /** The interval at which a wait beside other steps checks if it has ended, or the job is idle. */
 export const overlapMs = 1000

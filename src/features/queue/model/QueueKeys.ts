@@ -48,8 +48,9 @@ const padded = (value: number): string => String(value).padStart(digits, "0")
 const time = (atMs: number): string => padded(Math.min(Math.max(0, Math.ceil(atMs)), timeMax))
 
 /**
- * Returns the start of a place, which sorts higher priorities first. It is empty for priority 0, so
- * that such a place begins with a digit, as in earlier versions.
+ * Returns the first part of a *place*, which is the text in a waiting job's key that orders the
+ * queue. This part sorts higher priorities first. It is empty for priority 0, so that such a place
+ * begins with a digit, as in earlier versions.
  */
 const priorityOf = (priority: number): string => {
   if (priority === 0) return ""

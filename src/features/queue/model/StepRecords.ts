@@ -52,12 +52,18 @@ export interface StepRecord {
  */
 export const timedOut = "timeout"
 
-/** The name of the message that a worker sends if work has gone on after its job left to wait. */
+/**
+ * The reserved name of a message that a worker sends to wake its own job, if the handler has gone
+ * on after the job left to wait.
+ */
 export const overrun = ""
 
 export const unread = "unread"
 
-/** Steps that have lost against a timer of the work before this record get another chance. */
+/**
+ * The path of the record that says that an attempt has failed outside of steps. Steps that lost
+ * against a timer of the handler before this record get another chance.
+ */
 export const ownFailure = "retried/"
 
 /** Returns a key below the steps of a job. With the kind of a call, it also identifies the call. */

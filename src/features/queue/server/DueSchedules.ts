@@ -22,7 +22,7 @@ const nextAfter = (stored: Stored | undefined, ms: number): number | undefined =
 /** Returns the command for the first of these keys. After an outage, a schedule adds one job. */
 const moving = (store: Keys, keys: QueueKeys, timeMs: number, due: ReadonlyArray<string>): JobCommand | undefined => {
   const found = due.map((key) => ({ key, stored: scheduleOf(store, keys, key) }))
-  // A schedule changes five keys.
+  // A schedule counts as two jobs, because firing it changes five keys.
   const [part] = toCommands(found, ({ stored }) => stored?.value.length ?? 0, ({ key }) => 2 * weightOf(key))
   const toFiring = ({ key, stored }: typeof found[number]): Firing => {
     const nextMs = nextAfter(stored, timeMs)

@@ -69,7 +69,8 @@ class Maintainer {
         this.checkLater({ queue: unescape(queue), id }, kind === "jobs")
       } else if (key.startsWith(allFlows)) {
         const isMember = key.endsWith("/member")
-        // New jobs get their check through the root, so that they begin in their order.
+        // Skip a job that has just joined a flow. It is checked together with the flow's root, so
+        // that the jobs begin in their order.
         if (!isMember || change.previous !== undefined) this.checkLater(ownerOf(key), isMember)
       }
     }
@@ -101,7 +102,8 @@ class Maintainer {
   *#check(job: JobRef, levels: number, timeMs: number): Generator<Followed | undefined, void> {
     // A damaged value must not stop the other flows.
     const { due, isOpen = false } = Result.getOrUndefined(Result.try(() => this.#try(job, timeMs))) ?? {}
-    // The root of a flow that is being added is checked again, because its program may die.
+    // Keep checking a flow that is still being added. The program that adds it may die, and the
+    // flow must then be removed.
     if (isOpen) this.checkLater(job, false)
     yield due
     if (levels === 0 || isOpen) return
@@ -111,7 +113,10 @@ class Maintainer {
     }
   }
 
-  /** Returns the jobs that need a command, with `undefined` for each other step. */
+  /**
+   * Yields the jobs that need a command. It also yields `undefined` after each piece of work that
+   * found none, so that the caller can pause.
+   */
   *round(timeMs: number): Generator<Followed | undefined, void> {
     this.#passedMs = Math.min(Math.max(0, timeMs - this.#lastMs), 2 * retryMs)
     this.#lastMs = timeMs

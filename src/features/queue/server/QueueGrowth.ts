@@ -71,7 +71,8 @@ const changesOfEnd = (state: State, queue: string, worker: string, end: AttemptE
   const bytes = textSize(outcome) + recordBytes
   if (running?.createRevision !== revision) {
     const record = added(keys.endOf(id), bytes)
-    // The command that begins the attempt may still wait in the log.
+    // An attempt from a revision that this server has not applied yet is not late: the command that
+    // begins it may still wait in the log. So its end counts in full.
     return revision > state.revision
       ? [record, ...copyForParent(state, memberOf(state, { queue, id }), bytes)]
       : [{ ...record, after: 0 }]

@@ -114,7 +114,8 @@ function* expand({ workers, store }: Maintainer, keys: QueueKeys, toCheck: Itera
 const watchClock = Effect.fnUntraced(function*({ queues }: Maintainer) {
   const clock = yield* Clock.Clock
   const hooks = yield* TestHooks.Current
-  // A queue whose time is near can choose a later one at any moment.
+  // Tells a test's clock how far it may skip. A queue without `farMs` counts as due now, because it
+  // can choose a later time at any moment.
   const firstMs = (): number => Iterable.reduce(queues.values(), Infinity, (ms, { farMs = 0 }) => Math.min(ms, farMs))
   const pause = hooks.pause(watchMs, () => firstMs() - watchMs - clock.currentTimeMillisUnsafe())
   for (let latestMs = 0, woken = 0;; yield* pause) {

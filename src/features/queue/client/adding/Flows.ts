@@ -25,10 +25,15 @@ import { anyJson, type Input, toCheckedJob, toNewJob } from "./AddJob.ts"
 
 type Store = KeyValueClient.Service
 
-/** This program knows no schema and no defaults for other queues. */
+/**
+ * The settings for children in other queues, whose schema and defaults this program doesn't know.
+ */
 const ofOthers: Omit<Input, "newId"> = { encode: anyJson(Json.toText).encode, defaults: {}, storedDefaults: undefined }
 
-/** Returns the first problem with the shape of a flow. The limits also end a cycle. */
+/**
+ * Returns the first problem with the shape of a flow. A job that contains itself exceeds the limit
+ * on depth or size, so this check always ends.
+ */
 export const shapeProblem = (children: unknown, level: number, size: { jobs: number }): string | undefined => {
   if (children === undefined) return undefined
   if (!Array.isArray(children)) return `children must be an array, but is ${Arguments.shown(children)}`

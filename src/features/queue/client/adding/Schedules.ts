@@ -91,7 +91,8 @@ export const set = Effect.fnUntraced(function*(
   const { timeZone, ...ofJob } = options
   const stored = yield* Effect.mapError(Effect.fromResult(CronSchedule.make(schedule, timeZone)), malformed)
   const checked = yield* toCheckedJob(input, payload, ofJob)
-  // A trace would join all later jobs to the span of this call.
+  // Turn tracing off. Otherwise, every job that the schedule ever adds would belong to the trace of
+  // this call.
   const job = yield* Effect.withTracerEnabled(toNewJob(queue, { ...checked, id: scheduledId(name, timeMax) }), false)
   yield* queue.requireLevel(firstLevel.schedules, "schedules")
   const times = JSON.stringify(stored)

@@ -90,10 +90,12 @@ const executePart = Effect.fnUntraced(
     for (let claims = 0;;) {
       const trial = new Trial(pages)
       const rules = new Rules(trial, command, fallbackJobsMax)
-      // Jobs that several parts return keep their order.
+      // One action can become several transactions, or parts. Give each part its own range of
+      // positions, so that jobs that go back into the queue keep their order.
       rules.moves.next = part * fallbackJobsMax
       const flags = encodeResult(command.action, rules.execute(command.action))
-      // A new job waits behind the revision of this read.
+      // Read at least one key, because the revision of that read decides a new job's place in the
+      // queue.
       if (pages.size === 0) trial.unread.add(`=${keys.paused}`)
       if (trial.unread.size > 0) {
         yield* Effect.forEach(trial.unread, read, { concurrency: "unbounded", discard: true })

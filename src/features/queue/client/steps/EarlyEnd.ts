@@ -43,11 +43,11 @@ export const stopIfEarly = Effect.fnUntraced(
   function*(run: JobSteps, exit: Exit.Exit<unknown, unknown>, restore: Restore) {
     const { journal, root: { sequencer } } = run
     sequencer.close(Exit.isFailure(exit))
-    // These errors hand the job back themselves.
+    // After these errors, the job runs again later anyway, so missing calls don't make it stuck.
     const isPostponed = Exit.isFailure(exit) && (find(exit.cause, RetryLater) ?? find(exit.cause, Declined))
     if (isPostponed || run.suspension !== undefined) return
     if (sequencer.timeline === undefined) {
-      // The read outlasts outages. It fails if the job is lost, or can't have steps.
+      // The read is retried through outages. It fails only if the job is lost, or can't have steps.
       const read = yield* Effect.exit(restore(Effect.ignore(journal.load)))
       if (Exit.isFailure(read)) run.suspension = released
     }

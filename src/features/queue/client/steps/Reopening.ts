@@ -75,7 +75,8 @@ const reopening = (prefix: string, all: ReadonlyArray<Found>, nowMs: number) =>
 const reopen = Effect.fnUntraced(function*(queue: QueueClient, { entry, id }: Lookup.Place, all: ReadonlyArray<Found>) {
   const write = (operations: ReadonlyArray<Txn.Operation<unknown>>) =>
     queue.store.txn(Txn.if(Txn.revision(entry.key).is(entry.revision)).then(...operations))
-  // In a workflow, the new records prove that these steps have followed earlier failures.
+  // A full store may refuse the new records, and `work` can do without them. A workflow needs them,
+  // because they prove that these steps have followed earlier failures.
   const needsRoom = all.some(isOfWorkflow)
   for (const { deletes, puts } of reopening(queue.keys.stepsOf(id), all, yield* queue.clock.nowMs)) {
     const whole = write([...deletes, ...puts])
@@ -142,7 +143,8 @@ export const retryMany = Effect.fnUntraced(function*(queue: QueueClient, options
 })
 
 export const retryFailed = Effect.fnUntraced(function*(queue: QueueClient) {
-  // The servers are faster, but don't read histories.
+  // Let the servers retry the jobs if none has steps. That is faster, but the servers don't read
+  // histories, so they can't reopen failures.
   if (!(yield* hasSteps(queue))) return yield* changeFailed(queue, "retry")
   const progress = yield* retryMany(queue, {})
   if (progress.refused > 0) {

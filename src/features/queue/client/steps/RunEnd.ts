@@ -15,7 +15,8 @@ const drain = Effect.fnUntraced(function*(run: JobSteps, isFailed: boolean) {
   yield* atMost(isFailed ? unfinishedMs : overlapMs)
   if (!isFailed || run.isDrained.isOpen()) return
   run.host.abort()
-  // A step may await the call that has failed the run, which never returns.
+  // Don't wait any longer after `JobSteps.fail`. The call that failed the run never returns, so a
+  // step that awaits it would never end.
   if (run.hasFailed) return
   const stopped = yield* atMost(unfinishedMs)
   if (stopped._tag === "Some" || run.clock.elapsedMs >= run.limitAtMs) return
@@ -41,10 +42,12 @@ export const endSteps = Effect.fnUntraced(
     yield* run.root.failures.afterRun?.(exit, restore) ?? Effect.void
     const isStuck = run.suspension?._tag === "Stuck"
     const runsAgain = cause !== undefined || isStuck || run.hasFailed || run.suspension === released
-    // `JobSteps.fail` has interrupted this fiber, which must still wait.
+    // `JobSteps.fail` has interrupted this fiber. The wait for the steps then stays
+    // uninterruptible, or it would end at once.
     const draining = run.hasFailed ? drain(run, true) : restore(drain(run, runsAgain))
     if (!run.isDrained.isOpen()) yield* Effect.exit(draining)
-    // The worker has stopped or lost the job while it waited.
+    // If steps still run, the wait may have been interrupted, because the worker stopped or lost
+    // the job. Tell them to stop, since the job will run again.
     if (runsAgain && !run.isDrained.isOpen()) run.host.abort()
     run.hasEnded.openUnsafe()
     if (run.pausesInWorker) run.worker.slots.end(run.job)

@@ -67,7 +67,10 @@ type ResultOf<A, O> = O extends { readonly schema: object } ? A
   : "schema" extends keyof O ? (O extends NoSchema ? AsJson<A> : A | AsJson<A>)
   : AsJson<A>
 
-/** The part of a database's transaction that a step needs. Databases are built on queues. */
+/**
+ * The part of a database's transaction that a step needs. It is declared here, because the modules
+ * of databases depend on those of queues.
+ */
 export interface Sealable {
   readonly require: (condition: Txn.Condition) => Effect.Effect<void, unknown>
   readonly store: (operation: Txn.Operation<unknown>) => Effect.Effect<void, unknown>
@@ -178,7 +181,8 @@ const wrongTransaction = "with Effect, job.transaction takes the result of Datab
  */
 const transactionEffect = (result: unknown): Effect.Effect<void, Unrecoverable> => {
   if (Effect.isEffect(result)) return result as Effect.Effect<void>
-  // Such a library runs no effect, so its transaction is empty.
+  // A library for promises doesn't run the effect that it was given, so its transaction is empty,
+  // and the outcome can be ignored.
   if (result instanceof Promise) result.catch(() => {})
   return Effect.fail(new Unrecoverable(wrongTransaction))
 }
@@ -222,7 +226,8 @@ export const stepsOf = (steps: () => JobSteps, fiber: unknown = Fiber.getCurrent
             const { condition, operation } = yield* seal(yield* body(tx))
             yield* tx.require(condition)
             yield* tx.store(operation)
-            // A database passes on the errors and the needs of its body.
+            // The cast is safe, because `transaction` keeps the error and requirement types of its
+            // body.
           }) as never))),
       isFunction(database?.transaction) && isFunction(body) ? undefined : wrongTransaction
     ) as never,

@@ -18,7 +18,8 @@ const untilStopped = Effect.fnUntraced(function*<R>(loop: (onLost: () => void) =
       fiber.interruptUnsafe()
     }))
     const exit = yield* Effect.onInterrupt(Fiber.await(fiber), () => Fiber.interrupt(fiber))
-    // Effect ends a fiber past all its handlers if a function within the work returns no effect.
+    // If a function in the work returns something that is no effect, Effect ends the fiber with a
+    // defect, and runs none of its error handlers. Pass that defect on.
     if (Exit.hasDies(exit)) return yield* exit
   }
 })

@@ -67,7 +67,9 @@ export class Reports {
       return Effect.acquireUseRelease(
         Effect.sync(() => pending.add(latch)),
         () => report(false),
-        // The work reacts only afterwards, and no outcome must be stored before its next call.
+        // The handler goes on only after this effect has ended. So the report stays pending until
+        // the handler awaits something again, because no outcome may be stored before its next
+        // call.
         () => this.#steps === undefined ? end : Effect.forkDetach(Effect.andThen(this.#steps.settle, end))
       )
     })

@@ -70,7 +70,8 @@ export class WorkReporter {
   readonly sendNext = Effect.fnUntraced({ self: this }, function*(this: WorkReporter) {
     const { jobs, queue } = this.#owner
     yield* this.#hasNews.await
-    // A fiber that has ended a job asks for the next one in a moment.
+    // Yield first, because a fiber that has just ended a job is about to ask for the next one. One
+    // command can then report the end and ask for a job.
     if (this.#unsent.length > 0 || !jobs.isIdle) yield* Effect.yieldNow
     this.#hasNews.closeUnsafe()
 

@@ -104,7 +104,7 @@ export const holdBack = (context: RuleContext, job: Placed): boolean => {
   const series = seriesOfJob(store, job)
   if (series === undefined) return false
   const prefix = isReplaced(context, series, job) ? keys.replaced : isRunning(context, series) ? keys.held : undefined
-  // The job's group may have taken its turn back in this command.
+  // Its key may be gone, because its group may have taken its turn back in this command.
   if (prefix !== undefined && store.get(job.stored.key) !== undefined) moveTo(context, prefix, series, job)
   return prefix !== undefined
 }
@@ -178,7 +178,7 @@ export const settle = (context: RuleContext, key: string): void => {
     for (const job of placedBelow(context, prefix, series, seriesReadMax)) {
       if (context.budget <= 0) return
       if (isReplaced(context, series, job)) replace(context, series, job)
-      // The newer job was removed before it began.
+      // The job that replaced this one was removed before it began, so this one may run after all.
       else if (job.stored.key.startsWith(keys.replaced)) moveTo(context, keys.held, series, job)
     }
   }

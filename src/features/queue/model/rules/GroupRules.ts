@@ -114,7 +114,8 @@ const giveTurn = (context: RuleContext, group: string, { key, value }: Stored, i
   const turn = hasFeature(store, "revocableTurns") ? encodeTurn(place, isBorrowed) : ""
   const header = decodeHeader(value)
   context.take(key, value)
-  // The end of a job with a damaged header would not end its turn.
+  // Store no turn for a job whose damaged header doesn't name this group, because its end would
+  // never free the turn.
   if (header.options?.group?.name === group) store.put(`${keys.turnsOf(group)}${id}`, turn)
   const isStuckLast = lastPlace(context, header) !== undefined
   if (continuesAttempt(store, header) || isStuckLast) moves.offerAt(id, header, place)

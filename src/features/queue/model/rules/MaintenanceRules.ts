@@ -43,7 +43,8 @@ const expire = ({ keys, moves, store }: RuleContext, due: Stored): void => {
   const { id } = splitKey(keys.expiring, due.key)
   Suspects.expire(store, keys, due)
   GroupRates.expire(store, keys, moves, due)
-  // If an older worker has completed the job, its parent may still lack the result.
+  // Follow the job before its record is deleted. If a worker of an earlier version has completed
+  // it, its parent may still lack the result.
   store.follow?.(id)
   const ended = store.get(keys.endOf(id))
   // A record with another revision belongs to a later job with this id.
@@ -71,7 +72,7 @@ const correctGroup = (context: RuleContext, key: string, found: Stored | undefin
   const { id, part: group } = splitKey(isTurn ? keys.turns : keys.waitingInGroups, key)
   moves.groups.add(unescape(group))
   if (found === undefined || !isTurn) return
-  // Workers of version 0.1.0 end a job without its turn.
+  // Free the turn of a job that has ended, because workers of version 0.1.0 leave it behind.
   if (store.get(keys.job(id)) === undefined || store.get(keys.endOf(id)) !== undefined) context.take(key)
 }
 

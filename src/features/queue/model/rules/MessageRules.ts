@@ -100,7 +100,8 @@ export const send = (store: Keys, keys: QueueKeys, moves: Moves, sent: Message, 
   if (job === undefined) return store.get(keys.endOf(id)) ? { count: 0, last: id } : { count: 0 }
   Logs.begin(store, keys, id)
   const inbox = new Inbox(store, keys.stepsOf(id), job, name, timeMs)
-  // A job that runs may be about to accept a refused message.
+  // Replace a refused message only while the job doesn't run, because the worker that runs it may
+  // be about to accept that message.
   const mayReplace = key === undefined && (store.placeOf?.(keys, id) ?? store.get(keys.endOf(id))) !== undefined
   const place = name === overrun ? 1 : (mayReplace ? inbox.takeRefused() : undefined) ?? admit(inbox, sent)
   if (place === undefined) return { count: 0, last: id }

@@ -28,7 +28,7 @@ export const restart = (store: Keys, keys: QueueKeys, moves: Moves, { place, rev
   const job = store.get(keys.job(id))
   if (header === undefined || job === undefined) throw new Error("the job is damaged; remove it, and add it again")
 
-  // The deletion may free the bytes of the payload.
+  // Copy the payload, because deleting its key below may free its bytes.
   const payload = new Uint8Array(job.value)
   for (const key of [job.key, place, keys.endOf(id)]) store.delete(key)
   Logs.sweep(store, keys, id, true)

@@ -48,7 +48,8 @@ const advance = (before: Progress, nextMs: number, isEarly: boolean, timeMs: num
   if (timeMs - before.nextMs <= clockJumpMs) return [{ ...before, nextMs }, true]
   for (let i = 0; i < before.former.length; i += 2) {
     const [untilMs = 0, sinceMs = 0, ...former] = before.former.slice(i)
-    // The clock that was behind is right again.
+    // The clock has jumped forward into a period for which the schedule has already added its jobs,
+    // before the clock was set back. Go on at the end of that period, without adding a job.
     if (sinceMs <= timeMs && timeMs < untilMs) return [{ nextMs: untilMs, sinceMs, former }, false]
   }
   return [{ ...before, nextMs, sinceMs: timeMs }, true]

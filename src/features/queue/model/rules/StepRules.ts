@@ -45,7 +45,8 @@ export const suspend = (
   if (unread !== undefined) return moves.offerAt(id, waiting, originalPlace(store, keys, id, header))
   moves.delay(id, waiting, dueMs, dueMs)
   if (!isForChildren) return
-  // Programs that wait for the job's result watch these keys.
+  // Rewrite the key of a failed child, if there is one. Programs that wait for the job's result
+  // watch these keys, and so learn that the child now holds the job up.
   for (const { key, value } of store.first(flowKeysOf({ queue: keys.name, id }).failed, 1)) store.put(key, value)
   store.follow?.(id)
 }
@@ -78,7 +79,8 @@ export const leaveToNewer = (
   { header, id, stored }: { readonly header: JobHeader; readonly id: string; readonly stored: Stored }
 ): boolean => {
   if (!wouldMisread(store, keys, worker, id)) return false
-  // The check of an earlier job can have withdrawn this one.
+  // Its key may be gone: while checking an earlier job, this command can have taken back this job's
+  // turn in its group.
   if (store.get(stored.key) === undefined) return true
   store.delete(stored.key)
   const reason = "a worker of an earlier version can't read the history of this job; start a worker of this version"
@@ -126,7 +128,8 @@ export const send = (
   const key = stepKey(keys, id, "message", name)
   if (job === undefined) return store.get(keys.endOf(id)) ? { count: 0, last: id } : { count: 0 }
   const has = (kind: Kind): boolean => (store.get(stepKey(keys, id, kind, name))?.revision ?? 0) > job.createRevision
-  // A job that runs may be about to accept the message.
+  // Replace a refused message only while the job doesn't run, because the worker that runs it may
+  // be about to accept that message.
   const isRefused = has("refused") && !has("end") && (store.placeOf?.(keys, id) ?? store.get(keys.endOf(id)))
   if (isRefused) store.delete(stepKey(keys, id, "refused", name))
   else if (has("message") && name !== overrun) return { count: 0, last: id }

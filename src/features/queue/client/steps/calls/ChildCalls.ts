@@ -63,7 +63,8 @@ const resultsOf = Effect.fnUntraced(function*(run: JobSteps, name: string, range
   const { journal, queue } = run
   const ended = journal.children?.get(name)
   const cached = ended?.results
-  // JSON has no `undefined` in lists, which is the result of a removed child.
+  // The cache wraps each result in an object, because the result of a removed child is `undefined`,
+  // which a JSON array would turn into `null`.
   if (cached !== undefined) return (JSON.parse(cached) as Array<{ value?: unknown }>).map(({ value }) => value)
   const all = yield* journal.patiently(Children.read(queue.store, refOf(run), range))
   if (typeof all === "string") {

@@ -169,7 +169,8 @@ export class JobSteps implements RunOfScopes {
   }
 
   timelineOf(scope: string): Effect.Effect<History.Timeline, StepError> {
-    // A step that runs again must see what its work has stored in this run.
+    // Reload the history if this scope was used before in this run. Its step is being retried, and
+    // must see the inner steps that the previous attempt has stored.
     const isStale = this.#usedScopes.has(scope)
     this.#usedScopes.add(scope)
     return Effect.map(isStale ? this.journal.refresh() : this.journal.load, () => {

@@ -101,7 +101,8 @@ export const withAttempts = Effect.fnUntraced(function*<A, E, R>(
     const exit = yield* sequencer.work(call, inSlot)
     if (Exit.isSuccess(exit) || Cause.hasInterruptsOnly(exit.cause)) return yield* exit
     if (policy === undefined) {
-      // Work that has ended can't react to a failure, which would be reopened at once.
+      // Don't store the failure if the handler has already ended. It can't react to the failure, so
+      // the end of the attempt would reopen it at once.
       const isKept = !sequencer.isClosed
       return yield* isKept ? failures.store(call, exit.cause) : exit
     }

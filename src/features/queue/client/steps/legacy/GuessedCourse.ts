@@ -14,7 +14,10 @@ export class GuessedCourse implements Course {
   readonly #run: RunOfScopes
   readonly #scope: CallScope
   #hasJumped = false
-  /** The added steps for which all other calls wait, so that a race keeps its winner. */
+  /**
+   * The steps that changed code has added. All other calls wait until these have ended, or a rival
+   * branch could overtake them and win a race that it had lost.
+   */
   #added: ReadonlyArray<string> = []
 
   constructor(run: RunOfScopes, scope: CallScope) {
@@ -58,7 +61,10 @@ export class GuessedCourse implements Course {
     )
   }
 
-  /** Goes on with the first entry that a call asks for, or else behind the last one. */
+  /**
+   * Skips ahead to the earliest stored outcome for which a call is waiting, and returns it. If
+   * there is none, skips to the end of the history.
+   */
   #jump(replay: Replay): Entry | undefined {
     const entry = replay.firstAsked()
     replay.jumpTo(entry)

@@ -8,7 +8,10 @@ import type { Timeline } from "../records/History.ts"
 
 export class Patience {
   readonly #limitAtMs: number
-  /** Halves with each jump, so that a changed loop does not wait in each round. */
+  /**
+   * The time to wait for a missing call. It halves whenever the replay gives up and skips ahead, so
+   * that a loop whose code has changed doesn't wait the full time in each round.
+   */
   #ms = missingCallMs
 
   constructor(limitAtMs: number) {
@@ -24,7 +27,8 @@ export class Patience {
   ): number {
     const mustRun = (id: string): boolean => !entryOf.has(id) && (reopenedAt.has(id) || !begunAt.has(id))
     const isRetry = gate.slowMs === 0 && asking.some((id) => mustRun(id) && reopenedAt.has(id))
-    // A timer of the work must not end a step that only waits for its turn.
+    // Wait only briefly in these cases. The calls are held back during this wait, so a timeout in
+    // the handler could otherwise end a step that had no chance to run.
     if (gate.isLifted === true || gate.isGuessed === true || isRetry || asking.every(mustRun)) {
       return Math.min(this.#ms, changedWorkMs)
     }

@@ -11,7 +11,8 @@ export const releasedRules: RunRules = {
   hidesOwnErrors: false,
   pauseInWorkerMs: 0,
   failuresOf: (run, sequencer, scope) => new ReopenedFailures(run, sequencer, scope),
-  // The job behaves correctly until the losing wait gets a message, so it fails only then.
+  // A wait that has lost a race does no harm until it takes a message that was meant for a later
+  // wait. So `work` fails the job only then, and does nothing here.
   onLostWait: () => Effect.void,
   onSteps: (worker) =>
     worker.logOnce(

@@ -48,7 +48,10 @@ export class ReopenedFailures implements Failures {
   readonly #run: RunOfFailures
   readonly #scope: string
   readonly #given: Array<Given> = []
-  /** The replayed failures after which the work has not yet made a call that earlier runs made. */
+  /**
+   * The replayed failures that the handler may be treating differently than in earlier runs. A
+   * failure leaves this set when the handler makes a call that followed it in the history.
+   */
   readonly #unconfirmed = new Set<Given>()
 
   constructor(run: RunOfFailures, sequencer: Sequencer, scope: string) {
@@ -61,12 +64,14 @@ export class ReopenedFailures implements Failures {
   /** Stores a failure, and then fails with its original cause. */
   store<E>(call: Call, cause: Cause.Cause<E>, more: Partial<Failure> = {}): Effect.Effect<never, E | StepError> {
     const reopened = this.#journal.known(pathOf("retried", parsePath(call.id).name))
-    // Each run of this work needs the original error, so the step has to run in each.
+    // An earlier run found that the handler needs this step's original error. So don't store the
+    // failure, and the step runs again in every run.
     if (more.isLast !== true && reopened !== undefined && failureIn(reopened).isMisread) return Effect.failCause(cause)
     const failure: Failure = { ...failureOf(this.#run, this.#scope, call, cause), ...more }
     const path = this.#journal.newPath("failed")
     const given = { path, failure, error: Cause.squash(cause), callCount: this.#sequencer.callCount }
-    // An interrupted write may succeed, so the end of the attempt must know of it.
+    // Remember the failure before the write. An interrupted write may still succeed, and the end of
+    // the attempt must then be able to reopen the failure.
     this.#given.push(given)
     return Effect.flatMap(this.#sequencer.commit(call, { path, text: JSON.stringify(failure) }), () => {
       given.callCount = this.#sequencer.callCount
@@ -93,7 +98,10 @@ export class ReopenedFailures implements Failures {
     }
   }
 
-  /** Notes the errors that the work throws, although an earlier run has gone on after them. */
+  /**
+   * Handles a replayed error that the handler throws, although an earlier run caught it and went
+   * on. The reason may be that the copy lacks its class, so the class counts as missed.
+   */
   noteThrown(cause: Cause.Cause<unknown>): void {
     for (const given of this.#thrownBy(cause)) if (this.#unconfirmed.has(given)) given.copy?.suspectClass()
   }
@@ -102,10 +110,14 @@ export class ReopenedFailures implements Failures {
     return this.#sequencer.settledCount > callCount || (this.#sequencer.timeline?.lastBegunAt ?? 0) > position
   }
 
-  /** Several steps can fail with one value, such as a text. The latest of them has thrown it. */
+  /**
+   * Returns the failures whose errors are in `cause`. If several steps have failed with the same
+   * value, such as a string, only the latest one counts.
+   */
   #thrownBy(cause: Cause.Cause<unknown>): ReadonlyArray<Given> {
     if (this.#given.length === 0) return []
-    // An earlier run has compensated for this error, and only a gap in its copy causes the throw.
+    // Leave out an error that an earlier run caught and went on from, if the handler throws it now
+    // only because its copy lacks a part. Its step must not run again after that compensation.
     const isMistaken = (given: Given): boolean =>
       given.copy?.isListed === true && given.copy.missed.size > 0 && this.#unconfirmed.has(given)
     const latest = new Map(this.#given.map((given) => [given.error, given]))
@@ -167,7 +179,8 @@ export class ReopenedFailures implements Failures {
     // Parallel branches throw their errors one at a time, which must not cost an attempt each.
     const isFree = this.#isStale(cause) && !find(cause, Unrecoverable) && !find(cause, RetryLater)
     if (!isFree) return Effect.tap(ending, ({ _tag }) => this.#tryReopening(cause, _tag === "Failed", restore))
-    // An error that stays would restart the job for ever.
+    // Spare the attempt only if the failures were reopened. Otherwise, the job would restart and
+    // get the same error for ever.
     return Effect.flatMap(
       this.#tryReopening(cause, false, restore),
       (isDone) => isDone ? Effect.succeed(released) : ending
@@ -184,8 +197,9 @@ export class ReopenedFailures implements Failures {
   }
 
   /**
-   * Lets the steps run again with which an attempt has failed. Returns false if that is refused.
-   * The next attempt then gets the same errors, and reopens them.
+   * Reopens the failures that have made an attempt fail, so that their steps run again. Returns
+   * false if the write is refused. The next attempt then gets the same errors, and tries to reopen
+   * them.
    */
   #tryReopening(cause: Cause.Cause<unknown>, isForGood: boolean, restore: Restore): Effect.Effect<boolean> {
     const run = this.#run
@@ -223,7 +237,8 @@ export class ReopenedFailures implements Failures {
       const isUnused = !this.#isFollowed(given) || (given.position === undefined && ignored.has(given.error))
       return given.failure.isLast === true ? hasNewAttempts && isUnused : isUnused || thrown.has(given)
     }
-    // A loop that retries one name gets all its rounds again. The first round is reopened last.
+    // If the handler retries a step in a loop, reopen the failures of all rounds, so that the next
+    // attempt has all its retries again. The failure of the first round is reopened last.
     const reopened = new Set(this.#given.filter(isReopened))
     const names = new Set([...reopened].map(({ failure }) => parsePath(failure.call).name))
     const isEarlierRound = ({ failure: { call, isLast, refused } }: Given): boolean =>

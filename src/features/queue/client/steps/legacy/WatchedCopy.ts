@@ -45,7 +45,10 @@ export class WatchedCopy extends ErrorCopy {
     this.missed = missed
   }
 
-  /** Counts a missing class as missed, because checks of symbols or private fields go unnoticed. */
+  /**
+   * Assumes that the handler has tested for the error's class, if the copy lacks it. A test that
+   * uses a symbol or a private field can't be detected.
+   */
   suspectClass(): void {
     if (this.missingClass !== undefined) this.missed.add(`the class ${this.missingClass}`)
   }

@@ -1,4 +1,7 @@
-/** The calls of one scope, each in one state. */
+/**
+ * Tracks the state of each call (step, sleep or wait) that a handler, or the work of one step, has
+ * made. `Sequencer.ts` moves calls between these states, and explains *turns*.
+ */
 import type * as Deferred from "effect/Deferred"
 import type * as Effect from "effect/Effect"
 import type { Entry, Gate } from "../records/History.ts"
@@ -6,8 +9,9 @@ import type { StepError } from "../records/StepJournal.ts"
 import type { Wait } from "./OpenWaits.ts"
 
 /**
- * The answer that a call gets at its first turn: a stored outcome, or `New` if it has to run.
- * `Implied` means that it has succeeded in `work` with no other call open, and so has no entry.
+ * The answer that a call gets at its first turn: its stored outcome, or `New` if it has to run.
+ * `Implied` means that it succeeded in an earlier run, although the history has no entry for it.
+ * `queue.work` leaves out the entry of a call that ends while no other call is open.
  */
 export type Turn = Entry | "Implied" | "New"
 
@@ -16,7 +20,7 @@ export interface Call {
   readonly isWait: boolean
   /** Returns true if the call's own records show that it had succeeded before a gate. */
   readonly endedBefore?: ((gate: Gate, id: string) => Effect.Effect<boolean, StepError>) | undefined
-  /** The time of its outcome by the leader's clock, if it has competed with waits. */
+  /** The time of its outcome by the leader's clock. Set only if some call was waiting then. */
   endedAtMs?: number
 }
 
@@ -29,13 +33,16 @@ export type NextTurn = Deferred.Deferred<Turn, StepError>
 export type CallState =
   /** Has neither got a stored outcome nor started. */
   | { readonly _tag: "Asking"; readonly call: Call; readonly turn: NextTurn }
-  /** Asks only whether the history goes on, for `job.patched`. */
+  /** A `job.patched`, which only needs to know whether earlier runs got beyond this point. */
   | { readonly _tag: "Probing"; readonly call: Call; readonly turn: NextTurn }
   /** Has the turn. No other call gets one meanwhile. */
   | { readonly _tag: "Active"; readonly call: Call }
   /** Runs the work of its step. */
   | { readonly _tag: "Working"; readonly call: Call }
-  /** Its work has ended at this time of the machine. */
+  /**
+   * Its work has ended at `atMs`, by this machine's clock. It waits for the turn to deliver the
+   * outcome.
+   */
   | { readonly _tag: "Finished"; readonly call: Call; readonly turn: NextTurn; readonly atMs: number }
   | { readonly _tag: "Waiting"; readonly call: Call; readonly turn: NextTurn; readonly wait: Wait }
   /** Has ended, with or without an outcome. */

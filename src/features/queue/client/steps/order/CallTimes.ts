@@ -19,7 +19,9 @@ export class CallTimes {
   }
 
   /**
-   * Returns the time that a later run may need to begin this call, or 0 if the default is enough.
+   * Notes that a call begins. Returns how long a replay should wait for this call to begin, or 0 if
+   * the default wait is enough. `isReaction` is true if the handler makes the call right after its
+   * start or after an outcome, and so has not waited for a timer or a request.
    */
   begin(id: string, isWait: boolean, isReaction: boolean): number {
     const nowMs = this.#clock.elapsedMs
@@ -31,7 +33,10 @@ export class CallTimes {
     return ageMs > missingCallMs / 2 ? Math.min(ageMs, rivalMsMax) : 0
   }
 
-  /** With `isTimedOut`, something other than an outcome has interrupted the call. */
+  /**
+   * Notes that a call has ended. `isTimedOut` is true if the handler has interrupted it without
+   * having just got another call's outcome, as a timeout does.
+   */
   exit(id: string, isTimedOut: boolean): void {
     const ageMs = isTimedOut ? this.#clock.elapsedMs - (this.#rivals.get(id) ?? this.#startMs) : 0
     this.#interruptedAgeMs = Math.max(this.#interruptedAgeMs, ageMs)

@@ -12,15 +12,24 @@ import type { Blocked, Next, Replay } from "./Replay.ts"
 export interface Course {
   /** True if steps store their beginning, and all calls their end, even when they run alone. */
   readonly recordsAll: boolean
-  /** Returns `Entry` for a stored outcome, and `Live` if calls may start and get new ones. */
+  /**
+   * Decides what comes next: `Entry` hands over a stored outcome, `Live` lets new calls start, and
+   * `Blocked` waits for the handler to make a call that the history has.
+   */
   next(replay: Replay): Next
   /** Returns the time for which a run waits for a missing call, from `sinceMs` on. */
   patienceMs(replay: Replay, blocked: Blocked, sinceMs: number): number
-  /** Runs after that time. Stops the run, or lets it go on, if need be with a stored outcome. */
+  /**
+   * Runs if the call is still missing after `patienceMs`. Either stops the run, or lets it go on.
+   * If it returns an entry, the handler gets that outcome next.
+   */
   giveUp(replay: Replay, blocked: Blocked): Effect.Effect<Entry | undefined, StepError>
 }
 
-/** Hands the job back, because its history has the call `expected`. */
+/**
+ * Stops the run and leaves the job to other workers, because the history has the call `expected`,
+ * but the handler has made the call `actual`, or none.
+ */
 export type Stop = (expected: string, actual: string | undefined) => Effect.Effect<never>
 
 const isStep = (call: string): boolean => ["step", "transaction"].includes(parsePath(call).kind)
@@ -33,9 +42,11 @@ export const strictCourse = (stop: Stop): Course => ({
     const isBehind = replay.missing !== undefined
     if (next._tag === "Live" && (isBehind || replay.skipped !== undefined)) return replay.blockedAt(undefined)
     if (next._tag !== "Entry" || replay.firstNew === undefined) return next
-    // A new call is held back, which holds up its branch of the handler. So this outcome could now
-    // win a race that it had lost. Only the results of steps on which no recorded call depends may
-    // pass, because a limiter can make such steps overlap differently in each run.
+    // The handler has made a call that the history lacks. That call is held back, and so is its
+    // branch of the handler. Handing over the next stored outcome could then let another branch win
+    // a race that it had lost. So an outcome is handed over only if it belongs to a step, and the
+    // handler has made all recorded calls. That case must work, because a concurrency limiter can
+    // make steps overlap differently in each run.
     return isBehind || !isStep(next.entry.call) ? replay.blockedAt(next.entry) : next
   },
   patienceMs: (replay, { gate }) => missingCallMs + (replay.firstNew === undefined ? 2 * gate.slowMs : 0),

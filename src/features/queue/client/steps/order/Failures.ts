@@ -1,4 +1,4 @@
-/** Stores the failures of one timeline, and gives them to the work. */
+/** Stores the errors of failed calls in the job's history, and throws them in the handler. */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import type * as Exit from "effect/Exit"
@@ -11,7 +11,7 @@ import * as StoredErrors from "../records/StoredErrors.ts"
 import type { StepWorker } from "../records/WorkerSteps.ts"
 import type { Call, Sequencer } from "./Sequencer.ts"
 
-/** Makes an effect interruptible by the worker. */
+/** The `restore` of an uninterruptible region: it lets the worker interrupt an effect again. */
 export type Restore = <A, S>(work: Effect.Effect<A, never, S>) => Effect.Effect<A, never, S>
 
 /** The run of a job, as its failures see it. */
@@ -30,11 +30,20 @@ export interface Failures {
   store<E>(call: Call, cause: Cause.Cause<E>, more?: Partial<Failure>): Effect.Effect<never, E | StepError>
   /** Fails with a stored error, which has the type of the original one. */
   replay(entry: Entry, failure: Failure): Effect.Effect<never>
-  /** Returns true if the work throws an error that all further attempts would get too. */
+  /**
+   * Returns true if `cause` has the error of a step that won't run again, so that retrying the code
+   * around that step would only get the same error.
+   */
   isExhausted(cause: Cause.Cause<unknown>): boolean
-  /** Returns the end of a failed attempt of the job. The job's options ask for `ending`. */
+  /**
+   * Returns the outcome to report for a failed attempt of the job. `ending` computes the usual one
+   * from the job's options, such as a retry after a pause.
+   */
   afterAttempt(cause: Cause.Cause<unknown>, ending: Effect.Effect<Ending>, restore: Restore): Effect.Effect<Ending>
-  /** Returns false for an error of Titan that is no outcome, and so must not reach the work. */
+  /**
+   * Returns true if `cause` is the stored failure of a call. Any other error comes from Titan
+   * itself, and must not reach the handler, because a replay would not repeat it.
+   */
   isStored?(cause: Cause.Cause<unknown>): boolean
   noteCall?(id: string): void
   noteThrown?(cause: Cause.Cause<unknown>): void
@@ -58,7 +67,10 @@ interface Given {
   readonly isFollowed: () => boolean
 }
 
-/** The failures of a workflow. Every run gets their stored form, and no attempt changes them. */
+/**
+ * The failures of a workflow. Even the first run gets the stored copy of an error instead of the
+ * original. A further attempt of the job gets the same failures, and doesn't run their steps again.
+ */
 export class FinalFailures implements Failures {
   readonly #run: RunOfFailures
   readonly #sequencer: Sequencer
@@ -103,7 +115,10 @@ export class FinalFailures implements Failures {
     return this.#given.some(({ error }) => thrown.has(error))
   }
 
-  /** Reopens the refusal of a message, which earlier workers store, unless a call has followed. */
+  /**
+   * Workers of earlier versions store a failure when their schema refuses a message. This removes
+   * such a failure from the history, so that the wait runs again, unless a call has followed it.
+   */
   afterAttempt(_: Cause.Cause<unknown>, ending: Effect.Effect<Ending>, restore: Restore): Effect.Effect<Ending> {
     const refusals = this.#given.filter(({ failure, isFollowed }) => failure.refused !== undefined && !isFollowed())
     if (refusals.length === 0) return ending

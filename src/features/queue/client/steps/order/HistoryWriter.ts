@@ -7,7 +7,8 @@ import type { Replay } from "./Replay.ts"
 import type { Timers } from "./Timers.ts"
 
 /**
- * The most extra notes after one outcome, because timers can begin calls faster than notes are
+ * While an outcome is being stored, the handler can begin further calls, which need another note.
+ * This limits the number of such notes, because timers can begin calls faster than notes are
  * stored.
  */
 const amendmentsMax = 3
@@ -31,7 +32,10 @@ export class HistoryWriter {
   /** True once this run has got a new outcome. */
   hasAppended = false
   hasSlowCalls = false
-  /** The time that a later run may need until a timer ends the same calls. */
+  /**
+   * How long this run had lasted when a timer interrupted calls. A replay may have to wait as long
+   * for the timer to interrupt them again.
+   */
   droppedAfterMs = 0
 
   constructor(journal: StepJournal, scope: string, isWorkflow: boolean, timers: Timers) {
@@ -83,7 +87,10 @@ export class HistoryWriter {
     return [...this.#unlisted.keys()]
   }
 
-  /** Leaves out the entry of a call, and returns true, if no note lists it or is due. */
+  /**
+   * Returns true if the outcome of a call needs no entry. That is so for a call of the handler
+   * itself, if no note lists it yet, and no other call still has to be listed in one.
+   */
   skip(replay: Replay, call: string): boolean {
     const calls = this.#newCalls(replay)
     if (this.#scope !== undefined || calls.length !== 1 || calls[0] !== call) return false
@@ -127,8 +134,9 @@ export class HistoryWriter {
   )
 
   /**
-   * Stores a note of the new calls before they start, if one of them `isRequired`, or a patch or
-   * timer may have caused them. After a crash, the replay must know which path this run has taken.
+   * Stores a note that lists the new calls before they start, so that a replay after a crash knows
+   * which path this run has taken. The note is needed if `isRequired` says so for one of the calls,
+   * or if a patch or a timer may have caused them. Otherwise, this returns `undefined`.
    */
   noteCalls(replay: Replay, isRequired: (call: string) => boolean): Effect.Effect<void, StepError> | undefined {
     const calls = this.#newCalls(replay)
@@ -137,7 +145,10 @@ export class HistoryWriter {
     return isDue ? this.#write(replay, calls, { before: this.#unseen }) : undefined
   }
 
-  /** Stores only this period, because the run may have left its path. */
+  /**
+   * Stores the period that later runs must replay at its original pace (`Pacing.ts`). The note
+   * lists no calls, because a late outcome may have led this run off the recorded path.
+   */
   notePace(paced: Note["paced"]): Effect.Effect<unknown, StepError> {
     const note: Note = { scope: this.#scope, paced, isWorkflow: this.#isWorkflow }
     return this.#journal.write({ path: this.#journal.newPath("note"), text: JSON.stringify(note) })
@@ -155,7 +166,8 @@ export class HistoryWriter {
     const hasNews = calls.length + this.#facts.length + replay.jumps.length + this.#newPatches.length > 0
     if (namesCall && !hasNews && !this.#hasFailed) yield* this.#journal.write(outcome)
     else yield* this.#write(replay, calls, { call, isLate: this.#hasFailed }, outcome)
-    // A rival can win a race while this outcome is being stored.
+    // Another branch can win a race, and begin calls, while this outcome is being stored. Note that
+    // those calls began before the handler got the outcome.
     for (let round = 0; round < amendmentsMax && this.#newCalls(replay).length > 0; round++) {
       yield* this.#write(replay, this.#newCalls(replay), { before: call })
     }

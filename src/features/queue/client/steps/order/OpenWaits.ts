@@ -16,7 +16,10 @@ export interface Wait {
   readonly isBackoff?: boolean
   /** True if the job stays in its worker for this pause. */
   readonly isInWorker?: boolean
-  /** Present if it stands for the timers of the handler, and for no call. */
+  /**
+   * Present if this wait belongs to no call, but wakes the job for the handler's next timer.
+   * `"Late"` means that a repeating timer was postponed (see `#pauseMs` in `Timers.ts`).
+   */
   readonly timer?: "OnTime" | "Late"
   /** Looks for a message or the end of children, and sets `event`. */
   readonly check?: Effect.Effect<void, StepError>
@@ -45,7 +48,10 @@ export class OpenWaits<C> {
     return Array.from(this.#waiting.values(), ({ wait }) => wait)
   }
 
-  /** Returns the call whose wait has ended first, and when. One read tells if any needs a check. */
+  /**
+   * Returns the call whose wait has ended first, and when. It first asks the journal whether
+   * anything has arrived, so that it doesn't have to check each wait for a message every time.
+   */
   readonly first = Effect.fnUntraced(function*(this: OpenWaits<C>, nowMs: number) {
     const open = this.all.filter(({ check, event }) => check !== undefined && event === undefined)
     if (open.length > 0) {

@@ -14,7 +14,8 @@ import type { Entry, Gate, Note, Timeline } from "../records/History.ts"
 export class Pacing {
   readonly #timeline: Timeline
   /**
-   * The times of this machine at which the calls with a stored outcome began, until they get it.
+   * For each stored outcome that the handler has yet to get: when its call began in this run, by
+   * this machine's clock.
    */
   readonly #askedMs = new Map<Entry, number>()
   #blocked: { readonly gate: Gate; readonly sinceMs: number } | undefined
@@ -36,7 +37,7 @@ export class Pacing {
     if (gate.slowMs > 0 && this.#timeline.timers.size === 0) this.#blocked ??= { gate, sinceMs: nowMs }
   }
 
-  /** True while the replay waits for a call that such a timer begins. */
+  /** True while the replay waits for a call that a timer outside of the history begins. */
   get isBlocked(): boolean {
     return this.#blocked !== undefined
   }
@@ -45,7 +46,10 @@ export class Pacing {
     return gate.atMs - (this.#timeline.begunAtMs.get(call) ?? 0)
   }
 
-  /** Returns the period that later runs must pace, if the wait has made an outcome late. */
+  /**
+   * Ends the wait that `block` began. If that wait has held back an outcome for longer than its
+   * call originally took, returns the period that later runs must replay at its original pace.
+   */
   unblock(nowMs: number): Note["paced"] {
     if (this.#blocked === undefined) return undefined
     const { gate: { slowAtMs = 0 }, sinceMs } = this.#blocked

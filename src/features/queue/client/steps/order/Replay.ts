@@ -18,7 +18,7 @@ export interface Blocked {
 export type Next =
   | { readonly _tag: "Entry"; readonly entry: Entry }
   | Blocked
-  /** All calls that ask may start, or `only` these. */
+  /** The replay is over, so the calls in the state `Asking` may start: all, or `only` these. */
   | { readonly _tag: "Live"; readonly only?: ReadonlyArray<string> }
 
 export class Replay {
@@ -26,12 +26,18 @@ export class Replay {
   readonly #calls: CallStates
   /** The required calls that may not have begun, the last one first. */
   readonly #awaited: Array<string>
-  /** The calls that no earlier run has made, and that may still ask. */
+  /** The calls that no earlier run has made. `firstNew` drops those that are no longer `Asking`. */
   readonly #new = new Set<string>()
   readonly #given = new Set<Entry>()
-  /** The number of calls at the start of a gate that have begun. A gate can have thousands. */
+  /**
+   * For each gate, how many of its first calls are known to have begun. `missingAt` continues from
+   * there, because a gate can have thousands.
+   */
   readonly #passed = new Map<Gate, number>()
-  /** The first entry that is left. After a jump, the work may return to it. */
+  /**
+   * The position of the first entry whose outcome is not handed over yet. It can be before
+   * `#cursor`, because a jump skips entries for which the handler may still ask later.
+   */
   #first = 0
   #cursor = 0
   /** The call that has got the latest outcome. */
@@ -41,9 +47,15 @@ export class Replay {
   /** The jumps that are not stored yet. Later runs take them without waiting. */
   readonly jumps: Array<Jump> = []
   readonly pacing: Pacing
-  /** The patches that the job has taken, and for which this run has not asked. */
+  /**
+   * The names for which `job.patched` returned true in earlier runs, and for which this run has not
+   * called it yet.
+   */
   readonly unaskedPatches: Set<string>
-  /** The first call whose stored outcome a timer has overtaken in this run. */
+  /**
+   * The first call that lost against a timer in this run, although the handler got its outcome in
+   * an earlier one. If it is set, the run has left the recorded path.
+   */
   passedOver: string | undefined
 
   constructor(timeline: Timeline, calls: CallStates, nowMs: number) {
@@ -59,7 +71,8 @@ export class Replay {
     const { begunAt, entries, unseen } = this.timeline
     if (!this.timeline.knows(call)) this.#new.add(call)
     this.pacing.begin(call, nowMs)
-    // The call was the reaction to an outcome that this run is still holding back.
+    // In the history, this call followed the outcome of `cause`. If it begins while this run still
+    // holds that outcome back, the handler has gone on without it, as after a timeout.
     const position = begunAt.get(call) ?? 0
     const cause = entries[position - 1]?.call ?? ""
     const isEarly = this.#calls.in("Asking").has(cause) && this.blockedAt(entries[position]).gate.slowMs === 0
@@ -71,7 +84,7 @@ export class Replay {
     if (this.timeline.entryOf.has(call) && !this.timeline.unseen.has(call)) this.passedOver ??= call
   }
 
-  /** The outcome or patch without which the work has gone on. */
+  /** The recorded call or patch that the handler has skipped in this run, if any. */
   get skipped(): string | undefined {
     const [patch] = this.unaskedPatches
     return this.passedOver ?? (patch === undefined ? undefined : `patch/${patch}`)
@@ -87,7 +100,7 @@ export class Replay {
     return this.#awaited.at(-1)
   }
 
-  /** The first call that asks, although no earlier run has made it. */
+  /** The first call that waits to start, and that no earlier run has made. */
   get firstNew(): string | undefined {
     for (const call of this.#new) {
       if (this.#calls.in("Asking").has(call)) return call
@@ -119,7 +132,7 @@ export class Replay {
     return { _tag: "Blocked", gate: entry?.gate ?? tail, position: entry?.position ?? entries.length }
   }
 
-  /** False after a jump that the next entry has to store. */
+  /** False if this run has left the stored order, and no note records that jump yet. */
   get isOnCourse(): boolean {
     return !this.#hasJumpedToEnd && this.jumps.length === 0
   }
@@ -189,7 +202,10 @@ export class Replay {
     this.#latest = call
   }
 
-  /** Lets the next new outcome follow the latest one in later runs, before the entries left. */
+  /**
+   * Makes the next new outcome the target of a jump. Later runs then hand it over right after the
+   * latest outcome, ahead of the entries that this run has skipped.
+   */
   jumpToNew(): void {
     this.#hasJumpedToEnd = true
   }

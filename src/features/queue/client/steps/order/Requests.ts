@@ -58,7 +58,10 @@ export class Requests {
     )
   }
 
-  /** Runs a handler with its clock, and follows the fibers that have this clock. */
+  /**
+   * Runs a handler with `clock`, and tracks its fibers. They are recognized by that clock, which
+   * forked fibers inherit, and which steps don't have (see `unwatchedIn`).
+   */
   watch<A, E, R>(handler: Effect.Effect<A, E, R>, clock: Clock.Clock): Effect.Effect<A, E, R> {
     const clocked = Effect.provideService(handler, Clock.Clock, clock)
     return Effect.flatMap(Effect.tracer, (tracer) => Effect.withTracer(clocked, this.#around(tracer, clock)))

@@ -13,7 +13,11 @@ export interface Run {
   readonly settle: Effect.Effect<void>
   /** Waits for pending log lines and progress reports. `undefined` if there are none. */
   readonly reports: Effect.Effect<void> | undefined
-  /** Lets the job leave its worker, unless it must stay. Returns true to be asked again at once. */
+  /**
+   * Suspends the job until one of `waits` ends. Returns only if the job stays in its worker after
+   * all: true if the caller should check the waits again at once, and false if it should pause
+   * first.
+   */
   readonly leave: (waits: ReadonlyArray<Wait>) => Effect.Effect<boolean, StepError>
   /** Ends this run, and lets the next one begin at once. */
   readonly runAgain: () => Effect.Effect<never>

@@ -42,17 +42,28 @@ export class Sequencer {
   #isRunning = false
   #isClosed = false
   #needsSettling = true
-  /** True while the work reacts to its start or to an outcome. */
+  /**
+   * True from the handler's start, or from an outcome, until the handler awaits something again.
+   */
   #isReacting = true
   #reportsLeft = reportsMax
-  /** A wait may be the loser of a race, so the work gets until this time for its next call. */
+  /**
+   * The job doesn't leave its worker before this time. After a call has ended, the waits that are
+   * still open may only be the losers of a race, so the handler gets time to make its next call.
+   */
   #stayUntilMs = 0
-  /** The end of the last call without an entry. The times of later entries prove that end. */
+  /**
+   * The time at which the last call without an entry ended (see `endsAlone`). Later entries get at
+   * least this time, because a replay compares times to tell that the call had ended before them.
+   */
   #aloneAtMs = 0
   #blockedSinceMs: number | undefined
   #probeCount = 0
   callCount = 0
-  /** The number of calls that have begun, without those in the moment in which the work ended. */
+  /**
+   * `callCount` as it was when the handler last awaited something. So it leaves out calls that
+   * began in the same moment in which the handler ended.
+   */
   settledCount = 0
 
   constructor(run: Run, scope: string, timeline: Effect.Effect<Timeline, StepError>, course: Course) {
@@ -122,7 +133,7 @@ export class Sequencer {
   /** Answers `job.patched` before the next outcome, so that the question decides no race. */
   patched(name: string): Effect.Effect<boolean, StepError> {
     if (this.#isClosed) return Effect.interrupt
-    // A workflow decides now, because the pause may be interrupted.
+    // A workflow fixes the answer now, because the wait for the turn below may be interrupted.
     if (this.#replay !== undefined && this.#course.recordsAll) this.writer.patched(this.#replay, name)
     if (this.timeline?.patchesAtOnce.has(name)) return Effect.succeed(false)
     const call: Call = { id: `patch/${++this.#probeCount}`, isWait: true }
@@ -279,8 +290,8 @@ export class Sequencer {
     if (paced !== undefined) return Effect.flatMap(this.writer.notePace(paced), () => this.#run.runAgain())
     const starting = next._tag === "Live" ? replay.asking.filter(({ id }) => next.only?.includes(id) ?? true) : []
     const mayStart = starting.length > 0
-    // Wait for pending log lines first. A replay skips lines that are stored already, so the time
-    // that they take must not decide a race, or restart its loser.
+    // Wait for pending log lines first. Storing a line takes time in the first run, but none in a
+    // replay, which skips it. That difference must not decide a race, or start its loser again.
     const mayBeLoser = (id: string): boolean => replay.timeline.begunAt.has(id)
     const needsReports = this.#reportsLeft > 0 && (!mayStart || [...this.#asking.keys()].some(mayBeLoser))
     const reports = needsReports ? this.#run.reports : undefined
@@ -293,7 +304,9 @@ export class Sequencer {
     if (probing !== undefined) return this.#start([probing.call])
     const gate = next._tag === "Live" ? replay.timeline.tail : next._tag === "Entry" ? next.entry.gate : next.gate
     const fired = this.timers.firedBefore(gate)
-    // A request outside of steps may delay the call that this timer has to end.
+    // In the history, this timer interrupted calls that had begun before it fired. A request
+    // outside of steps may delay those calls in this run, so the timer fires only once they have
+    // begun.
     const after = fired && next._tag === "Blocked" ? replay.timeline.timers.get(fired.name)?.after : undefined
     const isEarly = after !== undefined && gate.dropped.some((id) => after.has(id) && !this.hasBegun(id))
     if (fired !== undefined && !isEarly) return this.#fire(fired, false)
@@ -341,7 +354,10 @@ export class Sequencer {
     return Effect.void
   }
 
-  /** Gives one of these calls the turn, and returns true, if it had ended alone before a gate. */
+  /**
+   * Looks among `ids` for a call that has no entry, but whose own records show that it succeeded
+   * before `gate` (see `endsAlone`). Gives it the turn, and returns true if there is one.
+   */
   readonly #giveImplied = Effect.fnUntraced(
     function*(this: Sequencer, { timeline }: Replay, gate: Gate, ids: Iterable<string>) {
       for (const id of ids) {
@@ -397,7 +413,7 @@ export class Sequencer {
     const leftMs = Math.min(timerMs, ...waits.map(({ dueMs }) => dueMs)) - offsetMs - clock.elapsedMs
     const isIdle = waits.length === this.#calls.openCount && clock.elapsedMs >= this.#stayUntilMs
     const wakes = this.writer.hasAppended ? [] : replay.timeline.wakes
-    // The servers would wake the job at once if any of its waits is about to end.
+    // Don't leave if a wait is about to end, because the servers would wake the job at once.
     if (isIdle && leftMs > briefWaitMs && !this.timers.keepsJob(wakes, limitAtMs)) {
       const all = [...waits, ...this.timers.asWaits(wakes, offsetMs)]
       if (this.timers.hasNews) return yield* this.writer.noteCalls(replay, () => false) ?? Effect.void

@@ -30,7 +30,7 @@ export interface Timer {
   readonly ms: number
   /** The time of this machine from which it counts. */
   sinceMs: number
-  /** Its stored end, by the leader's clock. */
+  /** The due time that this run has stored for it, by the leader's clock. */
   storedMs?: number
   readonly resume: (leftMs: Effect.Effect<number>) => void
 }
@@ -51,10 +51,13 @@ export class Timers {
   readonly #pending = new Map<string, Timer>()
   readonly #unnoted = new Set<Timer>()
   readonly #facts: Array<TimerFact> = []
-  /** The timers with a stored end that the handler has cancelled. */
+  /** The timers that the handler has cancelled after their due time was stored. */
   readonly #cancelled: Array<string> = []
   #timeline = new Timeline()
-  /** The latest beginning or end of a call, and the timers since then by their durations. */
+  /**
+   * The latest beginning or end of a call, after which new timers are named. `timers` counts the
+   * timers that have begun since, and `counts` does so for each duration.
+   */
   #anchor = { event: "", atMs: 0, timers: 0, counts: new Map<number, number>() }
   /** The names of the timers of the history that this run has begun. */
   readonly #resumed = new Set<string>()
@@ -175,11 +178,16 @@ export class Timers {
   areBehind(gate: Gate): boolean {
     const missing = gate.timers.filter((name) => !this.#resumed.has(name))
     if (!this.#isLive) return missing.length > 0 || this.firedBefore(gate) !== undefined
-    // Another branch can end the replay while a request delays the timer for which the job left.
+    // The replay is over, but the timer for which the job left may still be missing: a request can
+    // delay it in one branch of the handler, while another branch reaches the end of the history.
     return !this.#hasGoneOn && missing.some((name) => this.#timeline.timers.get(name)?.due !== undefined)
   }
 
-  /** Returns true if a timer has run out between two runs, and would end a repeated request. */
+  /**
+   * Returns true if a due timer must not fire yet, because it ran out while the job was away, and
+   * the handler is now repeating a request. The timer may be that request's timeout, and would end
+   * it at once.
+   */
   awaitsRequest(timer: Timer, limitAtMs: number): boolean {
     const { ms, sinceMs } = timer
     return this.dueMs(timer) <= sinceMs + overlapMs &&
@@ -197,7 +205,10 @@ export class Timers {
     timer.resume(Effect.succeed(0))
   }
 
-  /** Restarts the timers that the replay has held back, as the open steps start again. */
+  /**
+   * Ends the replay. Unfinished steps now run again from their start, so the recorded timers that
+   * are pending also count from now.
+   */
   endReplay(): void {
     if (this.#isLive) return
     this.#isLive = true
@@ -206,7 +217,10 @@ export class Timers {
     }
   }
 
-  /** Stops the timers while an outage delays a request, so that it times out no healthy step. */
+  /**
+   * Runs `request`, which waits for the cluster. If it takes long, as in an outage, the timers are
+   * postponed by that time. Otherwise, the outage would make a healthy step time out.
+   */
   pausedFor<E>(request: Effect.Effect<void, E>): Effect.Effect<void, E> {
     if (this.size === 0) return request
     const sinceMs = this.#clock.elapsedMs
@@ -231,7 +245,8 @@ export class Timers {
     if (this.size > 0 && this.#clock.elapsedMs < Math.min(this.requests.untilMs, halfMs)) return true
     const last = wakes.at(-1)
     if (last === undefined) return this.dueMs(this.first()) <= Math.min(atMs + timerStayMs, halfMs)
-    // A timer with another duration in each run would begin again for ever.
+    // A timer whose duration differs in each run counts as a new one each time. If the job left for
+    // it again, it would never fire, so the job stays until it has.
     const isRenamed = last.some((name) => !this.#resumed.has(name))
     return isRenamed && !this.#hasNewFiring && this.first("Unknown") !== undefined
   }
@@ -246,9 +261,13 @@ export class Timers {
     return count < timelyWakesMax ? 0 : timerStayMs * 2 ** (count - timelyWakesMax)
   }
 
-  /** Notes the ends of all timers, and returns the wait for the first one. */
+  /**
+   * Prepares the job to leave: notes the due time of each pending timer for the history, and
+   * returns one wait that ends with the earliest.
+   */
   asWaits(wakes: Timeline["wakes"], offsetMs: number): ReadonlyArray<Wait> {
-    // A deadline that was met must not expire while the next run repeats a request under it.
+    // Revoke the stored due time of cancelled timers, such as the timeout of a request that
+    // succeeded. The next run repeats that request, and would otherwise find its timeout expired.
     for (const name of this.#cancelled.splice(0)) this.#facts.push(["due", name, timeMax])
     let isLate = false
     let dueMs = timeMax

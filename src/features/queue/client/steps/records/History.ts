@@ -26,9 +26,12 @@ export type PatchAnswer = readonly [name: string, isPatched: boolean, isAtOnce?:
 export type TimerFact =
   | readonly [kind: "begun", timer: string, ms: number, place: string]
   | readonly [kind: "fired", timer: string, atMs: number]
-  /** Only 0.5.0 writes and uses this fact. */
+  /** Only workers of 0.5.0 write and use this fact. */
   | readonly [kind: "time", call: string, atMs: number]
-  /** The job has left its worker while the timer was pending. `timeMax` revokes that end. */
+  /**
+   * The job left its worker while the timer was pending. A `dueMs` of `timeMax` means that the
+   * handler has cancelled the timer since.
+   */
   | readonly [kind: "due", timer: string, dueMs: number]
   /** The handler has interrupted a call after a timer had fired. */
   | readonly [kind: "dropped", call: string]
@@ -49,19 +52,25 @@ export interface StoredTimer {
 export interface Note {
   /** The step in whose work the calls were made. The work of the job has none. */
   readonly scope?: string | undefined
-  /** The call whose outcome has the same revision. */
+  /** The call whose outcome was stored together with this note, at the same revision. */
   readonly call?: string | undefined
   /** True if that outcome has come after the handler had failed. */
   readonly isLate?: true | undefined
   readonly begun?: ReadonlyArray<string> | undefined
-  /** The calls have begun after the outcome of this call was stored, but before the work got it. */
+  /**
+   * Names a call whose outcome was already stored, but not yet handed to the handler, when the
+   * calls in `begun` began.
+   */
   readonly before?: string | undefined
   /** Code outside of steps, such as a timer, may have needed this time to begin the calls. */
   readonly slowMs?: number | undefined
   readonly jumps?: ReadonlyArray<Jump> | undefined
   /** The answers that `job.patched` has given since the last note. */
   readonly patches?: ReadonlyArray<PatchAnswer> | undefined
-  /** True if each run must ask for the patches that are taken. 0.4.0 lets programs remove them. */
+  /**
+   * True if every later run must call `job.patched` for each name whose answer was true. Workers of
+   * 0.4.0 don't set this, so their programs may remove such calls.
+   */
   readonly requiresPatches?: true | undefined
   readonly timers?: ReadonlyArray<TimerFact> | undefined
   /** True if the next note has further facts of the same moment. */
@@ -104,7 +113,10 @@ export interface Gate {
   readonly dropped: Array<string>
   /** The time of the latest note with `slowMs`. */
   slowAtMs?: number
-  /** True with records of format 1, whose calls may be inside of a step or behind an error. */
+  /**
+   * True if this point has records of format 1 (`StepRecords.ts`). Those don't show whether a call
+   * was made inside of a step or after an error, so a replay can't rely on `begun`.
+   */
   isGuessed?: boolean
   slowMs: number
   /** True if the steps that were too slow for a timer at this point get another chance. */
@@ -139,19 +151,31 @@ export class Timeline {
   readonly reopenedAt = new Map<string, number>()
   readonly jumps = new Map<string, string>()
   readonly patches = new Map<string, boolean>()
-  /** The patches that the job passes as its earlier code did. A pause would reorder its timers. */
+  /**
+   * The patches for which `job.patched` returns false without waiting for a turn. The job's earlier
+   * code had no call there, so a pause would change the order of its timers.
+   */
   readonly patchesAtOnce = new Set<string>()
   /** The timers that notes list, by their names and by their places. */
   readonly timers = new Map<string, StoredTimer>()
-  /** The patches for which each run must ask. */
+  /** The names for which each run must call `job.patched`. */
   readonly requiredPatches = new Set<string>()
   /** The required patches that no call has followed. */
   readonly #latestPatches = new Set<string>()
-  /** The patches for which only a reopened failure may have asked. */
+  /**
+   * The patches that are no longer required, because the handler may have asked for them only in
+   * reaction to a failure that was reopened since.
+   */
   readonly liftedPatches = new Set<string>()
-  /** The timers for which the job has left since its last outcome, one list for each time. */
+  /**
+   * One list for each time that the job has left its worker since its last outcome. It names the
+   * timers whose due times were stored then.
+   */
   wakes: Array<ReadonlyArray<string>> = []
-  /** The calls that the work may have interrupted, although they have an entry. */
+  /**
+   * The calls whose outcome the handler may never have got, even if it is stored, for example
+   * because a timeout interrupted the call first.
+   */
   readonly unseen = new Set<string>()
   readonly paced: Array<NonNullable<Note["paced"]>> = []
   /** The time at which a call began, by the leader's clock. */

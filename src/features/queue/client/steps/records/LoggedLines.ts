@@ -14,7 +14,7 @@ export class LoggedLines {
   #unstored: Array<string> = []
   #count = 0
 
-  /** Takes the lines of earlier runs. This run may have logged some of them again before. */
+  /** Loads the lines of earlier runs. This run may already have repeated some of them. */
   load(records: Records): void {
     const own = this.#unstored
     this.#unstored = []
