@@ -61,8 +61,8 @@ export const wire: StateMachine.Protocol<Command, Result, Query, Answer> = Proto
  *
  * **Details**
  *
- * All servers of the cluster must support them. Until then, commands and queries fail with
- * `Malformed`.
+ * These commands and queries fail with `Malformed` as long as any server of the cluster is too old
+ * to support them.
  *
  * **Example** (Counting keys)
  *

@@ -108,7 +108,10 @@ export class CacheLookups {
     return Effect.ensuring(this.#entries.remove(key), Effect.sync(() => invalidations.add(name, key)))
   }
 
-  /** `earlier` is the number of lookups that began before the call. */
+  /**
+   * `earlier` is the number of lookups that had begun when the caller called `get`. Those may
+   * return a value that was invalidated before that call.
+   */
   #get(key: string, earlier: number): Effect.Effect<string, PersistenceError> {
     return Effect.withFiber(({ context }) => {
       const invalidations = this.#options.invalidations.count(this.#options.name, key)

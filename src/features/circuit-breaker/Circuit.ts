@@ -181,7 +181,7 @@ const endProbe = (
 ): Step<Circuit, Moved> => {
   if (outcome === "Failure") return open("HalfOpen", circuit, openForMs, present, times)
   const { nowMs } = present
-  // Renewals of the probe that are still under way have no effect on a new generation.
+  // Begin a new generation, so that a renewal of the probe that is still under way has no effect.
   const generation = nextGeneration(present)
   const { openForMs: lastMs, openings } = circuit
   return outcome === "Ignored"

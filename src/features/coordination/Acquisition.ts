@@ -65,7 +65,8 @@ export const take = Effect.fnUntraced(function*<A, E>(
   )
   const lease = yield* patience.inTime(shared.granted)
   const own = place = new Place(request, shared, lease)
-  // Once the wait is over, `join` can need several requests, so it runs without a time limit.
+  // If the caller's time to wait is already used up, `join` runs without a time limit, because it
+  // can need several requests to find out whether permits are free.
   const joined = (patience.isOver ? join(own) : patience.untilAnswered(join(own))).pipe(
     // The lease can have ended without the client noticing, for example if an operator has revoked
     // it since the last renewal.

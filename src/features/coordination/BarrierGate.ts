@@ -33,7 +33,7 @@ const passedMax = 1000
 /** The number of keys that one transaction deletes. */
 const deletionsMax = 100
 
-/** The values of the gate before and after an opening, and those who have passed together. */
+/** One opening: the gate's values before and after it, and the ids of the arrivals that passed. */
 type Opening = readonly [after: number, last: number, ids: ReadonlyArray<string>]
 
 /** Returns the last part of an arrival's key, which is its unique id. */
@@ -235,12 +235,14 @@ export class Gate {
     const beganAt = timeline?.revision ?? 0
     const before = parseOpenings(passed)
     const passedIds = new Set(before.flatMap(([, , ids]) => ids))
-    // A recovery gives all keys new revisions, so arrivals that have passed seem to wait again.
+    // `titan recover` gives all keys new revisions, so arrivals that have passed seem to wait
+    // again.
     const former = waiting
       .filter(({ createRevision, key }) => createRevision < beganAt || passedIds.has(lastPart(key)))
       .slice(0, deletionsMax)
     if (former.length > 0) {
-      // Programs that wait since an earlier timeline have lost their leases, and arrive again.
+      // Delete these arrivals, so that they don't count. A program that arrived before a restore or
+      // recovery has lost its lease, so it arrives again if it still waits.
       yield* patience.untilAnswered(store.txn(Txn.all(...former.map(({ key }) => Txn.delete(key)))))
       return
     }

@@ -156,7 +156,8 @@ export const hold = Effect.fnUntraced(function*(options: HoldOptions): Effect.fn
     (stopObserving) =>
       Effect.sync(() => {
         stopObserving()
-        // If the lease is calling its observers right now, `stopObserving` comes too late.
+        // If the lease is calling its observers right now, it may still call this one. These flags
+        // keep it from announcing a loss after the release.
         isAnnounced = true
         isDeleted = true
       })

@@ -93,7 +93,8 @@ export class Seats {
       )
     const token = yield* awaitTurn(taken, this.#request, patience, isServed)
     for (;;) {
-      // Only the first waiter takes permits, so their number can't grow meanwhile.
+      // Only the first waiter may take permits, and that is this program. So the number of held
+      // permits can't grow between this count and the move below.
       const { held, revision } = yield* patience.untilAnswered(countDemand(store, holding))
       if (held + take <= this.#permits) break
       if (patience.isOver) return yield* makeTimeout(this.#request)

@@ -86,7 +86,7 @@ export class SharedLease {
       Effect.map((lease) => this.#withGivingUp(lease)),
       Effect.onExit((exit) => Deferred.done(this.#granted, exit)),
       Effect.flatMap(({ lost }) => lost),
-      // Others begin another lease from now on.
+      // Once this lease has ended, later locks must request a new one.
       Effect.ensuring(Effect.sync(() => this.#forget()))
     )
     this.#keeping = Effect.runForkWith(context)(keeping)

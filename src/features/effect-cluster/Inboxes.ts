@@ -231,7 +231,8 @@ export class Inboxes {
         limit: Math.min(Math.max(missing, 128), inboxPageMax)
       })
       for (const item of items) this.#found(inbox, shard, item, prefix)
-      // Several messages can have the same revision, so the last one is read again.
+      // A page can end among messages with the same revision. So if there are more pages, the next
+      // read begins with that revision again.
       inbox.revision = more ? (items.at(-1)?.revision ?? 1) - 1 : revision
       inbox.hasNews = more
     })

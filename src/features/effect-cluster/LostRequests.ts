@@ -57,7 +57,8 @@ export const answering = (mail: Mail, storage: Storage): Effect.Effect<Storage, 
           ...replies,
           ...lost.map(({ envelope: { requestId } }) => {
             const error = new PersistenceError({ cause: new RequestLost({ requestId: String(requestId) }) })
-            // Clients expect this error of each call, although the schema of the reply lacks it.
+            // The cast is safe: every call of a client can fail with `PersistenceError`, although
+            // the reply's schema doesn't list it.
             return new Reply.WithExit({ id: ids.nextUnsafe(), requestId, exit: Exit.fail(error) as never })
           })
         ]

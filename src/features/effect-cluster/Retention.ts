@@ -38,7 +38,7 @@ class Looks {
 
   /** The least time for which the store has answered since the oldest look. */
   get #spanMs(): number {
-    // The store may have failed right after that look.
+    // Leave out the first interval, because the store may have failed right after the oldest look.
     return (this.#all.length - 2) * this.everyMs
   }
 

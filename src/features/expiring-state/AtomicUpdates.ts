@@ -106,7 +106,7 @@ const turnTtlMs = 5000
 /** Returns the prefix of the requests for a turn. Very long keys that begin alike share it. */
 const turnsPrefix = (key: string): string => prefixOf("turns", key.slice(0, 1000).toWellFormed())
 
-/** Returns the time that requests for a turn need. */
+/** Returns the total pause that these requests for a turn ask for, at most `pauseMsMax`. */
 const sum = (requests: ReadonlyArray<Entry>): number =>
   Math.min(pauseMsMax, requests.reduce((ms, { value }) => ms + Number(new TextDecoder().decode(value)), 0))
 
@@ -134,7 +134,10 @@ const evaluate = <S>(calls: ReadonlyArray<Call<S>>, found: Found<S>): Evaluated<
   return { exits, next }
 }
 
-/** Returns true if a single change may have failed the batch, as a too large value does. */
+/**
+ * Returns true if the batch may have failed because of only one of its changes, such as a value
+ * that is too large.
+ */
 const mayBeOfOne = (exit: Exit.Exit<unknown, UpdateError>): boolean => {
   const error = Exit.isFailure(exit) ? exit.cause.reasons.find((reason) => reason._tag === "Fail")?.error : undefined
   return error?._tag === "Malformed" || error?._tag === "TooLarge"

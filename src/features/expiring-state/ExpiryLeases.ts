@@ -35,7 +35,7 @@ const driftShare = 0.1
 /** The longest time to live, in milliseconds: 100 years. Entries beyond it are never deleted. */
 const ttlMsMax = 100 * 365 * 86_400_000
 
-/** A lease that new entries may join for one step. */
+/** A lease that new entries may use during the first `stepMs` after it was granted. */
 interface Joinable {
   readonly lease: Deferred.Deferred<number, GrantError>
   readonly grantedMs: number
@@ -81,7 +81,10 @@ export class ExpiryLeases {
     )
   }
 
-  /** Lets new entries have new leases, because a present one has ended. */
+  /**
+   * Forgets all leases, so that later entries get new ones. Called when one of them has ended
+   * early.
+   */
   forget(): void {
     this.#latest.clear()
   }
