@@ -204,7 +204,8 @@ const stoppingWith = <A>(stopping: AbortSignal, work: Work<A>): Work<A> => async
   try {
     return await work({ ...lock, signal: AbortSignal.any([lock.signal, stopping]) })
   } catch (cause) {
-    // Libraries answer an abort with errors of their own, which must not end the program.
+    // Libraries answer an abort with errors of their own. Turn such an error into `Closed`, so that
+    // closing the client causes no unhandled rejection that ends the program.
     throw stopping.aborted ? Object.assign(new Closed({ outcome: "unknown" }), { cause }) : cause
   }
 }
@@ -220,7 +221,8 @@ const acquiring = (lock: PromiseLocks["lock"]): PromiseLocks["acquire"] => (name
         resolve({ ...held, release, [Symbol.asyncDispose]: release })
       })
     const ended = lock(name, untilReleased, options)
-    // Does nothing once the lock is held. Its signal then tells about the end.
+    // This reports a failure to get the lock. Once the lock is held, the promise has resolved, and
+    // the caller learns of a loss through the lock's `signal`.
     ended.catch(reject)
   })
 

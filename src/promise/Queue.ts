@@ -341,7 +341,8 @@ const attempting = <A, B>(
       if (suspension === undefined) {
         return { reason: stopping.aborted ? stopping.reason : ownReason(), isPatient: false }
       }
-      // Other steps may still run, and the next run repeats them.
+      // The job has left because the store is full. Abort its steps that still run, because the
+      // next run repeats them.
       if (isPostponed) controller.abort(new DOMException("the job has left until the store has room", "AbortError"))
       return { afterwards: isPostponed ? Effect.void : wentOn }
     })

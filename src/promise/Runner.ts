@@ -92,7 +92,7 @@ const isCloseOptions = (given: unknown): given is CloseOptions =>
  * duration counts, and any other argument is ignored.
  */
 const finishTime = (given: unknown): Durations.Input | undefined => {
-  // `close("30s")` must not abort the work at once.
+  // Accept a bare duration. Otherwise, `close("30s")` would abort the work at once.
   if (typeof given === "string" && Durations.toMs(given) > 0) return Durations.toMs(given)
   if (!isCloseOptions(given)) return undefined
   const problem = KnownOptions.problem<CloseOptions>(given, { finishWithin: true }, "close") ??
@@ -216,7 +216,8 @@ const iterating = (runtime: Runtime, closed: AbortSignal) => {
       options: O | undefined
     ): AsyncIterableIterator<A> => {
       const site = callSite()
-      // A caller with a callback never reads the iterator, so it would not see an error there.
+      // Throw at once instead of failing the iterator. A caller that passes a callback never reads
+      // the iterator, so it would not see the error.
       if (typeof options === "function") throw forCaller(malformed(noCallback), site)
       return Iterators.make(() => {
         const start = WatchStart.isOpen(options) && !closed.aborted

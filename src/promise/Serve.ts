@@ -135,7 +135,7 @@ export const logging = ({ log, logFormat = "logfmt", logLevel }: ProcessOptions)
           message: [message].flat().map(String).join(" "),
           fields: cause === undefined ? annotations : { ...annotations, cause }
         })
-        // The type allows functions that return a promise.
+        // The program's `log` may be an async function, whose rejection must not go unhandled.
         if (logged instanceof Promise) logged.catch(warnOfLog)
       } catch (error) {
         // An error here would stop the part of the server that has logged.

@@ -51,7 +51,10 @@ export interface MachineClient<M extends PlainMachine.PlainMachine = PlainMachin
   readonly events: (options?: EventOptions & Abortable) => AsyncIterableIterator<Emitted<PlainMachine.Event<M>>>
 }
 
-/** Lets commands wait until earlier subscriptions have a position, so that these miss no event. */
+/**
+ * Makes `propose` wait until subscriptions that were begun before it have their start position.
+ * Otherwise, they could miss the events of that command.
+ */
 const withStarts = <M extends PlainMachine.PlainMachine>(
   machine: ReturnType<typeof PlainMachine.on<M, ProposeError, ReadError>>,
   starts: StartBarrier
@@ -94,7 +97,7 @@ export const make = (
     name: string,
     given?: M
   ): MachineClient<M> => {
-    // `names.map(titan.machine)` passes an index.
+    // Ignore a number, because `names.map(titan.machine)` passes the index as the second argument.
     const definition = typeof given === "number" ? undefined : given
     if (!isNodeId(name)) {
       throw forCaller(new SettingsError({ message: `machine ${JSON.stringify(name)}: a name has ${nodeIdRule}` }))

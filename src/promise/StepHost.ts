@@ -130,7 +130,7 @@ export class StepHost implements Host {
     return Effect.map(Effect.andThen(Effect.yieldNow, Effect.raceFirst(isDrained.await, hasEnded.await)), () => {
       this.hasRefused ||= hasEnded.isOpen()
       handleRejections(locks)
-      // The handler still runs, and sees the same as when its worker stops.
+      // The handler is still running, so abort its signal, as happens when its worker stops.
       if (this.#isCutOff) controller.abort(this.#refusal)
       for (const refuse of this.#refused.splice(0)) refuse(this.#refusal)
     })
@@ -150,8 +150,8 @@ export class StepHost implements Host {
       }
       if (signal.aborted && !steps.hasFailed && !this.#isCutOff) return reject(readReason())
       if (caller?.run === locks && caller.held.size > 0) {
-        // The rejection releases the lock. A workflow has failed by then, so its `catch` runs no
-        // step.
+        // Rejecting ends the work under the lock, which releases it. In a workflow, `refuse` has
+        // already ended the attempt by then, so a `catch` in the handler can't run further steps.
         const problem = `a job can't begin a step or a wait while it ${lockAdvice}`
         const refusing = fork(Effect.provideService(steps.refuse(problem), Within, caller.within))
         return void refusing.addObserver(() => reject(new Unrecoverable(problem)))

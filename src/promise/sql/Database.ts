@@ -139,7 +139,10 @@ const statementsOf = <O extends Abortable, P>(
   return { run: calling("run"), all: calling("all"), get: calling("get"), execute: calling("execute") }
 }
 
-/** The result of a transaction's call. `await` and `catch` both use `then`. */
+/**
+ * The promise of a call of `tx`, which notes whether the program has used it. Overriding `then` is
+ * enough for that, because `await` and `catch` both call it.
+ */
 class Call<A> extends Promise<A> {
   static override get [Symbol.species](): PromiseConstructor {
     return Promise
@@ -175,7 +178,8 @@ const following = (given: Run): readonly [Run, settled: () => Promise<void>] => 
     const earlier = failed.splice(0)
     while (open.size > 0) {
       await Promise.allSettled(open)
-      // The program may answer a result with another call, as in `forEach(async …)`.
+      // Wait a moment, because the program may make another call when it gets a result, as in
+      // `forEach(async …)`.
       await RealTime.sleep(1)
     }
     // Throw an earlier error that nothing awaited, or else any error during this wait. The

@@ -22,8 +22,9 @@ export interface TitanDialectConfig {
   /** The result of `titan.database(name)`. */
   readonly database: Database
   /**
-   * Reports `insertId` in transactions too. Kysely reads it after every insert, so
-   * `transaction(db, …)` then runs again more often. Default `false`.
+   * Reports `insertId` in transactions too. Kysely reads it after every insert, which makes the
+   * transaction depend on the rowid. So `transaction(db, …)` then has more conflicts, and runs
+   * again more often. Default `false`.
    */
   readonly insertIdInTransactions?: boolean | undefined
 }
