@@ -21,7 +21,8 @@ const useHistory = (key: Key, { revision, stored }: KeyAt): readonly [Loaded | u
   const source = useRef<AsyncGenerator<PastChange>>(undefined)
   const reading = useRef<AsyncGenerator<PastChange>>(undefined)
   const read = async (from: AsyncGenerator<PastChange>, before: ReadonlyArray<PastChange>) => {
-    // A second click before the answer would divide the next changes between two pages.
+    // Ignore a second click before the answer, because two reads would each get only some of the
+    // next changes.
     if (reading.current === from) return
     reading.current = from
     const changes = [...before]

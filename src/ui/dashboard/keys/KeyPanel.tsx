@@ -71,7 +71,7 @@ const ShownValue = ({ at, hasFocus, keyName, onEdit }: ValueProps & {
   const { stored } = at
   const isMissing = stored === undefined
   useEffect(() => {
-    // The button that had the focus disappears with the key.
+    // When the key is deleted, the button that had the focus disappears, so move the focus here.
     if (isMissing && document.activeElement === document.body) edit.current?.focus()
   }, [isMissing])
   return (

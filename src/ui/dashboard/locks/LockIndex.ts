@@ -44,7 +44,7 @@ export class LockIndex {
     this.#groups.set(owner.prefix, group)
     this.#changed.add(owner.prefix)
     if (owner.kind !== "barrier" || owner.size !== undefined) {
-      // A semaphore or barrier can come back with another size.
+      // Replace the owner, because a semaphore or barrier can be used again with another size.
       group.owner = owner
       group.contenders.set(contender.key, contender)
     } else if (contender.key === `${owner.prefix}gate`) group.opened = Number(contender.label)

@@ -3,7 +3,10 @@ import type { VNode } from "preact"
 import { useRef } from "preact/hooks"
 import { useCluster } from "../state/Cluster.ts"
 
-/** Says why the page has no connection yet. Later, the header says how old the page is. */
+/**
+ * Says why the page can't connect, as long as it has never had data. After that, the header reports
+ * a lost connection instead.
+ */
 export const ConnectionNotice = (): VNode | null => {
   const { problem, view } = useCluster()
   if (problem === undefined || view !== undefined) return null
@@ -12,7 +15,7 @@ export const ConnectionNotice = (): VNode | null => {
 
 /**
  * Asks the user to load the page again after an upgrade of its server, whose answers may differ.
- * The page doesn't do that by itself, because the user may be writing.
+ * The page doesn't reload automatically, because the user may be typing.
  */
 export const UpgradeNotice = (): VNode | null => {
   const { view } = useCluster()

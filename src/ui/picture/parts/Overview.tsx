@@ -14,8 +14,9 @@ interface Props {
 }
 
 /**
- * Returns a function that tells whether a part of a lane would change the picture. A long run has
- * thousands of parts in the height of a pixel.
+ * Returns a function that tells whether a part of a lane is worth drawing: it must end at least
+ * half a pixel below the last one drawn. A long run has thousands of parts in the height of a
+ * pixel.
  */
 const makeIsVisible = (): (node: number, bottom: number) => boolean => {
   const drawn = new Map<number, number>()

@@ -26,7 +26,7 @@ export const useSteps = (options: Options): Actions & { readonly select: (event:
   }
   const jump: Actions["jump"] = (target, direction) => {
     const events = listTargets(run, target)
-    // After the last one, the search begins again.
+    // Wrap around to the other end if there is no further event in this direction.
     select(stepIn(events, event, direction) ?? (direction === 1 ? events[0] : events.at(-1)))
   }
   const actions = useRef({ step, jump, openHelp })
