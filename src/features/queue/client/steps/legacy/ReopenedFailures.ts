@@ -208,7 +208,8 @@ export class ReopenedFailures implements Failures {
     const isOwn = this.#thrownBy(cause).length === 0
     const isStuck = isOwn && !sequencer.writer.hasAppended
     const isTimeout = [...StoredErrors.thrownBy(cause)].some((error) => propertiesOf(error).name === "TimeoutError")
-    // The work may have failed because a timer has won against a step, as it would in each replay.
+    // The handler may have failed because a step lost against a timer. Each replay would repeat
+    // that outcome, so store the record `ownFailure`, which gives such steps another chance.
     const liftsTimers = hasSlowCalls && isOwn && (isStuck || isForGood || isTimeout)
     const write = Effect.isSuccess(Effect.all([
       this.reopen(cause, isForGood),

@@ -74,7 +74,8 @@ export class StepJournal {
     let fullMs: number | undefined
     const passes = (error: RequestError) =>
       isFull(error) ? Effect.as(this.#lackRoom(error, fullMs ??= this.#queue.clock.elapsedMs), true) : isPassing(error)
-    // The end of the attempt sets `isCompleted`. A transaction can fail with any value.
+    // Stop retrying once the attempt has ended, which sets `isCompleted`. Check for a tag, because
+    // a transaction can fail with any value.
     return retrying(
       request,
       (error: unknown) => this.#job.isCompleted === undefined && isTagged(error) && passes(error as RequestError)
