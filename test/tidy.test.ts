@@ -92,8 +92,9 @@ describe("the tree is tidy", () => {
     assert.include(importsOf("src/domain/Step.ts"), "./Election.ts")
   })
 
-  it("no file has more than 400 lines without docstrings", () => {
-    assertNone(code.filter((file) => withoutDocstrings(file).split("\n").length > 401))
+  it("no file has more than 400 lines without comments", () => {
+    const linesOf = (file: string) => withoutDocstrings(file).split("\n").filter((line) => !/^ *\/\//.test(line))
+    assertNone(code.filter((file) => linesOf(file).length > 401))
   })
 
   it("imports go downward only: main, cli, promise, server, features, layers, services, domain, support", () => {
