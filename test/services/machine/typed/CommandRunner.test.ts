@@ -9,6 +9,7 @@ import * as Machine from "../../../../src/services/Machine.ts"
 import * as Reply from "../../../../src/services/machine/encoding/Reply.ts"
 import { chainOf } from "../../../../src/services/machine/typed/Definition.ts"
 import * as ChainService from "../../../../src/services/machine/versions/ChainService.ts"
+import * as StateMachine from "../../../../src/services/StateMachine.ts"
 
 const chain = chainOf(
   Machine.make("desk", {
@@ -50,4 +51,27 @@ it.effect("names a query whose result is unfit", () =>
   Effect.gen(function*() {
     const reply = yield* ChainService.make(chain).query(codecs.query.encode({ _tag: "Count" }))
     assert.include(yield* messageOf(reply), "the result of Count doesn't fit its schema success")
+  }))
+
+it.effect("fails only the request if its result throws when touched, like a leaked draft of Immer", () =>
+  Effect.gen(function*() {
+    const { proxy, revoke } = Proxy.revocable({ id: 1 }, {})
+    revoke()
+    const request = Schema.TaggedStruct("Open", {})
+    const result = Schema.Struct({ id: Schema.Int })
+    const leaking = chainOf(StateMachine.make({
+      command: request,
+      result,
+      query: request,
+      answer: result,
+      state: Schema.Int,
+      initial: 0,
+      apply: (state) => ({ state, result: proxy }),
+      respond: () => proxy
+    }))
+    const { apply, query } = ChainService.make(leaking)
+    const command = StateMachine.codec(request).encode({ _tag: "Open" })
+    const [reply = assert.fail()] = yield* apply([{ index: 2, term: 1, command }])
+    assert.include(yield* messageOf(reply), "failed at this command, and its state is unchanged")
+    assert.include(yield* messageOf(yield* query(command)), "cannot answer this query")
   }))
