@@ -8,9 +8,9 @@ import * as Relaunch from "./cli/Relaunch.ts"
 import * as ShortCommands from "./cli/ShortCommands.ts"
 
 /**
- * Returns the directory for compiled code, because compiling takes a third of a short command's
- * time. It is in the user's own directory, because anyone who can write to it decides what this
- * process runs.
+ * Returns the directory that caches compiled code, or `undefined` if there is no safe one. The
+ * cache matters because compiling takes a third of a short command's time. The directory must
+ * belong to the user, because anyone who can write to it decides what this process runs.
  */
 const cacheDirectory = (): string | undefined => {
   // An `import` would load more than these functions need. The modules are fetched here, after the
@@ -29,8 +29,8 @@ const cacheDirectory = (): string | undefined => {
     // Node creates missing directories itself, but loops forever where the file system refuses new
     // ones with ENOENT, as `/proc` and automounted homes do.
     for (const path of [parent, directory]) if (!existsSync(path)) mkdirSync(path, { mode: 0o700 })
-    // Another user may have created the directory if the home is one like `/tmp`. Windows has no
-    // such modes.
+    // If the home is a shared directory such as `/tmp`, another user may have created the cache, so
+    // check its owner and permissions. Windows has no such permission bits.
     const isShared = process.getuid !== undefined && (statSync(directory).mode & 0o022) !== 0
     return isShared || isForeign(directory) ? undefined : directory
   } catch {
@@ -66,16 +66,17 @@ const runWhole = (args: ReadonlyArray<string>, directory: string | undefined): b
   const isNode = !("Deno" in globalThis || "Bun" in globalThis)
   const v8 = isServer && isNode ? process.getBuiltinModule("node:v8") : undefined
   const runtime = `${process.version}-${process.arch}`
-  // V8 accepts only code that was compiled with the same options, and `titan dev` has its own.
+  // V8 accepts cached code only if it was compiled with the same V8 options. `titan dev` starts
+  // servers with other options, so the name of a server's cache includes V8's tag for them.
   const name = v8 === undefined ? `other-${runtime}` : `serve-${runtime}-${v8.cachedDataVersionTag()}`
   const { exports, keepCode } = CompiledScript.run(path, isNode ? directory && `${directory}/${name}` : undefined)
   const { main } = exports as typeof import("./cli/Titan.ts")
   if (!isServer) keepCode?.()
   main(args, () => {
     if (keepCode === undefined || v8 === undefined) return
-    // `keepCode` writes a server's compiled code to the cache at exit, because writing blocks for
-    // longer than a leader may be silent. Without this flag, V8 would have dropped the startup code
-    // by then.
+    // `keepCode` writes a server's compiled code to the cache only at exit, because the write would
+    // block a leader long enough to risk an election. This flag keeps V8 from discarding the
+    // startup code before then.
     v8.setFlagsFromString("--no-flush-bytecode")
     process.once("exit", () => v8.setFlagsFromString("--flush-bytecode"))
     keepCode()
@@ -94,7 +95,8 @@ if (major < 22 || (major === 22 && minor < 19)) {
     process.exitCode = 2
   }
 } else if (process.argv[2] === "--guard-command") {
-  // The watchdog of a command under a lock starts fast, because it loads nothing else.
+  // This process is the watchdog for a command that runs under a lock. It loads only its own
+  // module, so that it starts fast.
   const { run } = await import("./cli/coordination/child/Watchdog.ts")
   run()
 } else {

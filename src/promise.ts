@@ -116,7 +116,7 @@ export type { InMemoryClock, InMemoryOptions, InMemoryServers } from "./promise/
  * @since 0.1.0
  */
 export interface TitanClient extends Store.PromiseStore, Locks.PromiseLocks, AsyncDisposable {
-  /** Jobs that run on a schedule: once for each time, in one of the programs that have the job. */
+  /** Scheduled jobs. Each scheduled run happens in only one of the programs that have the job. */
   readonly cron: Cron.CronPromises
   /** Returns a job queue, such as `titan.queue("emails", { attempts: 5 })`. */
   readonly queue: <A = JobPromises.Json, B = JobPromises.Json>(
@@ -138,8 +138,8 @@ export interface TitanClient extends Store.PromiseStore, Locks.PromiseLocks, Asy
   /**
    * Returns a client of a state machine that the servers run beside the store, such as
    * `titan.machine("orders").propose({ item: "tea" })`. On a client from `connect`, pass the
-   * machine's definition as the second argument. Without a definition, the servers read each
-   * request as one of the machine's oldest version.
+   * machine's definition as the second argument. Without a definition, the servers assume that each
+   * request was written for the machine's oldest version.
    */
   readonly machine: <M extends PlainMachine = PlainMachine>(name: string, machine?: M) => StateMachines.MachineClient<M>
   /** Returns a SQL database that the servers have in their option `databases`. */
@@ -156,9 +156,9 @@ export interface TitanClient extends Store.PromiseStore, Locks.PromiseLocks, Asy
    * Waits for locks, elections, permits and barriers reject with `Closed` at once. If a leader's
    * work throws after the abort, `elect` rejects with `Closed` and that `cause`.
    *
-   * A job or scheduled run that returns within a second of its abort counts as finished. If it has
-   * read its `signal`, it doesn't count, because it may have returned early. Work that ignores its
-   * `signal` keeps the process alive.
+   * A job or scheduled run that returns within a second of its abort counts as finished, unless it
+   * has read its `signal`. In that case it may have returned early because of the abort. Work that
+   * ignores its `signal` keeps the process alive.
    *
    * If the cluster doesn't answer, `close` ends about three seconds after the abort, or five if it
    * has a completed job to store. Unreleased locks, leases and jobs end after their `ttl`.

@@ -1,8 +1,9 @@
 /**
- * The servers of `titan-raft/promise`, which loads this file when a program starts one.
+ * The server code of `titan-raft/promise`. That module loads this file only when a program starts a
+ * server.
  *
- * The test kit's dynamic import is in this file, which every program with a server uses. If a
- * program leaves a dynamic import unused, Rolldown can't bundle it into a single file.
+ * The test kit's dynamic import is here because every program with a server uses this file.
+ * Rolldown can't bundle a program into a single file if the program leaves a dynamic import unused.
  */
 export { start } from "./promise/Serve.ts"
 

@@ -26,8 +26,8 @@ export interface CacheOptions<A> {
   /** Returns the value of a key that is not in the cache. An error is not remembered. */
   readonly lookup: (key: string) => Promise<A> | A
   /**
-   * The time after which a value is looked up again, such as "1 hour". It also limits values that a
-   * program with a longer time has stored.
+   * The time after which a value is looked up again, such as "1 hour". It also applies to values
+   * that another program has stored with a longer `timeToLive`.
    */
   readonly timeToLive: Durations.Input
   /**
@@ -38,8 +38,8 @@ export interface CacheOptions<A> {
   /** The number of values that this process keeps in its memory. Default: 1024. */
   readonly inMemoryCapacity?: number
   /**
-   * The time for which other calls of this process wait for a lookup. Then one of them begins
-   * another lookup, because the first one may hang. Default: 10 seconds.
+   * The time for which other calls in this process wait for a running lookup of the same key. After
+   * that, one of them begins another lookup, because the first one may hang. Default: 10 seconds.
    */
   readonly shareLookupFor?: Durations.Input
 }

@@ -41,7 +41,7 @@ export interface CircuitBreakerOptions {
    * call hangs for the same time, and at least for a second, another trial call may run. Default:
    * 30 seconds.
    *
-   * A shorter time also applies to a circuit that is already open.
+   * If you shorten this time, the change also applies to a circuit that is already open.
    */
   readonly openDuration?: Durations.Input
   /** Says whether an error of the work is a failure of the service. Default: every error. */
@@ -81,8 +81,8 @@ ErrorIdentity.share({ CircuitOpen })
  *
  * **Details**
  *
- * If no server of the cluster answers, calls run as if the circuit were closed, each after the
- * client's deadline.
+ * If no server of the cluster answers, each call waits until the client's deadline and then runs as
+ * if the circuit were closed.
  *
  * **Example** (Sparing a payment service that fails)
  *

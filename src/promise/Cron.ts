@@ -8,7 +8,7 @@ import { type Abortable, onlySignal, type Promises } from "./Runner.ts"
 import { noticingEnd } from "./RunningWork.ts"
 
 /**
- * A run of a job, for the work that it does.
+ * Describes one run of a scheduled job. The job's work receives it as its argument.
  *
  * @category models
  * @since 0.2.0
@@ -21,7 +21,7 @@ export interface ScheduledRun extends Locks.HeldLock {
 }
 
 /**
- * Jobs that run on a schedule, once for each time, with promises.
+ * The promise API of scheduled jobs. Each scheduled run happens in only one program.
  *
  * @category models
  * @since 0.2.0
@@ -55,7 +55,7 @@ export interface CronPromises {
   readonly start: (name: string, options?: Abortable) => Promise<Date | undefined>
   /** Lets a job begin no more runs until `resume`. Returns false if there is no such job. */
   readonly pause: (name: string, options?: Abortable) => Promise<boolean>
-  /** Lets a paused job go on. The option `missed` says how many missed runs are made up for. */
+  /** Resumes a paused job. The job's option `missed` limits how many missed runs start late. */
   readonly resume: (name: string, options?: Abortable) => Promise<boolean>
   /** Deletes a job and its past runs. Returns false if there is no such job. */
   readonly remove: (name: string, options?: Abortable) => Promise<boolean>

@@ -60,8 +60,8 @@ const ofProgram = new WeakSet<object>()
 
 /** Marks an error of the program, so that it reaches the caller unchanged. Returns it. */
 export const passOn = <E>(error: E): E => {
-  // Avoid `instanceof` here. A step's error may be a stored copy, which would mistake the test for
-  // one by the program.
+  // Avoid `instanceof` here. A step's error may be a stored copy that watches for `instanceof`
+  // tests, and it would take this test for one in the program's code.
   if (types.isNativeError(error)) ofProgram.add(error)
   return error
 }
@@ -84,8 +84,8 @@ export const fromProgram = <A>(call: () => Promise<A> | A): Effect.Effect<A, unk
   })
 
 /**
- * Recognizes Titan's errors by the fact that their classes are also effects. A defect is not an
- * effect, so it keeps its original stack, which shows where the bug is.
+ * Returns true for one of Titan's own errors, which are both `Error`s and effects. A defect is not
+ * an effect, so its stack is never replaced and still shows where the bug is.
  */
 const isOfTitan = (error: unknown): error is Error =>
   Effect.isEffect(error) && error instanceof Error && !ofProgram.has(error)
@@ -139,12 +139,13 @@ export const forCaller = (error: unknown, site?: CallSite): unknown => {
   const now = {}
   Error.captureStackTrace(now, forCaller)
   own.stack = [`${own.name}: ${own.message}`, ...new Set([...framesOf(site), ...framesOf(now)])].join("\n")
-  // Effect prints only the fields of its errors, so `console.error` would show no message or stack.
+  // Turn off Effect's custom inspection. It prints only an error's fields, so `console.error` would
+  // show no message or stack.
   Object.defineProperty(own, Symbol.for("nodejs.util.inspect.custom"), { value: undefined, configurable: true })
   return withStatus(own)
 }
 
-/** Returns the same result, or the error for the caller. */
+/** Awaits `result`. If it rejects, prepares the error with `forCaller`. */
 export const withCaller = async <A>(result: Promise<A>): Promise<A> => {
   try {
     return await result

@@ -50,7 +50,7 @@ export interface InMemoryClock {
    * It is fast while a majority of the servers is up, and none is paused or isolated.
    */
   readonly advance: (duration: Durations.Input) => Promise<void>
-  /** Waits until the clock has moved so far, without moving it. */
+  /** Waits until the clock has advanced by `duration`. It doesn't move the clock itself. */
   readonly sleep: (duration: Durations.Input, options?: Abortable) => Promise<void>
 }
 

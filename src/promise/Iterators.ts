@@ -9,9 +9,9 @@ import { type CallSite, forCaller } from "./Errors.ts"
 export interface Source<A> {
   /** Its `return` must end a pending `next`. */
   readonly iterator: Promise<AsyncIterator<A>>
-  /** Ends the iteration. */
+  /** Ends the iteration when it aborts. */
   readonly signal: AbortSignal
-  /** Returns the error for the end by `signal`. */
+  /** Returns the error that `next` throws after `signal` has aborted. */
   readonly reason: () => unknown
 }
 
@@ -23,7 +23,10 @@ class Iteration<A> implements AsyncIterableIterator<A>, AsyncDisposable {
   #source: Source<A> | undefined
   /** Resolves when the source has released everything. */
   #ended: Promise<unknown> | undefined
-  /** Returns the error that one call of `next` throws. All later calls return `done`. */
+  /**
+   * Set if the iteration ended with an error. One call of `next` throws that error, and all later
+   * calls return `done`.
+   */
   #failure: (() => unknown) | undefined
   #pending = 0
 

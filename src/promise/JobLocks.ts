@@ -11,7 +11,7 @@ import { AsyncLocalStorage } from "node:async_hooks"
 import type { StepWork } from "../features/queue/client/steps/calls/CallScope.ts"
 import { type Activity, type Call, type Hold, Stranded, StrandedLocks } from "./StrandedLocks.ts"
 
-/** Opens at the end of a lock or lease. */
+/** A latch that opens when a lock or lease is released or lost. */
 type Release = Latch.Latch
 
 /**
@@ -94,7 +94,10 @@ export class JobLocks {
     }
   }
 
-  /** Takes over the locks that a part still holds at its end. */
+  /**
+   * Called when a step, or the work under a lock, ends. Watches the locks that it took with
+   * `acquire` and still holds, so that they can be released if the run leaves them behind.
+   */
   keepLocksOf({ acquired }: Part): void {
     for (const hold of acquired ?? []) {
       hold.isKept = true
@@ -129,15 +132,18 @@ export class JobLocks {
   }
 
   /**
-   * Counts the locks of a step's caller for this job. This job may have taken them while its code
-   * ran in the asynchronous context of another job.
+   * Called when a step begins. Registers the locks that the calling code holds with this job. They
+   * may not be registered yet, if a library ran that code in another job's asynchronous context.
    */
   beginStep(caller: Part | undefined): void {
     for (const { ended } of caller?.held ?? []) this.add(ended, true)
     this.#keeping = undefined
   }
 
-  /** Called while the job only waits. Returns true if it must stay in its worker. */
+  /**
+   * Called when all of the job's unfinished calls are waiting. Returns true if the job must stay in
+   * its worker because it still holds a lock.
+   */
   readonly mustStay = (): boolean => {
     if (this.#keeping === undefined) {
       this.#watchAll()
@@ -197,7 +203,10 @@ export const requesting = <A>(begin: () => Promise<A>): Promise<A> => {
   return ended
 }
 
-/** Begins work without an end of its own, which keeps no job in its worker. */
+/**
+ * Begins work that may outlast the job, such as an election. Its locks don't keep the job in its
+ * worker.
+ */
 export const lasting = <A>(begin: () => A): A => {
   const { run, within } = current.getStore() ?? {}
   return current.run({ ...run && { run }, within, isLasting: true, held: new Set() }, begin)
@@ -237,8 +246,9 @@ export const unlessStranded = <A>(ended: Promise<A>): Promise<A> =>
     : ended.catch((error: unknown) => error instanceof Stranded ? error.outcome() : Promise.reject(error))
 
 /**
- * Counts a lock or lease for the caller's part, until it is released or lost. A step may leave a
- * lease to the program, but a lock that it keeps would block the next run of its job.
+ * Registers a lock or lease with the caller's part, until it is released or lost. A lease taken
+ * inside a step is not registered with the job, because the program may keep it. A lock is, because
+ * a lock that a step keeps would block the next run of the job.
  */
 export const counted = async <H extends { readonly signal: AbortSignal; readonly release: () => Promise<void> }>(
   kind: "lock" | "lease",

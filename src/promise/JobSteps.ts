@@ -53,9 +53,9 @@ type Json = any
  * group and for `totalConcurrency`.
  *
  * The worker takes other jobs meanwhile, and runs the steps of at most `concurrency` jobs at once.
- * Code outside of steps can overlap beyond that. A step that is due goes before new jobs. The
- * worker takes no other job in place of one that waits for your limiter, or pauses inside of
- * another step.
+ * Code outside of steps can overlap beyond that. A step that is due goes before new jobs. A job
+ * that waits for your limiter, or that pauses inside another step, does not free its slot for
+ * another job.
  *
  * A job leaves without using an attempt in these cases:
  *
@@ -169,8 +169,9 @@ export const stepsOf = (attempt: Attempt): Steps & { readonly patched: (name: st
   const unlessStopped = <A>(work: () => Promise<A>): Effect.Effect<A, unknown> =>
     isStopped() ? Effect.interrupt : Effect.catchIf(fromProgram(work), isStopped, () => Effect.interrupt)
   /**
-   * Throws instead of returning a result if the run was cut off. The work may have noticed the
-   * abort signal or caught a refusal, and returned a substitute, which must not be recorded.
+   * Throws instead of returning a step's result if the run was stopped. The work may have noticed
+   * the abort signal, or caught the rejection of a nested step, and returned a fallback value. The
+   * job's history must not record that value.
    */
   const unlessCut = <A>(result: A): A => {
     if (mayBeCut()) throw readReason()

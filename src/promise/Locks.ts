@@ -59,7 +59,7 @@ export interface HeldLock {
    * signal.
    */
   readonly signal: AbortSignal
-  /** Returns the time in milliseconds until others may hold the lock, without another renewal. */
+  /** Returns the milliseconds until others may get the lock if its lease is not renewed again. */
   readonly remainingMs: () => number
   /**
    * The key-value store. Its writes fail with `LockLost`, and are not applied, once the lock is
@@ -105,9 +105,9 @@ export interface PromiseLocks {
   readonly lock: <A>(name: string | ReadonlyArray<string>, work: Work<A>, options?: WorkOptions) => Promise<A>
   /**
    * Waits for a lock, and holds it until `release`. For programs that can't put their work into one
-   * function. When `signal` aborts, end the work and then call `release`, because others can get
-   * the lock soon, even without it. `await using lock = await titan.acquire("report")` releases the
-   * lock at the end of the block.
+   * function. When the lock's `signal` aborts, end the work and then call `release`. Others may
+   * soon get the lock even if you don't release it.
+   * `await using lock = await titan.acquire("report")` releases the lock at the end of the block.
    */
   readonly acquire: (name: string | ReadonlyArray<string>, options?: WorkOptions) => Promise<AcquiredLock>
   /** Runs the work only if nobody else holds the lock. `hasRun` says whether it ran. */
@@ -131,7 +131,8 @@ export interface PromiseLocks {
   /** Delivers the present leader and each new one, and `undefined` while nobody leads. */
   readonly leaders: (name: string, options?: Abortable) => AsyncIterableIterator<Contender | undefined>
   /**
-   * Runs work that needs some of the permits that all programs share. `3` means `{ permits: 3 }`.
+   * Waits for permits of a semaphore that all programs share, and runs work while it holds them. A
+   * number as the options, such as `3`, is short for `{ permits: 3 }`.
    */
   readonly semaphore: <A>(
     name: string,
@@ -153,7 +154,7 @@ export interface PromiseLocks {
 export const on = (store: Service) => <A, E>(effect: Effect.Effect<A, E, KeyValueClient>): Effect.Effect<A, E> =>
   Effect.provideService(effect, KeyValueClient, store)
 
-/** Like `on`. Refuses work that is no function, before the program waits for its turn. */
+/** Like `on`, but fails if `work` is not a function, before the program waits for the lock. */
 const withWork = (store: Service, work: unknown) => <A, E>(effect: Effect.Effect<A, E, KeyValueClient>) => {
   const problem = `the work must be a function, and precede the options, but is ${shown(work)}`
   return Effect.andThen(refuseIf(typeof work === "function" ? undefined : problem), on(store)(effect))

@@ -27,7 +27,8 @@ import { lockWarning } from "./StepHost.ts"
 import { formatOf, type Given } from "./TypedValues.ts"
 
 /**
- * Any value of JSON. A program that names no type for its jobs uses them without checks.
+ * Any JSON value. This is the default type of payloads and results, and turns off type checks for
+ * them.
  *
  * @category models
  * @since 0.2.0
@@ -36,8 +37,7 @@ import { formatOf, type Given } from "./TypedValues.ts"
 export type Json = any
 
 /**
- * Options of a queue. Those of jobs apply to every job that this program adds, unless the job has
- * its own.
+ * Options of a queue. Job options given here are the defaults for every job that this program adds.
  *
  * @category options
  * @since 0.2.0
@@ -58,9 +58,10 @@ export interface QueueOptions<A = Json> extends Jobs.QueueDefaults {
  * **Gotchas**
  *
  * A promise can't be interrupted. The work has to stop by itself when `signal` aborts: pass it on
- * to `fetch`, for example, and check `signal.aborted` in loops. A second later, the attempt has
- * ended for the queue, and work that still goes on can overlap with the next attempt. If the
- * worker stops, work that returns in that second completes its job, unless it has read `signal`.
+ * to `fetch`, for example, and check `signal.aborted` in loops. One second after the abort, the
+ * queue treats the attempt as ended, so work that still goes on can overlap with the next attempt.
+ * If the worker stops, work that returns in that second completes its job, unless it has read
+ * `signal`.
  *
  * @category models
  * @since 0.2.0
@@ -73,7 +74,7 @@ export interface RunningJob extends Omit<JobQueue.RunningJob, "progress" | "log"
    * `JobLost` when the worker learns that it has lost the job.
    */
   readonly signal: AbortSignal
-  /** Shows others how far the job is, with any value that JSON has. */
+  /** Publishes the job's progress, which can be any JSON value. */
   readonly progress: (value: unknown) => Promise<void>
   /** Adds a line to the log of the job, formatted as by `console.log`. The latest 64 KiB stay. */
   readonly log: (...values: ReadonlyArray<unknown>) => Promise<void>
@@ -128,14 +129,14 @@ export interface WorkflowJob extends DurableJob {
  */
 export interface Queue<A = Json, B = Json> {
   readonly name: string
-  /** Adds a job. It can be anything that JSON has. */
+  /** Adds a job. The payload can be any JSON value. */
   readonly add: (payload: A, options?: JobQueue.AddOptions & Abortable) => Promise<JobQueue.Added>
   /**
    * Checks all jobs, and then adds them in order, with few requests. After any error other than
    * `PartlyAdded` or an abort, no job was added.
    *
    * Each request is atomic, and has up to 64 jobs or 256 KiB. With a longer list, the first jobs
-   * can begin before the last are added. A job takes one more of the 64 places for every 256
+   * can begin before the last are added. For that limit, a job counts as one more job for every 256
    * characters of its id and queue name.
    */
   readonly addMany: (
@@ -231,7 +232,7 @@ export interface Queue<A = Json, B = Json> {
   /** Returns the lines that the attempts of a job have logged. A job that is gone has none. */
   readonly logs: (id: string, options?: Abortable) => Promise<ReadonlyArray<string>>
   /**
-   * Removes a job that does not run, or its record.
+   * Removes a job that is not running, or the record of a job that has ended.
    *
    * Also removes its unfinished descendants. Running ones go on as ordinary jobs.
    */
@@ -290,7 +291,7 @@ const eventsOf = (name: string) => (store: Service, _options: unknown, from?: nu
 
 const optionNames: KnownOptions.Names<QueueOptions> = { ...OptionChecks.namesOf("queue"), schema: true }
 
-/** Returns the problem with an id. A number stands for its digits. */
+/** Returns why `id` is not a valid job id. A number is accepted, and used as text. */
 const idProblem = (id: unknown): string | undefined =>
   typeof id === "string" || typeof id === "number"
     ? undefined
@@ -341,8 +342,8 @@ const attempting = <A, B>(
       if (suspension === undefined) {
         return { reason: stopping.aborted ? stopping.reason : ownReason(), isPatient: false }
       }
-      // The job has left because the store is full. Abort its steps that still run, because the
-      // next run repeats them.
+      // The job has left its worker because the store is full. Abort the steps that are still
+      // running, because the next run repeats them.
       if (isPostponed) controller.abort(new DOMException("the job has left until the store has room", "AbortError"))
       return { afterwards: isPostponed ? Effect.void : wentOn }
     })

@@ -126,7 +126,7 @@ const resultOf = (
   }
 }
 
-/** Asks Effect's limiter. A refusal is a result, and no error. */
+/** Takes tokens from Effect's limiter. A refusal is returned as a result instead of an error. */
 const consume = (limiter: RateLimiter.RateLimiter, options: RateLimitOptions, key: string, tokens: number) =>
   limiter.consume({ ...options, window: Durations.toMs(options.window), key, tokens }).pipe(
     Effect.map((result) => resultOf(true, result, result.resetAfter)),
@@ -136,7 +136,7 @@ const consume = (limiter: RateLimiter.RateLimiter, options: RateLimitOptions, ke
         : Effect.fail(EffectServices.storeError(reason)))
   )
 
-/** The longest pause of `wait`, because another program may reset the key meanwhile. */
+/** `wait` asks again after at most this time, because another program may have reset the key. */
 const askMs = 10_000
 
 const endlessWait = ({ limit }: RateLimitOptions, cost: number): string | undefined =>

@@ -108,8 +108,8 @@ const checkSignal = ({ signal }: Abortable): void => {
 }
 
 /**
- * Gives work the client's `StopRequest`. Refuses the option `finishWithin`, because `close` sets
- * that time for all work of the client.
+ * Provides the client's `StopRequest`, with which `close` asks work to finish. Refuses the option
+ * `finishWithin`, because `close` sets that time for all work of the client.
  */
 const asWork = <A, E>(options: unknown, work: Effect.Effect<A, E>, stopRequest: Effect.Effect<void>) => {
   const hasTime = typeof options === "object" && options !== null && "finishWithin" in options
@@ -139,10 +139,13 @@ const endLeases = Effect.fnUntraced(function*(workEnded: Effect.Effect<void>, le
   yield* Effect.timeoutOption(Fiber.await(ending), releaseMsMax)
 })
 
-/** Runs the waits of `close`, which outlast the runtime. */
+/** Runs an effect outside of the client's runtime. `close` uses it for its waits. */
 type RunOutside = (effect: Effect.Effect<void>) => Promise<void>
 
-/** Returns `close`. If it is called several times, the shortest time applies. */
+/**
+ * Builds the client's `close`. If that is called several times, the `finishWithin` that runs out
+ * first ends the work.
+ */
 const closeWith = (
   runtime: Runtime,
   workload: RunningWork,
@@ -198,7 +201,10 @@ const iterating = (runtime: Runtime, closed: AbortSignal) => {
     }
   }
   return {
-    /** Runs a stream that begins with the present state, at the first `next`. */
+    /**
+     * Returns an iterator over a stream that reads the present state. The stream starts at the
+     * first `next`.
+     */
     iterate: <A, E, O extends Abortable>(
       ask: (store: Store, others: Others<O>) => Stream.Stream<A, E>,
       options: O | undefined
@@ -271,7 +277,10 @@ export const make = (runtime: Runtime, runOutside: RunOutside = Effect.runPromis
    * aborts the signal that `ask` gets.
    */
   const work: typeof begin = (described, ask, options) => endingQuietly(options, begin(described, ask, options))
-  /** Runs work that lasts until the client closes, so that this is its normal end. */
+  /**
+   * Runs work that lasts until the client closes. The promise then resolves instead of rejecting
+   * with `Closed`.
+   */
   const workUntilClosed = <E, O extends Abortable>(
     described: Work,
     ask: (store: Store, others: Others<O>, signal: AbortSignal) => Effect.Effect<void, E>,
@@ -301,8 +310,9 @@ export const make = (runtime: Runtime, runOutside: RunOutside = Effect.runPromis
 }
 
 /**
- * Makes an operation for `run` whose only option is `signal`, and refuses all others. Every
- * operation that ignores the options needs it. `what` is the subject of the message.
+ * Makes an operation for `run` whose only option is `signal`, and refuses all others. Wrap every
+ * operation that reads no options in it, so that a wrong option is not silently ignored. `what`
+ * names the operation in the error message.
  */
 export const onlySignal =
   <A, E>(ask: (store: Store) => Effect.Effect<A, E>, what: string) =>
@@ -329,7 +339,8 @@ const settle = async <A, E>(
   const asked = Effect.flatMap(KeyValueClient, ask)
   const caller = OpenTelemetry.ofCaller()
   const fiber = runtime.runFork(caller === undefined ? asked : Effect.provideContext(asked, caller), abortable)
-  // An invalid argument fails at once. The stack then names even a caller that does not await.
+  // An invalid argument fails the fiber synchronously. Don't await in that case, so that the
+  // error's stack includes the caller even if it never awaits the promise.
   const exit = fiber.pollUnsafe() ?? await new Promise<Exit.Exit<A, unknown>>((resolve) => fiber.addObserver(resolve))
   if (Exit.isSuccess(exit)) return exit.value
   if (!Cause.hasInterruptsOnly(exit.cause)) throw forCaller(Cause.squash(exit.cause), site)
@@ -338,9 +349,12 @@ const settle = async <A, E>(
 
 /** The way in which interrupted work ends. */
 export interface Ending {
-  /** The reason of the signal that aborts. */
+  /** The reason with which the work's signal is aborted. */
   readonly reason: unknown
-  /** Waits for work that ignores its signal, until the client has closed. */
+  /**
+   * If true, work that ignores its signal is awaited until the client has closed. Otherwise it is
+   * awaited for `releaseMsMax`.
+   */
   readonly isPatient: boolean
 }
 

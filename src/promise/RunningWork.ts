@@ -35,8 +35,8 @@ export class RunningWork {
   readonly #stopRequest = new Trigger<void>()
   readonly #abandoned = Deferred.makeUnsafe<void>()
   /**
-   * Is set in code that running work has called. Such code may begin more work while the client
-   * closes, because the outer work needs it to finish.
+   * Set in the asynchronous context of running work. Code in that context may begin more work while
+   * the client closes, because the outer work can't finish without it.
    */
   readonly #inside = new AsyncLocalStorage<true>()
   readonly #running = new Map<Promise<unknown>, Work>()

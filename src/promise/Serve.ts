@@ -64,7 +64,7 @@ export interface ServeOptions extends Omit<Options, "archive" | "listen">, Store
    * `handler` or `attach`.
    */
   readonly listen?: string | false | undefined
-  /** Ends the start. It has no effect on a server that has started. */
+  /** Aborts the server's startup. It has no effect on a server that has started. */
   readonly signal?: AbortSignal
   /** Gets the server's messages. Default: prints warnings and errors on stderr. */
   readonly log?: ((line: LogLine) => void) | undefined
@@ -76,7 +76,7 @@ export interface ServeOptions extends Omit<Options, "archive" | "listen">, Store
   readonly otlpEndpoint?: string | undefined
 }
 
-/** Options of `serve` that name the directory as `titan serve` does. */
+/** Options of `serve` with `dataDir`, the name that `titan serve` uses, instead of `directory`. */
 export interface WithDataDir extends Omit<ServeOptions, "directory"> {
   readonly dataDir: string
 }
@@ -96,8 +96,9 @@ export interface EmbeddedServer {
    * it before anything that reads bodies: `app.use(titan.handler)` with Express, or
    * `createServer((request, response) => titan.handler(request, response, () => …))`.
    *
-   * It also takes Titan's connections from that server, once the first request has arrived. If the
-   * program listens for upgrades itself, for example with a WebSocket server, use `attach` instead.
+   * After the first request, it also handles that server's upgrade requests for Titan's
+   * connections. If the program listens for upgrades itself, for example with a WebSocket server,
+   * use `attach` instead.
    */
   readonly handler: ProgramServers.Handler
   /**
@@ -138,7 +139,7 @@ export const logging = ({ log, logFormat = "logfmt", logLevel }: ProcessOptions)
         // The program's `log` may be an async function, whose rejection must not go unhandled.
         if (logged instanceof Promise) logged.catch(warnOfLog)
       } catch (error) {
-        // An error here would stop the part of the server that has logged.
+        // Don't rethrow, because that would stop the part of the server that wrote the line.
         warnOfLog(error)
       }
     })

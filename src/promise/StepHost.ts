@@ -36,7 +36,10 @@ export const lockWarning = (steps: () => JobSteps): Effect.Effect<void> =>
  */
 const nextTick = "clock" in process.nextTick ? undefined : process.nextTick
 
-/** A tick that a microtask schedules runs after all microtasks, however long their chain is. */
+/**
+ * Calls `go` once the microtask queue is empty. A `nextTick` that is scheduled from a microtask
+ * runs after all microtasks, however long their chain is.
+ */
 const afterMicrotasks = (go: () => void): void =>
   void Promise.resolve().then(() => nextTick === undefined ? go() : nextTick(go))
 
@@ -44,7 +47,8 @@ const settle = Effect.callback<void>((resume) => afterMicrotasks(() => resume(Ef
 
 /**
  * Marks the promises that a run settles in this tick as handled. A handler that has ended no longer
- * awaits its async functions, so the refusal of their steps would end the process.
+ * awaits the async functions that it called. Rejecting their steps would otherwise cause an
+ * unhandled rejection, which ends the process.
  */
 const handleRejections = (run: JobLocks): void => {
   const settled: Array<Promise<unknown>> = []
@@ -76,7 +80,10 @@ export class StepHost implements Host {
    * one promise hook, because there can be thousands.
    */
   readonly #refused: Array<(error: unknown) => void> = []
-  /** Bounds a loop that catches each refusal and calls its step again. */
+  /**
+   * Limits the rejections of steps, so that a handler that catches each one and calls the step
+   * again can't loop forever.
+   */
   #refusalsLeft = stepsMax
   #refusal: DOMException | undefined
   /** True once a call was refused because the run has ended. No step's outcome is recorded then. */
@@ -107,7 +114,10 @@ export class StepHost implements Host {
     return errors
   }
 
-  /** True if the job has left in a way that rejects its steps. */
+  /**
+   * True if the job was evicted from its worker or its run is stuck. Its steps are then rejected,
+   * whereas after a wait they stay pending.
+   */
   get #isCutOff(): boolean {
     const { isEvicted, suspension } = this.#attempt.steps()
     return isEvicted || suspension?._tag === "Stuck"
@@ -136,7 +146,10 @@ export class StepHost implements Host {
     })
   }
 
-  /** Makes a call. None begins after an abort, and none returns after the job has left to wait. */
+  /**
+   * Runs a step or a wait, and returns its promise. After an abort, the call is rejected without
+   * running. Once the job has left its worker to wait, the promise stays pending.
+   */
   call<A>(effect: Effect.Effect<A, unknown>, kind: "step" | "wait"): Promise<A> {
     const { context, controller: { signal }, locks, readReason } = this.#attempt
     const steps = this.#attempt.steps()

@@ -2,9 +2,9 @@
  * Releases the locks that a run of a job has left behind. It waits until the job has ended, because
  * later runs of the job still rely on holding these locks.
  *
- * A lock is stranded if its holder awaits a step that never returns, or if a step has kept it. The
- * asynchronous context alone proves nothing: the lock's work may just be slow, or belong to another
- * job that a shared limiter runs in this context.
+ * A lock is stranded if its holder awaits a step that never returns, or if a step has kept it. It
+ * is not enough that the lock was taken in the run's asynchronous context. Its work may just be
+ * slow, or belong to another job that a shared concurrency limiter runs in that context.
  */
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
@@ -46,7 +46,10 @@ export class StrandedLocks {
   readonly #watched = new Set<Hold>()
   /** The steps of this run whose work has not ended. They may rely on the locks. */
   readonly steps = new Set<Activity>()
-  /** Opens when the run may have left a lock behind. Until then, nothing asks the servers. */
+  /**
+   * Opens when the run may have left a lock behind. Only then does this class ask the servers
+   * whether the job has ended.
+   */
   readonly isLeft: Latch.Latch = Latch.makeUnsafe()
   #changed: Latch.Latch | undefined
 
@@ -96,7 +99,10 @@ export class StrandedLocks {
   }
 }
 
-/** Ends the effect of a stranded lock, although its work has not ended. */
+/**
+ * The error with which the effect that holds a stranded lock is ended, so that the lock is released
+ * although its work has not ended.
+ */
 export class Stranded {
   /** The outcome for the caller of the lock, which comes only if the work ever ends. */
   readonly outcome: () => Promise<never>

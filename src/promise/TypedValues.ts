@@ -88,7 +88,10 @@ const problemOf = (error: unknown): TypedValues.Problem => error instanceof Erro
 
 export type Given<In, Out> = StandardSchema<In, Out> | ((value: unknown) => Out)
 
-/** The schemas of ArkType are functions too. */
+/**
+ * Tells a Standard Schema from a parse function. `typeof` can't, because ArkType's schemas are
+ * functions too.
+ */
 const isStandard = <In, Out>(given: Given<In, Out>): given is StandardSchema<In, Out> =>
   "~standard" in propertiesOf(given)
 

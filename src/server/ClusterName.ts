@@ -40,9 +40,9 @@ export const write = Effect.fnUntraced(
 )
 
 /**
- * Only warns if `change` fails to write or delete the file, because the file only guards against
- * mistakes. A failed sync of the directory stays an error, because the log is in that directory
- * too.
+ * Runs `change`, which writes or deletes the file, and turns its failure into a warning. That is
+ * safe because the file only guards against mistakes. A failed sync of the directory stays an
+ * error, because the log is in that directory too.
  */
 export const ifPossible = (change: Effect.Effect<void, StorageError>): Effect.Effect<void, StorageError> =>
   Effect.catchIf(

@@ -43,13 +43,13 @@ export interface Given extends Pick<Options.Options, "client">, Pick<ServerLayer
   readonly machines?: Machines | undefined
   readonly shareMetrics?: boolean | undefined
   /**
-   * The program's own HTTP routes. Only the signature of `Server.layer` has the types of their
-   * errors and of the services that they need.
+   * The program's own HTTP routes. Their error and requirement types are erased here; the signature
+   * of `Server.layer` tracks them.
    */
   readonly routes?: Layer.Layer<never> | undefined
 }
 
-/** The settings of a server, and their names for messages. */
+/** The settings of a server, and a function that gives each setting's name for error messages. */
 export interface Settings extends Pick<Options.Options, "token"> {
   readonly description: Startup.Description
   readonly name: Name

@@ -61,7 +61,10 @@ const invalid = (key: Key) => {
   return typeof type === "string" ? invalidText(variable) : refuse(ValidValues.oneOf(type))
 }
 
-/** Reads an optional value. `refuse` replaces the error of its schema. */
+/**
+ * Reads an optional value. If the value doesn't match its schema, fails with the error of `refuse`
+ * instead of the schema's.
+ */
 const readOptional = <A>(config: Config.Config<A>, refuse: () => Effect.Effect<never, Config.ConfigError>) =>
   Effect.catch(optional(config), (error) => error.cause._tag === "SchemaError" ? refuse() : Effect.fail(error))
 
@@ -82,8 +85,8 @@ const token = Effect.gen(function*() {
 })
 
 /**
- * Returns the settings, and their names for messages. Options in the program take precedence over
- * `Config`.
+ * Returns the settings, and a function that gives each setting's name for error messages. Options
+ * in the program take precedence over `Config`.
  */
 export const read = Effect.fnUntraced(function*(options: Options.Given) {
   const given = yield* Options.describe(options)

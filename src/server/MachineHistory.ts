@@ -77,9 +77,9 @@ export interface Change<S> {
   readonly before: S
   readonly state: S
   /**
-   * True if the replay goes on to reach the same state as a later snapshot or checksum of the
-   * servers. With `upgrade`, this flag and the other `…Verified` flags are about the versions that
-   * the cluster ran, not about the newest one.
+   * True if a later snapshot or checksum of the servers confirms this state: replaying up to that
+   * point gives the same state as they had. With `upgrade`, this flag and the other `…Verified`
+   * flags are about the versions that the cluster ran, not about the newest one.
    *
    * @since 0.7.0
    */
@@ -190,8 +190,8 @@ const sourceOf = ({ archive, directory = "", ...range }: Options) => {
 const startsMax = 10
 
 /**
- * Turns an error into a `HistoryError`. If the error has advice on how to repair a server, advice
- * for a replay takes its place.
+ * Turns an error into a `HistoryError`. Any advice on how to repair a server is replaced with
+ * advice that fits a replay.
  */
 const explained = (
   error: ArchiveError | CommandUnreadable | HistoryError | StorageError,

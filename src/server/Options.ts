@@ -49,7 +49,8 @@ export interface Options extends Omit<OptionNames.FlagOptions, WithOtherTypes | 
   readonly backupEvery?: string | Durations.Ms | undefined
   /**
    * The archive, from which any moment can be restored: a directory, `s3://BUCKET/PREFIX`, or your
-   * own Layer. All servers need the same one. A start waits for a Layer, so connect on first use.
+   * own Layer. All servers need the same one. The server's startup waits for your Layer to be
+   * built, so let it connect on first use.
    */
   readonly archive?: string | Layer.Layer<Archive, ArchiveError> | undefined
   /** With `archive`: how far back it can restore, such as "7d", or milliseconds. Default: "30d". */
@@ -131,7 +132,7 @@ export interface Options extends Omit<OptionNames.FlagOptions, WithOtherTypes | 
    * program's metrics to `/metrics`. Default false.
    */
   readonly shareMetrics?: boolean | undefined
-  /** Turns off the refusals for lack of memory, so that a large state can end the process. */
+  /** Keeps accepting requests when memory is short. A large state can then crash the process. */
   readonly ignoreMemory?: boolean | undefined
   /** The size of a file of the log, in bytes. */
   readonly logSegmentBytes?: number | string | undefined
@@ -172,7 +173,7 @@ const names: KnownOptions.Names<Omit<Options, keyof OptionNames.FlagOptions>> = 
   client: true
 }
 
-/** The options that only `Server.ts` uses. */
+/** The names of the options that `Options` doesn't declare, because `Server.ts` adds them. */
 const otherNames = {
   stateMachine: true,
   machines: true,

@@ -67,8 +67,8 @@ export interface WithLayers<SE = never, SR = never, TE = never, TR = never> {
   readonly storage?: OwnStorage<SE, SR> | undefined
   /**
    * Carries the messages between servers, and may use the server's `Storage`. Clients still use the
-   * URLs in `peers`. Without the standard Layer, `tls` doesn't protect these messages, and a server
-   * that has lost its disk is not refused.
+   * URLs in `peers`. If your transport doesn't use the standard Layer, `tls` doesn't protect these
+   * messages, and a server that has lost its disk is not refused.
    */
   readonly transport?: OwnTransport<TE, TR> | undefined
 }

@@ -68,7 +68,7 @@ export interface Options extends Assembly.Options {
    * The cluster id of the data directory, or of the cluster that this server creates or has joined.
    */
   readonly clusterId: string
-  /** The server waits until the cluster adds it, even if its flags list peers. */
+  /** If true, the server waits until the cluster adds it, even if its flags list peers. */
   readonly isToBeAdded?: boolean
   readonly directory: string
   readonly backups?: AutomaticBackups.Options | undefined
@@ -204,9 +204,10 @@ const ownRouter: Layer.Layer<HttpRouter.HttpRouter> = Layer.provide(
 )
 
 /**
- * Serves the routes of Titan and those in `further`, which get the server's connections. Provide
- * the services that the routes need outside of `HttpRouter.serve`. A layer that is first built
- * inside `serve` is not shared with the rest of the server, and would be built a second time.
+ * Serves Titan's routes and those that `further` builds. `further` receives the server's connection
+ * tracker. Provide the services that the routes need outside of `HttpRouter.serve`. A layer that is
+ * first built inside `serve` is not shared with the rest of the server, and would be built a second
+ * time.
  */
 export const served = <E, R>(
   options: Options,

@@ -14,7 +14,10 @@ import type { Transport } from "../services/Transport.ts"
 import type { Cluster } from "./settings/ClusterSettings.ts"
 
 export class Peers extends Context.Service<Peers, {
-  /** Is `undefined` if the transport doesn't use the server's port. */
+  /**
+   * The receiver of messages from other servers, or `undefined` if the transport doesn't use the
+   * server's port.
+   */
   readonly inbox: PeerInbox["Service"] | undefined
   readonly urls: Cluster["urls"]
 }>()("titan/layers/server/Peers") {}

@@ -17,7 +17,10 @@ export interface Options {
   readonly directory: string
   readonly security: Pick<Security.Open, "tls">
   readonly databases?: ReadonlyArray<Described> | undefined
-  /** The token with which this server sends its migrations to another one that leads. */
+  /**
+   * The token that this server uses to send its migrations to the leader, if that is another
+   * server.
+   */
   readonly token?: RaftClientHttp.Security["token"]
 }
 
@@ -47,7 +50,7 @@ const localDeadlineMs = 3000
 const clientOf = <E, R>(layer: Layer.Layer<RaftClient.RaftClient, E, R>) =>
   Effect.flatMap(Layer.build(Layer.fresh(layer)), (services) => Effect.provide(RaftClient.RaftClient, services))
 
-/** Returns the parts for one run of a server. */
+/** Creates the layers and the client wrapper that one run of a server needs for its databases. */
 export const open = Effect.fnUntraced(function*(options: Options): Effect.fn.Return<SqlDatabases> {
   const { cluster, databases = [], directory, security: { tls }, token } = options
   if (databases.length === 0) return none

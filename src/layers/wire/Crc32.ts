@@ -15,7 +15,8 @@ const multiply = (a: number, b: number): number => {
 
 /**
  * Returns a function that combines the CRCs of two strings. The second string has `length` bytes.
- * Given the first CRC and the combined one, the function returns the second CRC.
+ * The function also works in reverse: given the first CRC and the combined one, it returns the
+ * second CRC.
  */
 export const joining = (length: number): (first: number, second: number) => number => {
   // Each further byte multiplies the first CRC by x⁸.

@@ -48,7 +48,10 @@ const writeWhole = <T>(format: Format<T>, out: Output, value: T): Steps<void> =>
   return noSteps
 }
 
-/** Writes a value in slices. It may begin at once, so the caller must run the steps next. */
+/**
+ * Writes a value in slices. This call may already write to `out`, so the caller must run the
+ * returned steps before it writes anything else.
+ */
 export const writeSteps = <T>(format: Format<T>, out: Output, value: T, pace: Pace): Steps<void> =>
   format.sliced === undefined ? writeWhole(format, out, value) : format.sliced.write(out, value, pace)
 
@@ -109,7 +112,7 @@ const writeAll = <T>(out: Output, item: Format<T>, values: ReadonlyArray<T>): vo
   for (const value of values) item.write(out, value)
 }
 
-/** Copying this many bytes is one unit of work. */
+/** Writing this many bytes counts as one unit of work for `Pace`, which decides when to yield. */
 const unitBytes = 1024
 
 function* writeAllSteps<T>(out: Output, item: Format<T>, values: ReadonlyArray<T>, pace: Pace): Steps<void> {
@@ -205,7 +208,7 @@ export interface Struct<T> extends Format<T> {
 interface Field {
   readonly name: string
   readonly format: Format<unknown>
-  /** Marks an optional field as present. */
+  /** The bit that is set in the encoding if this optional field is present. */
   readonly bit: number
 }
 
@@ -217,7 +220,7 @@ const writeField = (out: Output, name: string, format: Format<unknown>, value: u
   try {
     format.write(out, value)
   } catch (cause) {
-    // Names the field, and those that contain it.
+    // Each enclosing structure adds its field's name, so the message shows the whole path.
     throw new TypeError(`${name}: ${cause instanceof Error ? cause.message : String(cause)}`, { cause })
   }
 }

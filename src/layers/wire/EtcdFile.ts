@@ -41,7 +41,7 @@ interface Page {
   readonly id: number
   readonly kind: number
   readonly count: number
-  /** The number of pages that belong to it, including this one. */
+  /** The number of consecutive pages that the content takes, including this first one. */
   readonly pages: number
 }
 
@@ -73,7 +73,10 @@ const metaPage = (id: number, pagesInAll: number): Buffer => {
 
 const rowsMax = 65_535
 
-/** etcd fails with this text when it reads the row, because it is no key of etcd. */
+/**
+ * The value of every row. It is not a valid record of etcd, so etcd fails when it reads a row, and
+ * its error shows this text.
+ */
 const rowValue = Buffer.from("this is a backup of Titan: use titan snapshot restore")
 
 interface Bucket {
@@ -85,7 +88,8 @@ interface Bucket {
 
 const listBuckets = (rows: number): ReadonlyArray<Bucket> => {
   const counts = Array.from({ length: Math.ceil(rows / rowsMax) }, (_, i) => Math.min(rowsMax, rows - i * rowsMax))
-  // The bucket `key` has etcd's keys, and the status takes the revision from there.
+  // etcd stores its keys in the bucket `key`, and `etcdctl snapshot status` reads the revision from
+  // there. So the first bucket gets that name.
   const names = counts.map((_, i) => Buffer.from(i === 0 ? "key" : `key ${String(i).padStart(6, "0")}`))
   const nameBytes = names.reduce((sum, { length }) => sum + elementBytes + length + bucketBytes, headBytes)
   let next = namesAt + pagesFor(nameBytes)
@@ -114,7 +118,10 @@ const namesPage = (buckets: ReadonlyArray<Bucket>): Buffer => {
   return page
 }
 
-/** All rows of a bucket share their key, which is a revision, and their value. */
+/**
+ * Builds the page with a bucket's rows. All rows point to the same key, which is `revision`, and to
+ * the same value.
+ */
 const rowsPage = ({ firstPage, pages, rows }: Bucket, revision: number, pagesBehind: number): Buffer => {
   const page = Buffer.alloc(pages * pageBytes)
   writeHead(page, { id: firstPage, kind: kinds.leaf, count: rows, pages: pages + pagesBehind })
@@ -137,7 +144,7 @@ interface Described {
   readonly revision: number
 }
 
-/** Returns the bytes of the file with `backup` in it, and their number. */
+/** Wraps `backup` in a bbolt database. Returns the file's size and a stream of its bytes. */
 export const wrap = <E>(
   backup: Stream.Stream<Uint8Array, E>,
   { backupBytes, keys, revision }: Described
@@ -154,7 +161,7 @@ export const wrap = <E>(
   const hash = createHash("sha256")
   const pages = Stream.fromIterable([metaPage(0, pagesInAll), metaPage(1, pagesInAll), free, namesPage(buckets)]).pipe(
     Stream.concat(
-      // The pages of the backup belong to the last bucket.
+      // The last bucket declares the pages that hold the backup as its overflow pages.
       Stream.map(
         Stream.fromIterable(buckets),
         (one) => rowsPage(one, revision, one === buckets.at(-1) ? pagesBehind : 0)
@@ -168,10 +175,12 @@ export const wrap = <E>(
   return { sizeBytes: pagesInAll * pageBytes + checksumBytes, bytes: Stream.concat(pages, checksum) }
 }
 
-/** Returns true if a file of this size may be such a file. */
+/** Returns true if this size fits a saved database: whole pages, followed by a checksum. */
 export const mayBe = (sizeBytes: number): boolean => sizeBytes % pageBytes === checksumBytes && sizeBytes > pageBytes
 
-/** Finds the backup while a file of `sizeBytes` is read. */
+/**
+ * Locates the backup in a file. Pass all bytes of the file to `add` in order, then call `place`.
+ */
 export interface Finder {
   readonly add: (bytes: Uint8Array) => void
   /**

@@ -5,7 +5,7 @@
  * fragment = 255 u8 · length of the frame u32 · offset u32 · bytes              (big-endian)
  * ```
  *
- * No frame of `MessageFrame.ts` begins with 255.
+ * No frame of `MessageFrame.ts` begins with 255, so the first byte identifies a fragment.
  */
 import { Buffer } from "node:buffer"
 import { countBytes } from "./Buffers.ts"
@@ -39,8 +39,9 @@ export const split = (frame: ReadonlyArray<Uint8Array>, bytesMax: number): Array
 }
 
 /**
- * Joins fragments. It holds one frame for all senders, because only the leader sends entries. A
- * frame with a gap is lost, and so is one that a later frame interrupts.
+ * Joins fragments into frames. Only the leader sends entries, so one unfinished frame at a time is
+ * enough for all senders. That frame is dropped if a fragment is missing, or if another frame
+ * starts before it is complete.
  */
 export class Joiner {
   #open: { readonly sender: string; readonly length: number; readonly bytes: ChunkBuffer } | undefined

@@ -58,7 +58,10 @@ const plain = (bytes: Uint8Array): Uint8Array => new Uint8Array(bytes.buffer, by
 export class Reader {
   /** The beginning of a frame whose end has not arrived. */
   readonly #incomplete = new ChunkBuffer()
-  /** Bytes up to the end of the next frame, as far as is known. */
+  /**
+   * The number of bytes needed to parse further: the size of the next frame, or of its head while
+   * the length is unknown.
+   */
   #needed = headBytes
   /** The longest body that is accepted. */
   bodyBytesMax: number

@@ -16,8 +16,8 @@ export const malformed = (problem: string): never => {
 const scratchBytes = 4 << 10
 
 /**
- * A longer message is not copied if it nearly fills its buffer. That wastes at most 3% of the
- * memory.
+ * A finished message is normally copied out of its buffer. Above this size, a message that nearly
+ * fills the buffer keeps it instead. The unused rest is at most 3% of the memory.
  */
 const copiedBytesMax = 128 << 10
 
@@ -146,7 +146,7 @@ export class Input {
     return this.#bytes.subarray(this.#at - length, this.#at)
   }
 
-  /** Called before a list that must not be long, or nested deeply. */
+  /** Called before a `shortList` of `Encoding.ts` is read. Limits how deeply those lists nest. */
   enterShort(): void {
     if (++this.#depth > depthMax) malformed(`lists are nested more than ${depthMax} deep`)
   }

@@ -149,7 +149,8 @@ const isCounter = (value: number): boolean => Number.isSafeInteger(value) && val
 const isId = (id: EntryId): boolean => isCounter(id.term) && isCounter(id.index) && (id.term === 0) === (id.index === 0)
 
 /**
- * Checks a number that is never stored in six bytes: a size, or the number of a read index request.
+ * Checks a size, or the number of a read index request. These are never stored in six bytes, so
+ * `counterMax` does not apply to them.
  */
 const isWhole = (value: number): boolean => Number.isSafeInteger(value) && value >= 0
 
@@ -228,8 +229,9 @@ const headerProblem = (wire: WireMessage): string | undefined => {
 }
 
 /**
- * Checks rule L5, and that no entry has a later term than the leader. `decodeEntries` has already
- * checked that the block is contiguous and its terms never decrease.
+ * Checks that the entries directly follow `prev` (rule L5 of docs/PROOF.md), and that no entry has
+ * a later term than the leader. `decodeEntries` has already checked that the block is contiguous
+ * and its terms never decrease.
  */
 const entriesProblem = (message: AppendEntries): string | undefined => {
   const { entries, prev, term } = message

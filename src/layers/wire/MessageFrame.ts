@@ -9,9 +9,9 @@
  *   2 AppendEntriesResponse with Matched   term f64 · round f64 · matchIndex f64
  * ```
  *
- * Nearly all messages are of the last two kinds. They have their own encoding because Schema's
- * processes each field several times (own encodings saved 25 of 83 µs of CPU time per put, with
- * 1,000 in flight). Numbers have the full range of the schema's, so that `MessageCodec.fromWire`
+ * Nearly all messages are of the last two kinds. They are encoded by hand because Schema processes
+ * each field several times. This saves 25 of 83 µs of CPU time per put, with 1,000 in flight.
+ * Numbers are f64, which holds any number that the schema accepts, so that `MessageCodec.fromWire`
  * performs the same checks for all kinds.
  */
 import * as Schema from "effect/Schema"
@@ -37,7 +37,7 @@ class FrameError extends Error {}
 interface Part {
   readonly kind: number
   readonly numbers: ReadonlyArray<number>
-  /** Consecutive pieces. */
+  /** The encoded message or its block of entries, in consecutive pieces. */
   readonly bytes: ReadonlyArray<Uint8Array> | undefined
 }
 

@@ -9,8 +9,8 @@
  * ```
  *
  * The version is 1 until the cluster has raised its feature level, and 2 from then on. Both have
- * the same format, but the state in the content may be unknown to programs that only read version
- * 1. Version 3 exists only on a server's disk (`storage/pages/SharedSnapshot.ts`).
+ * the same layout. The new number keeps older programs from loading state that they may not
+ * understand. Version 3 exists only on a server's disk (`storage/pages/SharedSnapshot.ts`).
  *
  * The length of the content is in the trailer, because it is known only at the end. Magic, version,
  * CRC and length of the head are at the same offsets in every version, so that an unknown version
@@ -74,8 +74,8 @@ const decodeJson = Schema.decodeUnknownSync(HeadJson)
 const headCrc = (head: Buffer): number => crc32(head.subarray(16), crc32(head.subarray(0, 12)))
 
 /**
- * Returns the part of a head that describes the state. `of` may be a whole `Snapshot`, from which
- * this leaves out the size.
+ * Picks the fields of a head that describe the state. The argument may be a whole `Snapshot`, whose
+ * size is then left out.
  */
 export const described = (
   { configuration, last, level }: Pick<Snapshot, "last" | "configuration" | "level">
@@ -101,7 +101,10 @@ export function* skipHead(): Plan<"Plain"> {
   yield skip(toBuffer(yield look(fixedBytes)).readUInt32BE(16))
 }
 
-/** Returns the bytes that replace the first ones of `begun`, a whole head, in a shared file. */
+/**
+ * Returns the first 16 bytes of a head with the version set to `sharedVersion` and the CRC updated.
+ * Writing them over the start of a file marks it as shared. `begun` must contain the whole head.
+ */
 export const asShared = (begun: Buffer): Uint8Array => {
   if (begun.length < fixedBytes) return new Uint8Array()
   const head = Buffer.from(begun.subarray(0, fixedBytes + begun.readUInt32BE(16)))
@@ -113,7 +116,7 @@ export const asShared = (begun: Buffer): Uint8Array => {
 /** Returns true if the first bytes of a file say that it is a shared one. */
 export const isShared = (begun: Buffer): boolean => begun.length >= 12 && begun.readUInt32BE(8) === sharedVersion
 
-/** `crc` covers all bytes before the trailer. */
+/** Encodes the trailer. `crc` is the CRC of all bytes before it. */
 export const trailerOf = (contentBytes: number, crc: number): Uint8Array => {
   const trailer = Buffer.alloc(trailerBytes)
   trailer.writeUIntBE(contentBytes, 0, 6)

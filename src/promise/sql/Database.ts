@@ -57,9 +57,9 @@ export interface Transaction extends Statements<never> {
   ) => Promise<{ readonly id: string }>
   /** Adds an operation of the store, such as `Txn.put("latest", "7")`. */
   readonly store: (operation: Txn.Operation<unknown>) => Promise<void>
-  /** Commits only if this condition on the store is true then, such as `Txn.exists("open")`. */
+  /** Makes the commit depend on a condition on the store, such as `Txn.exists("open")`. */
   readonly require: (condition: Txn.Condition) => Promise<void>
-  /** Marks a place. `rollback` takes back the statements, jobs and keys since then. */
+  /** Sets a savepoint. Its `rollback` undoes the statements, jobs and keys added since then. */
   readonly savepoint: () => Promise<{ readonly rollback: () => Promise<void> }>
 }
 
@@ -71,7 +71,10 @@ export interface Transaction extends Statements<never> {
  * @since 0.2.0
  */
 export interface OpenTransaction extends Transaction, AsyncDisposable {
-  /** Rejects with the reason `Conflict` if it lost the lock, and others changed what it read. */
+  /**
+   * Commits. Rejects with the reason `Conflict` if the transaction has lost the write lock and
+   * others have changed what it read.
+   */
   readonly commit: () => Promise<void>
   /** Takes everything back, and lets other writes go on at once. It does nothing after `commit`. */
   readonly rollback: () => Promise<void>
@@ -88,8 +91,8 @@ export interface Database extends Statements<Reading & Abortable> {
   /** Runs statements as one transaction, and resolves with their results. */
   readonly batch: (statements: ReadonlyArray<Sql.Statement>, options?: Abortable) => Promise<ReadonlyArray<Sql.Result>>
   /**
-   * Runs a text with several statements as one transaction. It checks foreign keys at the end and
-   * runs none of their actions, so that it can rebuild tables.
+   * Runs a text with several statements as one transaction. Foreign keys are checked only at the
+   * end, and actions such as `on delete cascade` don't run, so that the script can rebuild tables.
    */
   readonly migrate: (script: string, options?: Abortable) => Promise<void>
   /**

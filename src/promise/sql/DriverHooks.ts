@@ -19,6 +19,9 @@ export interface BeginOptions {
 }
 
 export interface Encloser {
-  /** Runs the transaction's callback, so that transactions inside it don't wait for its lock. */
+  /**
+   * Runs the transaction's callback, and marks it as inside the transaction. A transaction that the
+   * callback begins then doesn't wait for the lock that the outer one holds.
+   */
   readonly [encloseKey]?: <A>(body: () => Promise<A>) => Promise<A>
 }

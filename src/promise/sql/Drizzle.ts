@@ -79,7 +79,10 @@ interface Setup {
   readonly logger: Logger
 }
 
-/** The answer that Drizzle's remote session expects. Queries without fields get `named()`. */
+/**
+ * The answer that Drizzle's remote session expects. `named` returns the rows as objects, for plain
+ * SQL, where Drizzle has no list of fields to map them with.
+ */
 interface Answer {
   readonly rows: Array<unknown>
   readonly named: () => Array<unknown>
@@ -105,7 +108,10 @@ const answerOf = (result: Result, method: string): Answer => {
   return changed as never
 }
 
-/** Unlike Drizzle's remote session, returns the rows of plain SQL as objects, as its drivers do. */
+/**
+ * Returns the rows of plain SQL as objects, like Drizzle's other drivers and unlike the remote
+ * session that it extends.
+ */
 class Session extends SQLiteRemoteSession<Schema, TablesRelationalConfig> {
   constructor(on: Database | Transaction, { dialect, logger, schema }: Setup) {
     super(
@@ -205,7 +211,8 @@ const runOnce = async <A>(database: Database, config: Config, body: (tx: Transac
 }
 
 /**
- * Removes Drizzle's wrapper. A job's step needs Titan's own error to tell an outage from a failure.
+ * Rethrows the error that a `DrizzleQueryError` wraps. A job's step needs Titan's own error to tell
+ * an outage from a failure.
  */
 const throwUnwrapped = (error: unknown): never => {
   throw error instanceof DrizzleQueryError ? error.cause ?? error : error

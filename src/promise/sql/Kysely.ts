@@ -31,7 +31,7 @@ export interface TitanDialectConfig {
 
 type Savepoint = Awaited<ReturnType<Transaction["savepoint"]>>
 
-/** Adds the remedy to a conflict. */
+/** Rethrows an error. If it is a conflict, adds advice on how to avoid it to the message. */
 const withAdvice = (error: unknown): never => {
   if (error instanceof Error && Reflect.get(error, "reason") === "Conflict") {
     const message = `${error.message}. transaction(db, …) of titan-raft/kysely runs it again by itself`
@@ -119,7 +119,7 @@ const driverOf = (config: TitanDialectConfig): Kysely.Driver => ({
 class Adapter extends Kysely.SqliteAdapter {
   readonly [transactKey]: Transact<Kysely.Kysely<unknown>> = transaction
 
-  /** Migrations then run in a transaction, so two programs can't both apply one. */
+  /** Makes Kysely run migrations in a transaction, so that two programs can't both apply one. */
   override get supportsTransactionalDdl(): boolean {
     return true
   }

@@ -1,4 +1,7 @@
-/** Carries the enclosing transactions through the promises of a callback. */
+/**
+ * Tracks the transactions whose callbacks enclose the running code, across `await`s. A nested call
+ * must not wait for a lock that an enclosing transaction holds.
+ */
 import * as Effect from "effect/Effect"
 import { AsyncLocalStorage } from "node:async_hooks"
 import * as Nesting from "../../features/sql/client/Nesting.ts"
@@ -7,7 +10,7 @@ import type { OpenTransaction } from "../../features/sql/client/Service.ts"
 const enclosing = new AsyncLocalStorage<ReadonlyArray<Nesting.Outer>>()
 
 /**
- * The number of callbacks that use `enclosing`. It is disabled at 0, because an enabled
+ * The number of callbacks that use `enclosing`. At 0, `enclosing` is disabled, because an enabled
  * `AsyncLocalStorage` slows all promises in Node 22.
  */
 let running = 0

@@ -11,7 +11,7 @@ import { forCaller } from "../Errors.ts"
 const written = new AsyncLocalStorage<Set<string>>()
 
 /**
- * The number of attempts that use `written`. It is disabled at 0, because an enabled
+ * The number of attempts that use `written`. At 0, `written` is disabled, because an enabled
  * `AsyncLocalStorage` slows all promises in Node 22.
  */
 let observed = 0
@@ -22,7 +22,10 @@ let observed = 0
  */
 const repeatsMax = 3
 
-/** Notes a call outside of `tx`. Without `sql`, it counts as a write. */
+/**
+ * Records a call that uses the database instead of `tx`, if it writes. A call without `sql` counts
+ * as a write.
+ */
 export const note = (database: string, sql?: string): void => {
   const names = observed === 0 ? undefined : written.getStore()
   if (names !== undefined && (typeof sql !== "string" || changesRows(sql))) names.add(database)
@@ -34,7 +37,10 @@ const refusal = (database: string, attempts: number): unknown =>
       + "Those writes are no part of it, and were applied each time. Use only tx in the function"
   ))
 
-/** Wraps the function of one transaction. It leaves the first attempt unobserved, for speed. */
+/**
+ * Wraps a transaction's function to detect its outside writes. For speed, only retries are checked,
+ * not the first attempt.
+ */
 export const guard = <T, A>(database: string, body: (tx: T) => Promise<A> | A): (tx: T) => Promise<A> | A => {
   let attempts = 0
   let repeats = 0

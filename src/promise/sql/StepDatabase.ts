@@ -62,8 +62,9 @@ interface Candidate<D extends StepDatabase> {
 }
 
 /**
- * Returns the function that runs a transaction on `database`. Returns `undefined` if it is no
- * `StepDatabase`, because an unknown method `transaction` could mean anything.
+ * Returns the function that runs a transaction on `database`, or `undefined` if it is not a
+ * `StepDatabase`. Having a method `transaction` is not enough, because another library's method may
+ * behave differently.
  */
 export const transactOf = <D extends StepDatabase>(database: D): Transact<D> | undefined => {
   const given = propertiesOf(database) as Candidate<D>

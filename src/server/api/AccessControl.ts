@@ -27,10 +27,15 @@ const publicPaths: ReadonlySet<string> = new Set(["/livez", "/readyz"])
 const isOpen = (path: string): boolean => publicPaths.has(path) || RpcPaths.all.has(path) || path === RpcPaths.passPath
 
 /**
- * Says if a limited token, which has a role for only a part of the data, may use a route. With
- * "all", it may not. With "part", it may, because the route uses the node from `nodes`, which
- * checks each access. With "status", it may, because the route reveals no data; servers without the
- * store have these routes too.
+ * The data that a route can reach. This decides whether a limited token, which has a role for only
+ * a part of the data, may use the route.
+ *
+ * "all": the route needs the role for all data, so a limited token is refused.
+ *
+ * "part": a limited token is allowed, because the node from `nodes` checks each access.
+ *
+ * "status": a limited token is allowed, because the route reveals no data. Unlike "part", this also
+ * holds on a server without the store.
  */
 type Reach = "all" | "part" | "status"
 
@@ -65,7 +70,10 @@ const routes: ReadonlyArray<Route> = [
 
 const otherRoute: Route = [[], /^/, "admin", "all"]
 
-/** `path` must be as it was sent, so that an unusual spelling needs the highest role. */
+/**
+ * Finds the rule for a request. Pass `path` as it was sent, without normalizing it. A write that
+ * matches no rule because of an unusual spelling then needs the highest role.
+ */
 const routeOf = (method: string, path: string): Route | undefined =>
   isOpen(path)
     ? undefined
@@ -76,7 +84,7 @@ export const requiredRole = (method: string, path: string): Role | undefined => 
 
 type Refuse = (request: Request) => Answer
 
-/** Returns a function with the response to refused requests. */
+/** Returns a function that builds the response for a request that is refused with `error`. */
 const refusal = (error: Api.Unauthenticated | Api.Forbidden, headers?: Record<string, string>): Refuse => (request) =>
   ErrorResponse.json({ ...error, message: error.message, outcome: ErrorResponse.refusedOutcome(request) }, headers)
 
@@ -121,7 +129,8 @@ export const refuseRole = (
 
 /**
  * Returns the refusal of a request whose token may not use its route. On a server without the
- * store, the paths of the store may belong to a program's own routes.
+ * store, the store's paths need the role for all data. They may belong to a program's own routes,
+ * which don't check a token's limits.
  */
 export const refuseRoute = (
   tokens: Tokens.Tokens,
@@ -165,7 +174,8 @@ export const parseHost = (authority: string): string =>
   (/^(\[[^\]]*\]|[^:]*)(?::\d*)?$/.exec(authority)?.[1] ?? authority).toLowerCase().replace(/\.$/, "")
 
 /**
- * Returns true for hosts that no web page can claim: IP addresses, and names of the machine itself.
+ * Returns true for hosts that an attacker's DNS can't point at this server: IP addresses, and names
+ * of the machine itself.
  */
 export const isLocal = (host: string): boolean =>
   host === "" || host === "localhost" || host.endsWith(".localhost") || isIP(host.replace(/^\[|\]$/g, "")) !== 0
@@ -192,7 +202,7 @@ const pageFetch = refusal(
 const isPageFetch = ({ headers, url }: Request): boolean =>
   (url.startsWith(Api.snapshotPath) || url.startsWith("/v1/watch")) && (headers["sec-fetch-site"] ?? "none") !== "none"
 
-/** `JSON.stringify` makes sure that the client's text stays plain text. */
+/** Refuses an unknown `Host`. The name comes from the client, so `JSON.stringify` escapes it. */
 const foreignHost = (host: string) =>
   refusal(
     new Api.Forbidden({

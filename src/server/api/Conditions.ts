@@ -96,7 +96,7 @@ const ofPart = "content-range: a value is written as a whole; nothing was change
 
 /**
  * Returns the condition of a write, or `undefined` if it has none. Refuses conditions that the
- * store cannot check, because their sender does not want an unconditional write.
+ * store cannot check, because ignoring them would turn the request into an unconditional write.
  */
 export const ofWrite = (
   { headers }: Request,

@@ -35,7 +35,10 @@ export class NotFound extends Schema.TaggedError<NotFound>()("NotFound", { messa
 export class KeyNotFound
   extends Schema.TaggedError<KeyNotFound>()("KeyNotFound", { revision: Revision }, status("KeyNotFound"))
 {}
-/** The key has another revision, so nothing changed: `revision`, or 0 if the key does not exist. */
+/**
+ * The key has a different revision than the request expects, so nothing changed. `revision` is the
+ * key's, or 0 if it does not exist.
+ */
 export class RevisionMismatch extends Schema.TaggedError<RevisionMismatch>()(
   "RevisionMismatch",
   { revision: Revision, ...notApplied },
@@ -59,7 +62,10 @@ export class TooLarge extends Schema.TaggedError<TooLarge>()("TooLarge", {
   limitBytes: Schema.Int,
   ...notApplied
 }, status("TooLarge")) {}
-/** The request comes from a web page, or its token lacks the role `role`, perhaps for `part`. */
+/**
+ * The request comes from a web page, or its token lacks the role `role`. If the role is needed for
+ * only a part of the data, `part` names it.
+ */
 export class Forbidden extends Schema.TaggedError<Forbidden>()("Forbidden", {
   message,
   role: Schema.optionalKey(Schema.Literals(roles)),
@@ -79,9 +85,8 @@ export class NotAlive extends Schema.TaggedError<NotAlive>()("NotAlive", { messa
 
 /**
  * Declares, for OpenAPI, the body of an error of the node or the store. Such an error writes its
- * response itself (`ErrorResponse.ts`). The decoding step is only there for the schema's name: it
- * becomes `NoLeaderEncoded`, for example, as for an error class, and generated clients use that
- * name.
+ * response itself (`ErrorResponse.ts`). The decoding step only serves to give the schema the name
+ * that an error class would have, such as `NoLeaderEncoded`. Generated clients use that name.
  */
 const body = <Tag extends ErrorTable.Tag, Fields extends Schema.Struct.Fields>(tag: Tag, fields: Fields) => {
   const json = Schema.TaggedStruct(tag, fields)
@@ -89,8 +94,8 @@ const body = <Tag extends ErrorTable.Tag, Fields extends Schema.Struct.Fields>(t
 }
 
 /**
- * Has a `Location` header with the same request at the leader. Every HTTP client can follow it with
- * method and body.
+ * Redirects to the leader. The `Location` header has the request's URL at the leader, and any HTTP
+ * client can follow it with the same method and body.
  */
 export const NotLeader = body("NotLeader", { leader: Schema.String, ...refused })
 export const NoLeader = body("NoLeader", { message: Schema.optionalKey(Schema.String), ...refused })
@@ -120,7 +125,7 @@ export const ChangeRefused = body("ChangeRefused", {
   message,
   ...notApplied
 })
-/** The previous snapshot is still there. */
+/** Taking a snapshot failed. The previous snapshot is still there. */
 export const SnapshotFailed = body("SnapshotFailed", explained)
 /** History up to and including `revision` no longer exists, so no read or watch can begin there. */
 export const Compacted = body("Compacted", { message, revision: Revision, ...notApplied })

@@ -48,13 +48,19 @@ const retryMs = 50
  */
 const replacedMs = 2000
 
-/** Headers that the API reads. Others belong to the caller or to its connection. */
+/**
+ * Returns true for the request headers that the API reads, which are forwarded to the leader.
+ * Others belong to the caller or to its connection.
+ */
 const isPassedOn = (name: string): boolean =>
   /^(?:accept|authorization|content-type|idempotency-key|last-event-id|traceparent|tracestate|if-.*|titan-.*)$/.test(
     name
   )
 
-/** Headers of the API's answers. Others belong to the leader's connection. */
+/**
+ * Returns true for the headers of the leader's response that are passed back to the caller. Others
+ * belong to the connection to the leader.
+ */
 const isKept = (name: string): boolean =>
   /^(?:allow|cache-control|content-.*|etag|last-modified|retry-after|titan-.*|www-authenticate|x-accel-.*)$/
     .test(name)
@@ -236,8 +242,9 @@ const mayForward = ({ headers, url }: Request, forwardAll: boolean): boolean =>
   headers[MemberRequests.passedOn] === undefined
 
 /**
- * Forwards the requests that the API's routes redirect. These routes run first, so they alone
- * decide which requests need the leader, and refuse bad ones before they reach it.
+ * Forwards a request to the leader if this server's own routes answer it with a redirect. Those
+ * routes run first, so they alone decide which requests need the leader, and they refuse invalid
+ * requests without forwarding them.
  */
 export const layer = ({ forwardAll, node, tls, urlOf }: ApiOptions): Layer.Layer<never, never, HttpRouter.HttpRouter> =>
   HttpRouter.use(Effect.fnUntraced(function*(router) {

@@ -8,8 +8,8 @@ import { jsonDepthMax, jsonValuesMax } from "./Limits.ts"
 import { badRequest, type Request } from "./Responses.ts"
 
 /**
- * Refuses unknown properties. If a misspelled one were ignored, a request could make a change that
- * the property was meant to prevent.
+ * Decodes `value`, and refuses unknown properties. If a misspelled one were ignored, a request
+ * could make a change that the property was meant to prevent.
  */
 export const decode = <A>(schema: Schema.Codec<A, unknown>, value: unknown): Effect.Effect<A, Errors.BadRequest> =>
   Effect.mapError(Schema.decodeUnknownEffect(schema)(value, { onExcessProperty: "error" }), badRequest)

@@ -85,8 +85,8 @@ export const routerConfig = {
 }
 
 /**
- * Responds with a line for each check if `verbose` is set, and otherwise with the result of `asked`
- * for the first problem.
+ * Answers a health check. With `verbose`, the response has a line for each check. Otherwise `asked`
+ * builds it from the first problem, which is `undefined` if all checks pass.
  */
 const checked = <A, E>(
   name: string,
@@ -216,8 +216,8 @@ const isUnknownRoute = (error: unknown): boolean =>
 const optionNames: KnownOptions.Names<Options> = { urlOf: true, valueBytesMax: true, tokens: true, isOwnHost: true }
 
 /**
- * Refuses unauthorized requests, and URLs that the router would misread, before routing. Answers
- * unknown paths after it. Applies to the whole server.
+ * Middleware for the whole server. Before routing, it refuses unauthorized requests and URLs that
+ * the router would misread. After routing, it answers requests for unknown paths.
  */
 const guard = (options: Options, hasStore: boolean) =>
   HttpRouter.use((router) => {

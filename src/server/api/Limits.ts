@@ -18,16 +18,25 @@ export const jsonDepthMax = 64
 /** A response that lists leases stops adding their keys once these take this many bytes. */
 export const listedBytesMax = 4 << 20
 
-/** The time after a transfer in which this server must learn who leads, in milliseconds. */
+/**
+ * After a leadership transfer, the response waits at most this many milliseconds for this server to
+ * learn who the new leader is.
+ */
 export const successorMs = 1000
 
-/** The longest silence of a watch, as some proxies close a connection after 30 silent seconds. */
+/**
+ * A watch sends a heartbeat after this much silence, because some proxies close a connection that
+ * is silent for 30 seconds.
+ */
 export const watchHeartbeat = "15 seconds"
 
 /** The longest body with the payload of a procedure. */
 export const payloadBytesMax = 4 << 20
 
-/** The longest body with statements. Base64 takes a third more than the 32 MiB of values. */
+/**
+ * The longest body with SQL statements. It fits 32 MiB of values, which base64 makes a third
+ * longer.
+ */
 export const sqlBodyBytesMax = 48 << 20
 
 /** The most JSON values in such a body. Each takes up to 100 bytes of memory. */

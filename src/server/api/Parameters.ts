@@ -24,7 +24,7 @@ export const Flag = Schema.Literals(["", "true", "false"]).annotate({ message: "
 
 export const flag = (description: string) => Schema.optionalKey(Flag.annotate({ description }))
 
-/** Returns the value of a `flag`. */
+/** Returns true if a `Flag` is on. */
 export const isSet = (value: "" | "true" | "false" | undefined): boolean => value === "" || value === "true"
 
 const tags = (description: string) => Schema.optionalKey(Schema.String.annotate({ description }))

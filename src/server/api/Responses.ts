@@ -67,7 +67,7 @@ export const errorAnswer = (
   error: Error & { readonly _tag: ErrorTable.Tag },
   headers?: Readonly<Record<string, string>>
 ): Answer =>
-  // The message of an error is not enumerable.
+  // An error's `message` is not enumerable, so the spread alone would drop it.
   ErrorResponse.json(error.message === "" ? { ...error } : { ...error, message: error.message }, headers)
 
 /**

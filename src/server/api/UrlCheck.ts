@@ -6,13 +6,14 @@
 import { deletionQuery, listQuery } from "./store/KeysApi.ts"
 
 const keys = "/v1/kv/"
-/** Every route of keys accepts these, also where they have no effect. */
+/** The query parameters that every route of keys accepts, even where they have no effect. */
 const ofKeys = ["prefix", "limit", "after", "if-revision", "consistency", "min-index"]
 const ofRanges = ["key", "prefix", "start", "end"].flatMap((name) => [name, `${name}Base64`])
 
 /**
- * Parameters depend on the method. Otherwise `DELETE /v1/kv/a?revision=7` would delete the key at
- * any revision, and `DELETE /v1/kv?prefix=a&limit=1` all keys with this prefix.
+ * The allowed parameters, by method. With one list for all methods, `DELETE /v1/kv/a?revision=7`
+ * would delete the key at any revision, and `DELETE /v1/kv?prefix=a&limit=1` all keys with this
+ * prefix.
  */
 const ofKey: Readonly<Record<string, ReadonlySet<string>>> = {
   GET: new Set([...ofKeys, "revision"]),
@@ -93,8 +94,8 @@ const queryProblem = (query: string, known: ReadonlySet<string>): string | undef
 }
 
 /**
- * Returns whether an escaped path leads to a route with checks. The router decodes a path before it
- * compares, so such a path would bypass them.
+ * Returns true if the path, once its escapes are decoded, belongs to a route that this module
+ * checks. The router matches the decoded path, so the escapes would bypass those checks.
  */
 const isDisguised = (path: string): boolean => {
   const decoded = decodeText(path) ?? path

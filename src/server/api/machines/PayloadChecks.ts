@@ -13,7 +13,10 @@ import * as JsonText from "../../../services/text/JsonText.ts"
 type AnySchema = Schema.Codec<unknown, unknown>
 type Checks = ReadonlyArray<SchemaAST.Check<never>>
 
-/** The lookbehind keeps the search linear. */
+/**
+ * Matches a run of too many digits. The lookbehind lets a match start only at the first digit of a
+ * run, which keeps the search linear.
+ */
 const longNumber = new RegExp(`(?<!\\d)\\d{${payloadDigitsMax + 1}}`)
 
 /**
@@ -48,7 +51,10 @@ const wholeText = written("\\s*(?:[+-]?\\d+|0[xX][\\da-fA-F]+)\\s*", "42")
 const decimalText = written(decimal, "19.99")
 const numberText = written(`\\s*(?:${decimal}|0[xX][\\da-fA-F]{1,13}|[+-]?Infinity|NaN)\\s*`, "19.99")
 
-/** Skips hexadecimal numbers, which the patterns keep short enough, and `Infinity` and `NaN`. */
+/**
+ * Returns a problem if parsing would round the number. Skips `Infinity` and `NaN`, and hexadecimal
+ * numbers, which the patterns keep short enough to be exact.
+ */
 const roundingOf = (text: string): string | undefined =>
   /[xn]/i.test(text) ? undefined : JsonText.roundingOf(text.trim())
 
@@ -95,8 +101,9 @@ interface Rule {
 }
 
 /**
- * Returns the checks for the JSON that `link` converts to a value of `ast`. It tries the conversion
- * on a sample first, so that a program's own format, such as `31.01.2024` or `12%`, is left alone.
+ * Returns the checks for the JSON that `link` converts to a value of `ast`. The checks assume the
+ * standard format, so the conversion is first tried on a sample in that format. A program's own
+ * format, such as `31.01.2024` or `12%`, gets no checks.
  */
 const ruleOf = (ast: SchemaAST.AST, { to, transformation }: SchemaAST.Link): Rule | undefined => {
   const type = findRepresentation(ast)?.id?.replace("effect/schema/", "") ?? ast._tag

@@ -112,7 +112,8 @@ export const make = (given: Procedure): ProcedureJson => {
   const payload = payloadSchema.ast._tag === "Void" ? undefined : withOptionalDefaults(payloadSchema)
   const encodeSuccess = Schema.encodeEffect(Schema.toCodecJson(successSchema))
   const encodeError = Schema.encodeEffect(Schema.toCodecJson(errorSchema))
-  // A reply has the encoded form of an error, which need not be JSON.
+  // A reply holds the error in its encoded form, which need not be JSON. So the error is decoded
+  // before it is converted to JSON.
   const decodeError = Schema.decodeEffect(errorSchema)
   return {
     decode: decoderOf(procedure, payload),

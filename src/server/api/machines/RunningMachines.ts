@@ -36,7 +36,7 @@ const make = (hosted: Hosted, { all }: ServedSchemas, running: VersionSchema): R
   if (catalog === undefined) return undefined
   const [earlier, later] = Arr.splitAt(all, all.indexOf(running))
   // Report the highest role that this or a later version requires. The node demands the same,
-  // because a request may still be waiting when the machine switches.
+  // because a request may still be waiting when the machine switches to a later version.
   const roleOf = (tag: string, usual: Role): Role =>
     later.reduce((role, one) => higher(Catalog.find(one)?.roles?.[tag], role), usual)
   const callable = (kind: Callable["kind"], usual: Role) => (procedure: Procedure): Callable => ({

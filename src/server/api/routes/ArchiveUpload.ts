@@ -7,7 +7,7 @@ import type { Service } from "../../../services/RaftNode.ts"
 import { BadRequest, type UploadedSnapshot } from "../Api.ts"
 import { atFollower } from "../RequestOptions.ts"
 
-/** Is `undefined` on a server without an archive. */
+/** Takes a snapshot and uploads it to the archive. It is `undefined` on a server without one. */
 export type Upload = Effect.Effect<typeof UploadedSnapshot.Type, Error> | undefined
 
 export const Upload: Context.Reference<Upload> = Context.Reference<Upload>("titan/layers/api/ArchiveUpload", {

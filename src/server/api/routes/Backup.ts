@@ -17,7 +17,7 @@ const takeAndSend = Effect.fnUntraced(function*(
 ): Effect.fn.Return<Answer, SnapshotFailed | Stopped | ReadUnconfirmed, Scope.Scope> {
   const reader = yield* Backup.open(node)
   const { last, sizeBytes } = reader.snapshot
-  // If the disk fails, the response ends early, which its length reveals.
+  // If the disk fails, the response ends early. The client can tell from `Content-Length`.
   return HttpServerResponse.stream(Backup.bytesOf(reader), {
     contentType: "application/octet-stream",
     contentLength: sizeBytes,

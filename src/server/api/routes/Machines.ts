@@ -59,8 +59,9 @@ export const describe = (caller: Caller, machine: string) =>
   }))
 
 /**
- * Returns typed access that sends its version with each request (`Envelope.ts`). Otherwise a
- * request could be misread if the machine switches while it waits.
+ * Returns typed access to the machine that sends the running version's number with each request
+ * (`Envelope.ts`). Otherwise a waiting request could be misread if the machine switches to the next
+ * version.
  */
 const accessOn = ({ address, on }: Running, { propose, read, readStale }: Target) =>
   on(passingAll({ propose, read, readStale }), address)
@@ -160,8 +161,8 @@ const run = Effect.fnUntraced(function*(caller: Caller, node: Node, asked: Asked
 })
 
 /**
- * Answers with the reason and the message of a reused key or a failed handler. The general error
- * response hides them, because a program's own routes pass it on to their clients.
+ * Answers a reused idempotency key or a failed handler with the error's reason and message. The
+ * default error response hides both, because a program's own routes also send it to their clients.
  */
 const explain = (error: Malformed): Effect.Effect<Answer, Malformed> => {
   const { _tag, message, outcome, reason } = error

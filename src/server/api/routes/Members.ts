@@ -39,7 +39,10 @@ const report = (status: RaftNode.Status, { urlOf }: Responses.Urls) => ({
   members: listMembers(status.configuration, urlOf)
 })
 
-/** Returns the result of a change. Learners that will become voters are counted as voters. */
+/**
+ * Returns the response to a dry run: the fault tolerance before and after the change. Learners that
+ * will become voters are counted as voters.
+ */
 const preview = ({ configuration: now, keptVoters }: RaftNode.Status, next: Configuration.Configuration) => ({
   dryRun: true as const,
   before: faultTolerance(now.voters, now.learners),

@@ -50,8 +50,9 @@ const listKeys = (keys: ReadonlyArray<Uint8Array>) => SlicedJson.list(keys, (key
 const keyOverheadBytes = 32
 
 /**
- * Reads the keys of leases from the local state, which is at least as new as their list. Leaves out
- * leases that have ended since, and those with too many keys.
+ * Reads the keys attached to `leases`. A stale read is enough, because the local state is at least
+ * as new as the list `leases`. Leaves out leases that have ended since, and those with too many
+ * keys.
  */
 const readKeys = Effect.fnUntraced(function*(node: Node, leases: ReadonlyArray<LeaseStatus>) {
   const store = StoreAccess.direct(node)
@@ -88,7 +89,7 @@ const oneLease = Effect.fnUntraced(function*(node: Node, lease: number) {
   return yield* SlicedJson.respond(SlicedJson.object({ ...formatLease(found), keys: listKeys(found.keys ?? []) }))
 })
 
-/** Renews a lease. The leader answers, because only it counts the time. */
+/** Renews a lease. The leader answers, because only the leader tracks when leases expire. */
 const keepAlive = Effect.fnUntraced(function*(node: Node, lease: number) {
   const query = { _tag: "KeepAlive", leases: [lease] } as const
   const answer = yield* Effect.repeat(StoreAccess.direct(node).read(query, ["KeptAlive", "NotLeading"]), {

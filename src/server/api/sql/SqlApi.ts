@@ -33,7 +33,10 @@ const bodyOf = <V extends Schema.Codec<unknown>>(values: V) => {
   })
 }
 
-/** Leaves the values to `SqlJson.ts`, whose messages tell how to write them. */
+/**
+ * The request body. Its values are not checked here but in `SqlJson.ts`, whose error messages
+ * explain how to write them.
+ */
 export const Body = bodyOf(Schema.Unknown)
 
 const result = {

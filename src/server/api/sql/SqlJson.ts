@@ -5,7 +5,9 @@ import type * as Sql from "../../../features/sql/Database.ts"
 import { valuesMax } from "../../../features/sql/model/Limits.ts"
 import * as SlicedJson from "../store/SlicedJson.ts"
 
-/** Many parsers of JSON round larger numbers. */
+/**
+ * Returns true if the number can be sent as a plain JSON number. Many parsers round larger ones.
+ */
 const isPlain = (number: number): boolean => Math.abs(number) <= Number.MAX_SAFE_INTEGER
 
 /** Returns the JSON text of a value. */

@@ -31,7 +31,10 @@ export const parameters = <T extends TableOf<typeof inQuery>>(table: T) =>
 
 const { after: _, descending: __, ...others } = Options.range
 
-/** The options of a range, except `after` and `descending`, which HTTP takes as in `paging`. */
+/**
+ * The options of a range, except `after` and `descending`. Over HTTP, the fields of `paging`
+ * replace those two.
+ */
 export const range = others
 
 export const paging = {

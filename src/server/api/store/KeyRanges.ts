@@ -20,7 +20,7 @@ export const encodeBase64 = (bytes: Uint8Array): string => toBuffer(bytes).toStr
 
 export const decodeBase64 = (base64: string): Uint8Array => new Uint8Array(Buffer.from(base64, "base64"))
 
-/** A plus sign in a query string stands for a space. */
+/** Restores the plus signs of base64, which decoding a query string has turned into spaces. */
 const withPlus = (base64: string): string => base64.replaceAll(" ", "+")
 
 const text = (description: string) => Schema.optionalKey(Schema.String.annotate({ description }))

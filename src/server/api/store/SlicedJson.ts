@@ -43,12 +43,12 @@ export function* list<T>(items: ReadonlyArray<T>, textOf: (item: T, i: number) =
   yield "]"
 }
 
-/** Returns the fields of a key without their braces. */
+/** Returns the JSON field of a key, `"key":…` or `"keyBase64":…`, without braces. */
 export const keyText = (key: Uint8Array): string => JSON.stringify(keyJson(key)).slice(1, -1)
 
 /**
- * Writes the field by hand. Base64 needs no escapes, but `JSON.stringify` would spend 100 ms
- * looking for them in 10 MiB.
+ * Returns the JSON field `"value":…`, without using `JSON.stringify`. Base64 needs no escapes, but
+ * `JSON.stringify` would spend 100 ms looking for them in 10 MiB.
  */
 export const valueText = (value: Uint8Array): string => `"value":"${encodeBase64(value)}"`
 
