@@ -122,8 +122,8 @@ export const parseMinIndex = (
 }
 
 /**
- * Node decodes arguments as UTF-8 and replaces invalid bytes with U+FFFD, so such an argument may
- * differ from what was typed.
+ * Returns an error text if the argument contains U+FFFD. Node decodes arguments as UTF-8 and
+ * replaces invalid bytes with that character, so such an argument may differ from what was typed.
  */
 export const argumentProblem = (argument: string): string | undefined =>
   argument.includes("\ufffd") ? "is not valid UTF-8, or contains the character U+FFFD, which looks the same" : undefined
@@ -245,13 +245,14 @@ export const atMembers = <A, E>(
 ): Effect.Effect<A, E | CommandFailed> =>
   Effect.provideService(withClient({ ...given, endpoints: urls }, effect), Gateways, namedEndpoints(given))
 
-/** Returns the endpoints of the flags, or all that a command tries without any. */
+/** Returns the URLs of `--endpoint` or, without that flag, all the default URLs on this machine. */
 export const namedEndpoints = (given: Flags): ReadonlyArray<string> =>
   given.endpoints.length > 0 ? given.endpoints : onPorts([...portsOfDev, ...portsOfSingleServer], given)
 
 /**
- * Returns true if an endpoint has answered at the URL under which its cluster knows it. Behind a
- * tunnel or a proxy that is not so, and the members' URLs may lead to other servers from here.
+ * Returns true if the members' URLs can be trusted on this machine, because an endpoint has
+ * answered at the same URL that its cluster has for it. Behind a tunnel or a proxy the two URLs
+ * differ, and a member's URL may then lead to an unrelated server.
  */
 export const isInside = (given: Flags, answers: ReadonlyArray<EndpointStatus>): boolean =>
   answers.some((one) => one._tag === "Up" && namedEndpoints(given).includes(one.url) && isAtOwnUrl(one.url, one.status))
@@ -268,8 +269,9 @@ export const toFailed = (error: Refusal): CommandFailed => {
   if (error instanceof CommandFailed) return error
   const { _tag: tag, message, outcome, part } = error
   return new CommandFailed({
-    // An error with `part` means that the token lacks a right. A watch that is refused for this has
-    // the tag of an interrupted watch, whose exit code would wrongly say "cluster unavailable".
+    // An error with `part` means that the token lacks a right, so it gets the general exit code.
+    // The tag can't decide here: a watch that lacks a right has the tag of an interrupted watch,
+    // whose exit code means "cluster unavailable".
     exitCode: part === undefined ? ErrorTable.rowOf(tag)?.exitCode ?? failed : failed,
     part,
     message,

@@ -36,8 +36,8 @@ const typedIn = (error: CliError.CliError): string | undefined => {
 const runners = new Set(["titan lock", "titan elect", "titan watch"])
 
 /**
- * Returns the message of a usage error, with a suggestion if it has a name of etcdctl or if `--` is
- * missing.
+ * Returns the message of a usage error. Adds a suggestion if the user typed a command or flag of
+ * etcdctl or redis-cli, or left out the `--` before a command to run.
  */
 export const withSuggestion = (error: CliError.CliError, hasSeparator: boolean): string => {
   const called = error._tag === "UnrecognizedOption" ? error.command?.join(" ") ?? "" : ""

@@ -43,8 +43,8 @@ export const isName = (text: string): text is Name => Object.hasOwn(modules, tex
 export const loadOne = async (name: Name): Promise<ReadonlyArray<Subcommand>> => [(await modules[name]()).command]
 
 /**
- * Loads all subcommands in the order of the help, one after the other, because each declares its
- * settings when it is loaded.
+ * Loads all subcommands in the order of the help. Each module declares its settings when it is
+ * loaded, so loading them one after the other keeps the settings in a fixed order.
  */
 export const loadAll = async (): Promise<ReadonlyArray<Subcommand>> => {
   const commands: Array<Subcommand> = []

@@ -33,8 +33,8 @@ const read = (cache: string, source: Uint8Array): Buffer | undefined => {
 const otherVersionMsMax = 30 * 24 * 3_600_000
 
 /**
- * Removes the old code of other versions of Node, because each upgrade leaves megabytes behind.
- * The names are those of `main.ts` and of Node's own compile cache.
+ * Removes the old code of other versions of Node, because each upgrade leaves megabytes behind. The
+ * pattern matches the cache files that `main.ts` names, and those of Node's own compile cache.
  */
 const removeOutdated = (directory: string): void => {
   const { readdirSync, rmSync, statSync } = process.getBuiltinModule("node:fs")

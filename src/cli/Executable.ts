@@ -50,7 +50,10 @@ const findInterpreter = (path: string): string | undefined => {
   }
 }
 
-/** Returns the reason why a script can't be run, or `undefined`. The system only reports ENOENT. */
+/**
+ * Returns an explanation if the interpreter in a script's first line is missing, or `undefined`.
+ * The system would only report ENOENT, as if the script itself were missing.
+ */
 const checkScript = (path: string): string | undefined => {
   const interpreter = findInterpreter(path)
   if (interpreter === undefined || look(interpreter) !== "missing") return undefined
@@ -61,7 +64,8 @@ const checkScript = (path: string): string | undefined => {
 
 /** Returns the error for a program that can't be run, or `undefined`. */
 export const executableProblem = (program: string, path = process.env["PATH"] ?? ""): CommandFailed | undefined => {
-  // Otherwise, `titan queue work` would use up the attempts of all jobs.
+  // Fail early if Node forbids child processes. Otherwise `titan queue work` would take every job
+  // and fail it, until the job has no attempts left.
   if (process.permission?.has("child") === false) {
     const message = `${JSON.stringify(program)} was not run, because node --permission needs --allow-child-process`
     return new CommandFailed({ exitCode: notExecutable, message, tag: "NotExecutable" })

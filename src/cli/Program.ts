@@ -31,7 +31,7 @@ import * as StandardError from "./text/StandardError.ts"
 /** There is no command in the command line. */
 class NoCommand extends Data.TaggedError("NoCommand") {}
 
-/** The root command, declared once because its flag is a setting. */
+/** The root command. It is created only once, because creating `--config` registers a setting. */
 const root = Command.make("titan", {}, () => Effect.fail(new NoCommand())).pipe(
   Command.withSharedFlags({
     config: Sources.file("config", {
@@ -111,7 +111,10 @@ const reported = ({ exitCode, message, outcome, tag }: CommandFailed): Effect.Ef
 const explained = (error: CommandFailed, sources: Sources.Opened): CommandFailed =>
   new CommandFailed({ ...error, message: EffectiveSettings.withOrigins(error.message, sources) })
 
-/** The defaults of `titan serve` without settings: the only server of its own cluster. */
+/**
+ * Defaults for `titan` without a subcommand, unless `id`, `peer` or `join` is set. They start a
+ * cluster of one server.
+ */
 const alone = { id: "n1", peer: ["n1=http://127.0.0.1:7100"] }
 
 const run = Effect.fnUntraced(function*(
@@ -145,7 +148,8 @@ export const program = (
     const exitCode = yield* Effect.as(run(args, sources, subcommands), 0).pipe(
       Effect.catch((error) => {
         if (error instanceof CommandExited) return Effect.succeed(error.exitCode)
-        // The rest are mistakes in the command line, which the presenter has shown.
+        // Any error other than `CommandFailed` is a mistake in the command line, which `presenter`
+        // has already printed.
         return error instanceof CommandFailed
           ? reported(error.exitCode === usage ? explained(error, sources) : error)
           : Effect.succeed(usage)

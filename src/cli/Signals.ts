@@ -54,7 +54,8 @@ export const stopOnHangUps: Effect.Effect<void> = Effect.map(Stopping, (stopping
 const stopMsMax = 10_000
 
 /**
- * One Ctrl-C can arrive twice: from the terminal, and from `npm` or `timeout`, which forward it.
+ * Signals within this time count as one. A single Ctrl-C can arrive twice: from the terminal, and
+ * from `npm` or `timeout`, which forward it.
  */
 export const sameSignalMs = 500
 

@@ -9,7 +9,10 @@ import type { SourceMap } from "node:module"
 
 type Translate = (text: string) => string
 
-/** The translation is global, because `main.js` and each script have a copy of this module. */
+/**
+ * The function that translates traces is stored on `globalThis`, because `main.js` and each bundled
+ * script have their own copy of this module and must share it.
+ */
 const key = Symbol.for("titan/cli/StackTraces")
 const shared = globalThis as { [key]?: Translate }
 

@@ -29,9 +29,10 @@ export const electionDeadlineMs = (state: NodeState): number => {
 }
 
 /**
- * Returns true if this server denies `candidate` a pre-vote, because it still waits for another
- * server. So the servers that have seen delays also hold back those that have not. A request from
- * the awaited server itself shows that it does not lead.
+ * Returns true if this server denies `candidate` a pre-vote, because it still waits for its leader,
+ * or for the candidate that has its vote. In this way, servers that have seen delays also prevent
+ * elections by servers that have not. It never denies the awaited server itself, because that
+ * server wouldn't ask for a pre-vote if it were leading.
  */
 export const objectsTo = (state: NodeState, candidate: NodeId, nowMs: number): boolean => {
   const { awaited, graceMs, settings: { electionTimeoutMsMin, leaderStickiness } } = state

@@ -13,8 +13,8 @@ export const moved = (before: Configuration, addresses: ReadonlyMap<NodeId, stri
 
 /**
  * Returns the members of both configurations that also belong to every configuration in between.
- * They are the same servers, wherever they are now. If a snapshot has replaced the log in between,
- * the result may be empty.
+ * These ids were never removed and added again, so each still means the same server, even if its
+ * address has changed. If a snapshot has replaced the log in between, the result may be empty.
  */
 export const membersThroughout = (before: InForce, after: InForce): ReadonlyArray<NodeId> => {
   const common = before.along.findLastIndex((one) => after.along.includes(one))

@@ -126,8 +126,9 @@ export const prepare = (state: NodeState, turn: Turn.Turn): NodeState => {
 }
 
 /**
- * Handles the prepared snapshot, which is durable beside the log. It is of no use to a server that
- * no longer leads, or that has received the same one from another leader.
+ * Handles the snapshot that `prepare` requested, once it is durable, by beginning the log after it.
+ * Discards it if this server no longer leads, or has meanwhile received the same snapshot from
+ * another leader.
  */
 export const onPrepared = (state: NodeState, snapshot: Snapshot, turn: Turn.Turn): NodeState => {
   const prepared = { ...state, isTakingSnapshot: false }
@@ -154,8 +155,8 @@ export const onUnwritable = (state: NodeState): NodeState =>
 
 /**
  * Begins the log after `snapshot`. An earlier leader may have done the same and continued the log,
- * so this leadership starts anew with a no-op there. It changes no members (rule M1) and serves no
- * reads (rule R1) before that is committed.
+ * so this leader appends another no-op, as if its term had just started. Until that no-op is
+ * committed, it changes no members (rule M1) and serves no reads (rule R1).
  */
 const begin = (state: LeaderState, snapshot: Snapshot, turn: Turn.Turn): NodeState => {
   const { last } = snapshot
@@ -174,7 +175,7 @@ const begin = (state: LeaderState, snapshot: Snapshot, turn: Turn.Turn): NodeSta
     configuration: Configuration.beginning({ index: last.index, configuration: state.configuration.latest }),
     role: { ...state.role, progress, termStartIndex, pendingReads, uncommittedBytes: 0 }
   }
-  // Followers reject this entry, because they lack the entries before it. That is how they ask for
-  // the snapshot.
+  // Followers reject this entry, because they lack the entries before it. Their rejection makes the
+  // leader send them the snapshot.
   return Pipeline.appendAndReplicate(begun, [{ term: state.term, index: termStartIndex, payload: noop }], turn)
 }

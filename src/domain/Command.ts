@@ -51,8 +51,8 @@ export interface Install {
 export interface Write {
   readonly hardState: HardState | undefined
   /**
-   * A received snapshot replaces the log, so it keeps its place among the writes, and its
-   * acknowledgement waits for it like any other.
+   * A received snapshot to install. It is part of a write because it replaces the log, and so must
+   * stay in order with the other writes. Its acknowledgement waits until the write is durable.
    */
   readonly install: Install | undefined
   readonly entries: ReadonlyArray<Entry>

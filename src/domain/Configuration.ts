@@ -205,8 +205,8 @@ const bytesMax = 1 << 19
 export const addressCharactersMax = 2048
 
 /**
- * One half of a surrogate pair. UTF-8 turns it into another character, so the decoded configuration
- * would differ.
+ * Matches an unpaired surrogate. Encoding as UTF-8 replaces it by another character, so a
+ * configuration that contains one would differ after decoding.
  */
 const halfCharacter = /\p{Surrogate}/u
 

@@ -38,8 +38,8 @@ export interface Configuration {
 }
 
 /**
- * Upper limit for the bytes of one name with its quotes and separators, and of an address apart
- * from its characters.
+ * An upper bound for the encoded size of one server id, with its quotes and separators. It also
+ * covers the overhead of one address, whose characters are counted separately.
  */
 const nameBytes = 80
 

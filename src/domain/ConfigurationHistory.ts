@@ -34,8 +34,8 @@ export interface InForce {
   readonly latest: Configuration
   readonly latestIndex: LogIndex
   /**
-   * All configurations, including `latest`. A cut may remove several at once, and a snapshot may
-   * end between two.
+   * All configurations, including `latest`. The earlier ones are kept because truncating the log
+   * may remove several at once, and a snapshot needs the one in force at its last entry.
    */
   readonly along: readonly [Situated, ...ReadonlyArray<Situated>]
 }

@@ -13,7 +13,7 @@ import * as Quorum from "./Quorum.ts"
 import type { DiskWait, SlowSpell } from "./Role.ts"
 import { diskStallMs } from "./Settings.ts"
 
-/** A write to the log is slow if it takes longer. */
+/** A write to the log counts as slow if it takes longer than this. */
 export const slowWriteMs = 100
 
 /** A leader counts as slow only after its writes have been slow for this long. */
@@ -25,22 +25,24 @@ const patienceMs = 2000
  */
 const snapshotPatienceMs = 20_000
 
-/** Smaller differences between servers are noise. */
+/** Differences between the servers' write times that are smaller than this are ignored. */
 const noiseMs = 10
 
 /**
- * A slow spell (`SlowSpell`) counts only once it has `slowWritesMin` slow writes. It ends when the
- * share of slow writes falls below `slowShareMin`.
+ * A slow spell (`SlowSpell`) is a period in which a majority stores entries much faster than the
+ * leader. It counts only once it has `slowWritesMin` slow writes. It ends when the share of slow
+ * writes falls below `slowShareMin`.
  */
 const slowWritesMin = 5
 const slowShareMin = 2 / 3
 
-/** Returns the wait from which a server counts as storing nothing. */
+/** Returns how long an entry may wait for a server before that server counts as stalled. */
 export const stalledAfterMs = ({ settings }: NodeState): number => Math.max(patienceMs, diskStallMs(settings))
 
 /**
- * Returns how long entries wait for a server, or 0 if it has stored all. With a backlog the
- * previous wait counts too, so that a server far behind doesn't look healthy after each entry.
+ * Returns how long the timed entry has waited for a server, or 0 if the server has stored all
+ * entries. While the server has a backlog, the result is at least the wait of the previous timed
+ * entry. Otherwise a server that is far behind would look healthy whenever the timer restarts.
  */
 export const waitedMs = ({ role }: LeaderState, id: NodeId, nowMs: number): number => {
   const wait = role.diskWaits?.get(id)
@@ -71,8 +73,9 @@ const isOutpaced = (state: LeaderState, index: LogIndex, ownMs: number): boolean
 }
 
 /**
- * Returns true if the leader's disk keeps commits waiting, and a majority of others is faster. Rule
- * L9 handles a write that never ends, with grace for pauses of the process.
+ * Returns true if the leader's disk keeps commits waiting, and a majority of others is faster. This
+ * counts only completed writes. Rule L9 handles a write that never ends, and allows extra time for
+ * pauses of the process.
  */
 export const delaysCommits = ({ role }: LeaderState): boolean => role.slowSpell?.hasLasted === true
 

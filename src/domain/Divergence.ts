@@ -10,7 +10,7 @@ import { hasDiverged, isLeader, knownLeader, mustMove, type NodeState } from "./
 import * as Pipeline from "./Pipeline.ts"
 import type * as Turn from "./Turn.ts"
 
-/** Sends the callers on to the leader, unless that is this server. */
+/** Refuses requests with `NotLeader`. The refusal names the leader, unless this server leads. */
 export const refuse = (state: NodeState, requestIds: ReadonlyArray<RequestId>, turn: Turn.Turn): NodeState => {
   const leaderId = isLeader(state) ? undefined : knownLeader(state)
   turn.commands.push({ _tag: "Refuse", requestIds, refusal: { _tag: "NotLeader", leaderId } })

@@ -23,9 +23,10 @@ export interface Proposal {
   /** `undefined` means that there is no session, so a retry may be applied a second time. */
   readonly sequenced: Sequenced | undefined
   /**
-   * Marks a small entry that the leader puts before the clients' commands. A leader with no
-   * uncommitted entries accepts one command even if it exceeds `uncommittedBytesMax`. A prefix
-   * doesn't count as that command, so a large command after it is still accepted.
+   * Marks a small entry that the leader puts before the clients' commands, such as one that tells a
+   * state machine the time. A leader with no uncommitted entries accepts one command even if it
+   * exceeds `uncommittedBytesMax`. A prefix doesn't count as that command, so a large command after
+   * it is still accepted.
    */
   readonly isPrefix?: true
 }

@@ -95,8 +95,8 @@ const hostProblem = (host: string, ids: ReadonlyArray<string>): string | undefin
   if (isIP(host) === 0 && !/^[A-Za-z0-9._-]{1,253}$/.test(host)) {
     return `--host ${host}: expected a host name or an IP address`
   }
-  // If a host name equaled a server's id, all these certificates could be used to pose as that
-  // server.
+  // Every server's certificate contains this host name. If the name were also a server's id, each
+  // of the other servers could pose as that server.
   if (ids.includes(host)) {
     return `--host ${host}: this is the id of a server, and only its own certificate may contain it`
   }

@@ -111,9 +111,10 @@ export const leader = (flags: Client.Flags): Effect.Effect<ServerStatus, Command
   })
 
 /**
- * Says which refusals of a change are retried. `soon` retries only those that end within moments.
- * `any` also waits for a server to catch up, which may take long. During that wait a voter may
- * pause for an election timeout and count as silent, so `any` retries `QuorumLost` too.
+ * Says which refusals of a change are retried. `soon` retries only those that usually end within
+ * moments. `any` also retries while a server catches up, which may take long. During that wait, a
+ * voter may stall for an election timeout, so that the leader briefly refuses with `QuorumLost`.
+ * `any` therefore retries that refusal too.
  */
 type Patience = "soon" | "any"
 
@@ -201,8 +202,8 @@ export const compared = (before: FaultTolerance, after: FaultTolerance): string 
   ])
 
 /**
- * Prints the result of `changes`, counting the servers in `voting` as voters. Fails if the leader
- * would refuse the changes.
+ * Prints how many voters may fail before and after `changes`, without making them. Servers in
+ * `voting` count as voters afterwards. Fails if the leader would refuse the changes.
  */
 export const preview = (flags: Client.Flags, changes: ReadonlyArray<Change>, voting: ReadonlyArray<string> = []) =>
   Effect.gen(function*() {

@@ -157,7 +157,10 @@ const describeProgress = (leader: ServerStatus, id: string): string => {
   return hasData ? `is ${ClusterHealth.behind(leader, id) ?? 0} entries behind` : "has no data yet: check that it runs"
 }
 
-/** Returns true for a spare that has caught up, unless it is about to replace a voter. */
+/**
+ * Returns true if `id` is a spare (a learner that stands by to replace a silent voter) and has
+ * caught up. Returns false if the spare is due to replace a voter now.
+ */
 const isWaitingSpare = (leader: ServerStatus, id: string): boolean => {
   const { ready = [], silent = [] } = leader.keptVoters ?? {}
   const isWanted = silent.some(({ leftMs, spare }) => spare === id && leftMs === 0)

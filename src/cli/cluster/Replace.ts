@@ -68,8 +68,9 @@ export const replacementProblem = (
 }
 
 /**
- * Waits until NEW is a member or has an address to add it with. A server that was just started with
- * --join adds itself.
+ * Waits until the leader lists the new server as a member, unless the operator gave its URL.
+ * Without a URL this command can't add the server, but one that was started with --join adds
+ * itself.
  */
 const untilKnown = (flags: Flags, { address, id }: Successor): Effect.Effect<ServerStatus, CommandFailed, RaftClient> =>
   Effect.gen(function*() {

@@ -50,7 +50,9 @@ const displayRole = (survey: Survey, found: Found): string => {
   return role === "Follower" && member !== undefined && member !== "voter" ? memberRoles[member] : role
 }
 
-/** Returns the version that a server has told the others, if it doesn't answer this client. */
+/**
+ * Returns a server's version as its peers report it, for a server that doesn't answer this client.
+ */
 const findVersion = ({ servers }: Survey, { id }: Found): string | undefined =>
   servers.flatMap((one) => answeredStatus(one)?.peers ?? []).find((peer) => peer.id === id)?.version
 

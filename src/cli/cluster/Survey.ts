@@ -61,7 +61,8 @@ const explainSilence = (endpoints: ReadonlyArray<EndpointStatus>, url: string | 
 
 /**
  * Combines the answers: the members first, then other servers, then endpoints that don't answer.
- * `areNamed` is false if the endpoints are only the defaults.
+ * `areNamed` is false if the endpoints are default URLs, which the user didn't name. Those that
+ * don't answer are then left out, provided that any server has answered.
  */
 export const makeSurvey = (endpoints: ReadonlyArray<EndpointStatus>, areNamed: boolean): Survey => {
   const members = membersIn(endpoints)
@@ -113,8 +114,8 @@ export const take = (flags: Client.Flags): Effect.Effect<Survey, CommandFailed> 
     for (let more = notYetAsked(endpoints); more.length > 0; more = notYetAsked(endpoints)) {
       const leftMs = untilMs - (yield* Clock.currentTimeMillis)
       const timeoutMs = Math.min(flags.timeoutMs, Math.max(leastMs, leftMs))
-      // Ask the servers that have answered again. If one of the new members hangs, their latest
-      // status reports that.
+      // Also repeat the request to the servers that have already answered. If one of the newly
+      // found members hangs, the newer status of those servers reports that.
       const again = endpoints.flatMap(({ _tag, url }) => _tag === "Up" ? [url] : [])
       const found = yield* Client.atMembers({ ...flags, timeoutMs }, [...again, ...more], statuses)
       endpoints = [

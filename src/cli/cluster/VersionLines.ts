@@ -19,7 +19,8 @@ const lineOf = (machine: string | undefined, servers: ReadonlyArray<Server>): st
   const old = named(oldest, running - 1)
   const needing = servers.filter((server) => (of(server)?.needed ?? 1) < running).map(({ id }) => id)
   if (needing.length > 0) return `${runs}; keep ${old} until there is a newer snapshot on ${needing.join(" ")}`
-  // A repeated call gets its stored reply, which only the version that wrote it can decode.
+  // Keep the versions that idempotency keys still need. A repeated call gets the reply that is
+  // stored under its key, and only the version that wrote that reply can decode it.
   const kept = Math.max(oldest, Math.min(...all.map((one) => one.neededByKeys ?? running)))
   if (kept === running) return `${runs}; ${old} can leave the program`
   const leaving = kept === oldest ? "" : `; ${named(oldest, kept - 1)} can leave the program`

@@ -95,7 +95,10 @@ const show = Effect.fnUntraced(function*(flags: Client.Flags, name: string) {
   )
 })
 
-/** For users who forgot the job and its schedule in `titan cron -- COMMAND`. */
+/**
+ * Advice that is added to "there is no job", for users who typed `titan cron -- COMMAND` without a
+ * job and a schedule.
+ */
 const scheduling = "; to schedule a command, write titan cron JOB SCHEDULE -- COMMAND"
 
 const unknownJob = (name: string, advice = ""): CommandFailed =>
@@ -105,12 +108,12 @@ const unknownJob = (name: string, advice = ""): CommandFailed =>
   })
 
 interface Change {
-  /** Returns false or nothing if there is no such job. */
+  /** Requests the change. Returns false or `undefined` if there is no such job. */
   readonly ask: (name: string) => Effect.Effect<Date | boolean | undefined, RequestError, KeyValueClient>
   readonly done: (name: string) => readonly [json: Readonly<Record<string, string>>, text: string]
 }
 
-/** Changes that need only the name of a job, by their flags, and what they print afterwards. */
+/** The request and the output of each flag that needs only a job's name, such as `--pause`. */
 const changes: Readonly<Record<"delete" | "start" | "pause" | "resume", Change>> = {
   delete: {
     ask: CronJob.remove,

@@ -43,7 +43,8 @@ const conflict = ({ oncePer, permits, shared }: Flags, names: ReadonlyArray<stri
 
 const lock = Effect.fnUntraced(function*(given: Flags) {
   const { command: words = [] } = yield* Sources.Sources
-  // All words before -- are names.
+  // The parser puts all words after the first name into `given.command`. Those before `--` are the
+  // names of further locks, so separate them from the command.
   const others = words.length === 0 ? [] : given.command.slice(0, -words.length)
   const flags = { ...given, command: given.command.slice(others.length) }
   const names = [flags.name, ...others]

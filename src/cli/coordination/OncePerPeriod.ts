@@ -42,8 +42,9 @@ const recordCall = Effect.fnUntraced(function*(ttlMs: number, periodMs: number, 
 }, Effect.scoped)
 
 /**
- * Formats the value that is stored after a run: the time of the call, divided by the period.
- * Version 0.1.0 stores and compares only the whole number of periods since 1970.
+ * Formats the value that is stored after a run: the time of the call, divided by the period. The
+ * value always has a decimal point. That tells it apart from a record of version 0.1.0, which
+ * stores and compares only the whole number of periods since 1970.
  */
 export const formatRecord = ({ atMs, periodMs }: Call): string => (atMs / periodMs).toFixed(12)
 
@@ -113,8 +114,8 @@ export const runIn = <E, R>(held: Held, call: Call, work: Effect.Effect<number, 
   })
 
 /**
- * Returns a function that runs a command under a lock once in each period. Call it when the program
- * begins.
+ * Returns a function that runs a command under a lock once in each period. Call `oncePer` when the
+ * program begins, because the time of that call decides which period a run belongs to.
  */
 export const oncePer = (periodMs: number, ttlMs: number) =>
   Effect.clockWith((clock) => {

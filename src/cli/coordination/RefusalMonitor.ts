@@ -9,8 +9,8 @@ import { untilAnswered } from "../../services/retries/Retry.ts"
  * `titan queue work` race it against their work, which would retry after every error.
  */
 export const refusal = Effect.fnUntraced(function*(key: string) {
-  // This deletes nothing, because the condition never holds. The servers still check the token's
-  // rights for both branches.
+  // Test the right to write without changing anything. The condition never holds, so nothing is
+  // deleted, but the servers check the token's rights for both branches of a transaction.
   const asked = (yield* KeyValueClient).txn(Txn.if(Txn.version(key).isBelow(0)).then(Txn.delete(key)))
   yield* Effect.catch(untilAnswered(asked), (error) => error._tag === "Unauthorized" ? error : Effect.void)
   return yield* Effect.never

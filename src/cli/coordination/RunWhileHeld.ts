@@ -32,7 +32,9 @@ export interface Command {
 /** The pause between two messages to the watchdog, relative to the time to live. */
 const informPart = 1 / 20
 
-/** The longest such pause, because Node's timers are limited. */
+/**
+ * The upper limit for the pause between two messages, because Node's timers have a maximum delay.
+ */
 const informMsMax = 60_000
 
 /** SIGKILL is sent when only this fraction of the time to live is left. */
@@ -59,10 +61,12 @@ export interface Purpose {
   readonly environment: Readonly<Record<string, string>>
   /** The name of a variable in `environment` whose value identifies this command's processes. */
   readonly mark: string
-  /** The time after which others may get the lock or the job. */
+  /** Returns the time that is left until another program may get the lock or the job. */
   readonly remainingMs: Effect.Effect<number>
   readonly onStart?: Options["onStart"]
-  /** Waits for whatever must end after the command. */
+  /**
+   * Runs after the command has exited, to wait for the rest of its work, such as background jobs.
+   */
   readonly afterwards: (child: Child) => Effect.Effect<void>
 }
 
@@ -166,15 +170,16 @@ export const run = (command: Command, { key, name, remainingMs, token }: Held): 
   })
 
 /**
- * Keeps the exit code of a command that has ended. A signal that arrives before the release of the
- * lock must not change it.
+ * Makes this program exit with the code of the command that has just ended, even if a signal
+ * interrupts the program before it has released the lock.
  */
 export const keepExitCode = (exitCode: number): Effect.Effect<void> =>
   Effect.map(Stopping, (stopping) => void (stopping.exitCode = exitCode))
 
 /**
- * Converts an error. With `--wait`, it is normal that others hold the lock. That case prints a
- * message only on a terminal or with `--json`, because cron sends a mail for any output.
+ * Converts an error into the way in which this program ends. If `--wait` runs out because others
+ * hold the lock, that is a normal outcome. It prints a message only on a terminal or with `--json`,
+ * because cron sends a mail for any output.
  */
 const toFailure = (error: Client.Refusal, { json }: Client.Flags): CommandFailed | CommandExited => {
   if (!(error instanceof LockTimeout)) return Client.toFailed(error)

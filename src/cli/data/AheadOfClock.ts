@@ -14,8 +14,9 @@ import * as StandardError from "../text/StandardError.ts"
 const skewMsMax = 60_000
 
 /**
- * `index` is the new cluster's first index, and `timeMs` the time given for its creation. A time in
- * the future, such as a local time that was given as UTC, also causes the warning.
+ * Prints the warning if the new cluster's revisions are ahead of the clock. `index` is the
+ * cluster's first index, and `timeMs` is the time given for its creation. A `timeMs` in the future,
+ * such as a local time that was given as UTC, also causes the warning.
  */
 export const warn = Effect.fnUntraced(function*(index: LogIndex, timeMs: number) {
   const untilMs = Succession.aheadUntilMs(index, Math.min(timeMs, (yield* Clock.currentTimeMillis) + skewMsMax))

@@ -1,4 +1,7 @@
-/** Finds the state machines of a moment in an archive, without a second download. */
+/**
+ * Finds the names of the state machines that exist at a chosen moment of an archive. It collects
+ * them while the caller reads the archive, so that nothing is downloaded twice.
+ */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { Buffer } from "node:buffer"
@@ -15,7 +18,10 @@ import * as BackupSource from "./BackupSource.ts"
 /** A failure that only serves to stop reading a snapshot early. */
 const enough = { _tag: "Enough" } as const
 
-/** Reads a snapshot only up to the first bytes of its first state machine. */
+/**
+ * Returns the names of a snapshot's state machines, and whether the snapshot has the key-value
+ * store. It reads only up to the first bytes of the first state machine, which identify the store.
+ */
 const peek = Effect.fnUntraced(function*({ content, path }: Source) {
   let names: ReadonlyArray<string> = []
   let beginning: string | undefined
@@ -40,7 +46,7 @@ const peek = Effect.fnUntraced(function*({ content, path }: Source) {
   return { names, hasStore: isInitial === true || beginning?.startsWith(Content.magic) === true }
 })
 
-/** Returns the name of the state machine that the entry opens, if it does. */
+/** Returns the machine's name if the entry is the command that opens a named state machine. */
 const openedBy = ({ payload }: Entry): string | undefined => {
   if (payload._tag !== "Command" || !NamedRequests.isOpening(payload.bytes)) return undefined
   try {

@@ -61,7 +61,10 @@ export const unsupported = (name: string, problem: string): CommandFailed =>
     tag: "Unsupported"
   })
 
-/** Recognizes a data directory, and a directory with backups. */
+/**
+ * Returns an error message if `path` looks like a server's data directory or a directory with
+ * backups, either of which a user may mistake for an archive.
+ */
 const describeOtherDirectory = async (path: string): Promise<string | undefined> => {
   const names = await readdir(path).catch(() => [])
   const hasSnapshots = names.some((name) => name.endsWith(".snapshot"))
@@ -86,7 +89,8 @@ export const withArchive = Effect.fnUntraced(function*<A, E, R>(
   const other = yield* Effect.promise(() => describeOtherDirectory(location))
   const run = Effect.gen(function*() {
     const archive = yield* Archive
-    // Automatic backups and an archive may share a directory.
+    // Report the wrong kind of directory only if it has no archived history, because automatic
+    // backups and an archive may share a directory.
     if (other !== undefined && (yield* Histories.listAll(archive)).length === 0) {
       return yield* new ArchiveError({ reason: "NotRestorable", message: other })
     }

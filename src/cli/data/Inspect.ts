@@ -229,8 +229,8 @@ const meta = Command.make("meta", { directory, json: PlainFlag.json }, (flags) =
   )
 
 /**
- * Returns the metadata and a summary of a snapshot; the summary is null where it isn't the
- * key-value store's.
+ * Returns the metadata of a snapshot, with its revision and its numbers of keys and sessions. These
+ * three are null if the content can't be read as the key-value store's.
  */
 const snapshotAt = (path: string) =>
   Effect.scoped(Effect.gen(function*() {

@@ -225,7 +225,10 @@ const describeStore = (given: Uint8Array): Described => {
     : { json: { ...json, token: scope.owner }, text: `${text} for token ${JSON.stringify(scope.owner)}` }
 }
 
-/** JSON escapes only the control characters below the space, but terminals obey the others too. */
+/**
+ * Escapes all control characters, so that a logged value can't control the terminal. JSON escapes
+ * only those below the space, but terminals obey the others too.
+ */
 const escaped = (text: string): string => text.replaceAll(/\p{Cc}/gu, (one) => `\\u00${one.charCodeAt(0).toString(16)}`)
 
 /** Describes a command. The JSON has `bytes` too, except for a plain put or delete. */

@@ -25,7 +25,10 @@ export const archiveOf = (location: string, { folder, head, history }: Opened): 
   return folder.startsWith(ObjectNames.history(head.clusterId, undefined)) ? dirname(location) : undefined
 }
 
-/** Returns the `--archive` for a restored cluster. `used` lists the result of `archiveOf`. */
+/**
+ * Returns the location to recommend as `--archive` for a restored cluster. `used` lists the
+ * histories at the location that `archiveOf` returns, with the revisions that they have used.
+ */
 export const advisedArchive = (location: string, opened: Opened, used: ReadonlyArray<Used>): string | undefined => {
   const whole = archiveOf(location, opened)
   // `whole` may itself be the folder of a history. A server refuses to begin a history inside
@@ -70,8 +73,9 @@ export const withAllHistories: typeof BackupSource.withArchive = (given, use) =>
   BackupSource.withArchive(given, (archive) => Effect.flatMap(refuseNested(archive), () => use(archive)))
 
 /**
- * Warns if a history has a gap. With earlier versions of Titan, a new cluster without a timeline
- * writes into its predecessor's folder, so the data after a gap may be another cluster's.
+ * Warns if a history has a gap, because the data after the gap may be another cluster's. That can
+ * happen with earlier versions of Titan. They put no timeline into the folder's name, so a cluster
+ * that starts again with empty disks writes into its predecessor's folder.
  */
 const warnOfTakeover = Effect.fnUntraced(function*(archive: Archive["Service"], history: string) {
   const earlier = Periods.of(yield* Histories.list(archive, history)).slice(0, -1)
@@ -83,9 +87,9 @@ const warnOfTakeover = Effect.fnUntraced(function*(archive: Archive["Service"], 
 })
 
 /**
- * Warns if the user restores the end of a history, but later writes may be in a fork of it. A
- * cluster that finds a copy's objects in its folder goes on in a new folder, the fork. No operator
- * is involved in that, so the user may not know about it.
+ * Warns if the user restores the end of a history, but later writes may be in a fork of it. A fork
+ * is a new folder, to which a cluster moves when it finds that a copy of the cluster writes to its
+ * folder too. No operator is involved in that, so the user may not know about it.
  */
 export const warnOfForks = Effect.fnUntraced(function*(
   location: string,
@@ -95,7 +99,8 @@ export const warnOfForks = Effect.fnUntraced(function*(
   const whole = archiveOf(location, opened)
   if (moment.index !== undefined || moment.timeMs !== undefined) return
   const own = Forks.parse(opened.folder).location
-  // If the folder's name has a timeline, no other cluster can have continued this history.
+  // Look for gaps only if the folder's name has no timeline (a dot and 16 hex digits). With a
+  // timeline, no other cluster can have continued this history.
   if (!/\.[0-9a-f]{16}/.test(own)) {
     yield* Effect.catch(
       BackupSource.withArchive(location, (archive) => warnOfTakeover(archive, opened.history)),

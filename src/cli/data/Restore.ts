@@ -76,7 +76,8 @@ const parseCluster = ({ id, peers, skipRevisions }: Flags): Effect.Effect<Cluste
 }
 
 /**
- * The warning for a restore without a time. Only the operator can give all servers the same one.
+ * The warning for a restore that has no time, so that revisions may repeat. It asks the operator
+ * for `--restored-at`, because only the operator can give all servers the same time.
  */
 const repetition = Effect.map(
   Clock.currentTimeMillis,
@@ -97,8 +98,9 @@ const commandFor = (
     `titan snapshot restore ${source.arguments}`,
     ...(restoredAtMs === undefined ? [] : [`--restored-at ${timeText(restoredAtMs)}`]),
     `--id ${id} --data-dir DIR ${peers}`,
-    // Spell out the number unless it is the fixed default. Another version of Titan, or a changed
-    // archive, could make the other servers compute another one.
+    // Print `--skip-revisions` unless its value is the fixed default, because all servers need the
+    // same value. With another version of Titan or a changed archive, they could compute a
+    // different one.
     ...(source.kind === "file" && Option.isNone(skipRevisions) && skippedIndices === RestoreFiles.skippedIndicesDefault
       ? []
       : [`--skip-revisions ${skippedIndices}`])

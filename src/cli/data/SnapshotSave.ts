@@ -32,7 +32,10 @@ const brokenOff = "the transfer broke off, so see that server's log, and try aga
 /** The limits without `--timeout-ms`. A server may need long for the snapshot of a large state. */
 const defaultLimits = { timeoutMs: 60_000, waitMs: 10_000 }
 
-/** Converts an error. If it is about the file `-`, its message says `stream` instead. */
+/**
+ * Converts a storage error. If its path is `-`, replaces that `-` in the message with "standard
+ * input" or "standard output".
+ */
 export const toFailed =
   (stream: "standard input" | "standard output") => ({ _tag, message, path }: StorageError): CommandFailed => {
     const text = path === "-" ? message.replaceAll(/(?<=^| )-(?=[ :])/g, stream) : message

@@ -8,7 +8,7 @@ import { open, stat } from "node:fs/promises"
 import type { Readable } from "node:stream"
 import { propertiesOf } from "../../support/Properties.ts"
 
-/** Longer than any error that a server sends. */
+/** The number of bytes to examine. It is enough for any error that a server sends. */
 const beginningBytes = 16 << 10
 
 /** Returns the first bytes of a stream and leaves them in it for the next reader. */
@@ -64,7 +64,10 @@ const packed: ReadonlyArray<Packed> = [
 /** The first bytes of every snapshot (`SnapshotFormat.ts`). */
 const magic = Buffer.from("TITANSNP")
 
-/** Base64 encodes three bytes as four characters, so six bytes give whole groups. */
+/**
+ * The start of a backup that is encoded in base64. It covers only six bytes, because base64 encodes
+ * groups of three, and the next group depends on the bytes after the magic.
+ */
 const magicInBase64 = magic.subarray(0, 6).toString("base64")
 
 const saveAgain = "Save it again, with titan snapshot save or curl --fail"

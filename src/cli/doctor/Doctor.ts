@@ -63,7 +63,10 @@ const machine = (directory: string, conditions: Conditions) =>
 
 const all = { concurrency: "unbounded" } as const
 
-/** Prefers a member's own URL, because an endpoint may lead to another member each time. */
+/**
+ * Returns the URL at which to measure a server, or nothing if the server didn't answer. Prefers the
+ * member's own URL, because an endpoint may be a load balancer that picks any member.
+ */
 const placeOf = ({ answer, url }: Found): ReadonlyArray<ServerProbes.Place> => {
   if (!("status" in answer) || url === undefined) return []
   const { id, members } = answer.status
@@ -118,8 +121,8 @@ export const command = Command.make("doctor", {
       statuses,
       electionMs: shortest.length === 0 ? defaults.electionTimeoutMsMin : Math.min(...shortest)
     }
-    // The survey of the servers runs first, because it keeps this process busy and would make the
-    // machine look slow.
+    // Measure this machine only after the servers. Querying them keeps this process busy, so doing
+    // both at once would make the machine look slow.
     const findings = [...yield* cluster(flags, survey, conditions), ...yield* machine(flags.directory, conditions)]
     const wrong = findings.filter(({ verdict }) => verdict === "fail").map(({ check }) => check)
     yield* Client.print(flags, { ok: wrong.length === 0, findings }, text(findings))

@@ -37,7 +37,7 @@ const judged = (
 export const thresholds = {
   /** etcd recommends the same limit for disks. */
   fsyncMsWarn: 10,
-  /** In election timeouts. */
+  /** The round-trip time that causes a warning, as a fraction of the election timeout. */
   roundTripWarn: 0.1,
   freeBytesWarn: 1 << 30,
   freeBytesFail: 128 << 20,
@@ -139,7 +139,8 @@ export const servers = (survey: Survey, areNamed: boolean): Finding => {
     ...ill.map((one) => `${one.id ?? one.url}: ${ClusterHealth.describeOwnHealth(one)}`)
   ].join("; ")
   const troubles = judge(survey).filter((problem) => problem.check === check)
-  // Scripts wait for a leader with this command, so even a short election fails.
+  // Having no leader fails the check, even during a short election, because scripts run
+  // `titan doctor` to wait for a leader.
   const hasFailed = survey.leader === undefined || troubles.some(({ severity }) => severity === "fail")
   if (!hasFailed && ill.length === 0 && troubles.length === 0) return { check, verdict: "ok", found }
   const advice = troubles.map(({ advice, text }) => `${text}: ${advice}`).join(". ") ||
@@ -174,9 +175,10 @@ const roundTrips = (survey: Survey): ReadonlyArray<Finding> => {
 
 /**
  * Returns a row for each problem of the cluster, except those that the function `servers` reports.
- * A check that has found no problem gets its usual row. `measured` is this machine's comparison of
- * the clocks, which also covers servers of earlier versions. The servers compare their clocks too,
- * and the worse result is shown.
+ * A check that has found no problem gets its usual row.
+ *
+ * Clocks are compared twice: by the servers themselves, and by this machine, whose result is
+ * `measured`. The worse result is shown. Only `measured` covers servers of earlier versions.
  */
 export const cluster = (survey: Survey, here: string, measured: Finding): ReadonlyArray<Finding> => {
   const statuses = ClusterHealth.answeredStatuses(survey)

@@ -186,7 +186,7 @@ export const get = Command.make("get", { name: Options.name, id, ...Client.flags
   )
 )
 
-/** Returns a command that changes some jobs, or all failed ones. */
+/** Builds `titan queue retry` or `remove`, which act on the given jobs or on all failed jobs. */
 const changing = (
   called: "retry" | "remove",
   done: string,

@@ -19,7 +19,7 @@ const cellsOf = (step: JobStep): ReadonlyArray<string> => {
   return [Shown.text(name), kind, stateInWords(step) + time, outcomeOf(step)]
 }
 
-/** Returns a row for each step, and then one that names the open waits. */
+/** Returns a row for each step and, if the job is waiting, a last row that says for what. */
 export const stepRows = (steps: ReadonlyArray<JobStep> = []): ReadonlyArray<ReadonlyArray<string>> => {
   if (steps.length === 0) return []
   const rows = Table.format(steps.map(cellsOf)).split("\n").map((line, i) => [i === 0 ? "steps" : "", line])

@@ -38,7 +38,7 @@ import * as Payload from "./Payload.ts"
 /** The exit code for wrong data in `sysexits.h`, which mail systems understand, too. */
 const dataError = 65
 
-/** The end of standard error that is kept as the error of an attempt. */
+/** An attempt's error keeps this many bytes from the end of the command's standard error. */
 const errorBytesMax = 4096
 
 /** Keeps the beginning or the end of a stream. */
@@ -120,8 +120,8 @@ const childrenVariable = Effect.fnUntraced(function*({ children }: RunningJob) {
 })
 
 /**
- * The fraction of the lease's time to live that is always left, because a worker renews its lease
- * when a third has passed.
+ * The fraction of the lease's time to live that a running worker can count on at any moment. It
+ * renews the lease when a third has passed, so two thirds are left, and 0.6 leaves a margin.
  */
 const certainPart = 0.6
 
@@ -147,12 +147,13 @@ const perform = Effect.fnUntraced(function*(flags: Flags, command: Run.Command, 
   const output = new Kept(valueBytesMax, false)
   const errors = new Kept(errorBytesMax, true)
   const fork = Effect.runForkWith(yield* Effect.context())
-  // The worker does not wait until a line is stored, because a command can print very many.
+  // Start the write of the line and stop waiting for it at once, because a command can print very
+  // many lines.
   const log = (line: string) => fork(job.log(line)).interruptUnsafe()
   let logRest: (() => void) | undefined
   const onStart = ({ stderr, stdin, stdout }: ChildProcess) => {
     if (flags.log && stderr !== null) logRest = ErrorLines.onLines(stderr, log)
-    // A command need not read its input.
+    // Ignore write errors, because a command may exit without reading its input.
     stdin?.on("error", () => {}).end(inputOf(payload, job, flags))
     stdout?.on("data", (chunk: Buffer) => {
       output.add(chunk)

@@ -116,7 +116,10 @@ const lockDirectory = (directory: string): Effect.Effect<void, CommandFailed, Sc
     )
   )
 
-/** Not in the help, because only a parent process that watches its servers needs it. */
+/**
+ * A flag that makes a server stop when its parent process ends. The help hides it, because only a
+ * parent such as `titan dev` needs it.
+ */
 const stopWithParent = "--stop-with-parent"
 
 interface Shared {
@@ -141,7 +144,7 @@ const serveCommand = (member: Member, { directory, members, semiSpace, values }:
   resolve(directory, member.id),
   "--cluster",
   "dev",
-  // Both formats are for people: in a terminal and in a file.
+  // People read this log: `pretty` suits a terminal, and `logfmt` suits a file.
   "--log-format",
   process.stderr.isTTY ? "pretty" : "logfmt",
   ...ServerFlags.toArguments({
@@ -152,7 +155,7 @@ const serveCommand = (member: Member, { directory, members, semiSpace, values }:
   stopWithParent
 ]
 
-/** Returns the copy of the user's program that is this member. */
+/** Describes the copy of the user's program that runs as this member. */
 const copyOf = (
   { appPort = 0, etcdPort, id, port, url }: Member,
   { directory, members, values }: Shared
@@ -343,7 +346,8 @@ export const command = Command.make("dev", {
     const [database] = yield* Effect.mapError(DatabaseSettings.check(values), invalidSettings)
     const problem = permissionProblem() ?? DisposableFolders.problem(directory, "--data-dir", join(directory, "n1"))
     if (problem !== undefined) return yield* usageError(problem)
-    // The servers inherit these variables and log unknown ones themselves.
+    // Drop the warnings about unknown `TITAN_` variables. The servers inherit those variables and
+    // log the warnings themselves.
     const { unread } = yield* Sources.Sources
     unread.length = 0
     yield* stopGracefully

@@ -22,7 +22,10 @@ const existing = (directory: string): ReadonlyArray<string> =>
 const attempt = (change: () => void): Effect.Effect<void, CommandFailed> =>
   Effect.try({ try: change, catch: (error) => new CommandFailed({ exitCode: failed, message: String(error) }) })
 
-/** Creates the missing directories of servers. Returns whether `titan dev` has created them all. */
+/**
+ * Creates the missing directories of servers. Returns true if `titan dev` created every server's
+ * directory, in this run or an earlier one.
+ */
 export const claim = Effect.fnUntraced(function*(
   directory: string,
   servers: ReadonlyArray<{ readonly id: string }>

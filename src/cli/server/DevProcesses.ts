@@ -61,9 +61,9 @@ const awaitExit = (child: ChildProcess): Effect.Effect<string> =>
   })
 
 /**
- * Stops a server by closing its IPC channel. It then doesn't transfer its leadership, because all
- * the others stop too and each would transfer it to the next. Kills the server if it doesn't stop
- * in time.
+ * Stops a server by closing its IPC channel. A server that is stopped this way doesn't transfer its
+ * leadership, which would be useless because all the others stop too. Kills the server if it
+ * doesn't stop in time.
  */
 const stop = (child: ChildProcess): Effect.Effect<void> =>
   Effect.suspend(() => {
@@ -79,7 +79,10 @@ const stop = (child: ChildProcess): Effect.Effect<void> =>
     })
   }).pipe(Effect.asVoid)
 
-/** Removes the file when the server ends, because another process may get its id. */
+/**
+ * Writes the pid file, and removes it when the server ends, because the system may give the same
+ * pid to another process.
+ */
 const keepPidFile = (child: ChildProcess, path: string, report: (error: unknown) => void): void => {
   if (child.pid === undefined) return
   const attempt = (change: () => void): void => {

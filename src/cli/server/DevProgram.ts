@@ -26,7 +26,7 @@ export interface Options {
   readonly copies: ReadonlyArray<Copy>
   /** An absolute path. */
   readonly directory: string
-  /** True if the data began under `titan dev`. */
+  /** True if `titan dev` created all data directories, so that it may offer to delete them. */
   readonly isOwnData: boolean
   /** Succeeds with the id of the leader once the servers know it. */
   readonly leader: Effect.Effect<string>
@@ -34,7 +34,10 @@ export interface Options {
 
 const freshWord = "fresh"
 
-/** Returns whether a person can type here. The terminal would stop a background job that reads. */
+/**
+ * Returns true if standard input is a terminal and this process is in its foreground. A background
+ * job must not read from the terminal, because the system would suspend it.
+ */
 const hasKeyboard = (): boolean => {
   if (process.stdin.isTTY !== true) return false
   try {
@@ -105,7 +108,7 @@ export const run = Effect.fnUntraced(function*(options: Options): Effect.fn.Retu
     const hint = `Ctrl-C stops all.${isOwnData ? ` To delete the data and start from scratch, ${fresh}.` : ""}`
     const where = addresses(options, children)
     yield* Console.error([`Starting ${count} of ${command.map(shellWord).join(" ")}…`, ...where].join("\n"))
-    // The addresses are repeated, because the lines of the start have pushed them out of sight.
+    // Print the addresses again, because the servers' startup output has scrolled them away.
     yield* Effect.forkScoped(
       Effect.flatMap(leader, (id) => Console.log(["", `The cluster runs; ${id} leads.`, ...where, hint, ""].join("\n")))
     )

@@ -21,8 +21,9 @@ const secrets = ({ environment }: Opened): ReadonlyArray<Found> =>
   })
 
 /**
- * Secrets in the wrong place: passwords in URLs, and tokens (`Tokens.ts`) given instead of the name
- * of their file. A secret key of S3 may contain slashes.
+ * Matches secrets that a user has put into an ordinary setting, so that the output can hide them:
+ * passwords in URLs, and tokens (`Tokens.ts`) given instead of the name of their file. `s3://` has
+ * a pattern of its own, because an S3 secret key may contain slashes.
  */
 const secretPattern = /(?<=s3:\/\/)\S+(?=@)|(?<=:\/\/)[^/@\s]+(?=@)|titan_[\w-]{43}/g
 
@@ -66,7 +67,7 @@ export const log = Effect.fnUntraced(function*(node: string, format: ReturnType<
   for (const problem of opened.unread.splice(0)) yield* Effect.annotateLogs(Effect.logWarning(problem), { node })
 })
 
-/** JSON numbers and strings are valid TOML, except for the character DEL. */
+/** Formats a value as TOML. JSON is valid TOML here, except that TOML needs DEL to be escaped. */
 const toml = (value: unknown): string => JSON.stringify(value).replaceAll("\u007f", "\\u007f")
 
 const settingLine = ({ from, setting, value }: Found): readonly [setting: string, from: string] => {
@@ -86,8 +87,8 @@ export const print = (opened: Opened): string => {
 }
 
 /**
- * Adds to a message where the settings that it mentions come from, unless all are on the command
- * line.
+ * Appends the origin of each setting that the message names, such as "--id comes from TITAN_ID".
+ * Settings from the command line are left out.
  */
 export const withOrigins = (message: string, { found }: Pick<Opened, "found">): string => {
   const names = new Set(Array.from(message.matchAll(/--([a-z][a-z-]*)/g), ([, name = ""]) => name))
@@ -95,8 +96,8 @@ export const withOrigins = (message: string, { found }: Pick<Opened, "found">): 
     const one = found.get(name)
     if (one === undefined || one.source === "flag") return []
     if (one.source !== "default") return [`--${name} comes from ${one.from}`]
-    // Default values that aren't numbers are left out: the message says that the setting is
-    // missing, or mentions it as advice.
+    // Mention a default only if it is a number. A message that names any other unset flag either
+    // says that the flag is missing or recommends it, so its default explains nothing.
     return /^\d/.test(String(one.value)) ? [`--${name} is the default`] : []
   })
   return origins.length === 0 ? message : `${message} (${origins.join("; ")})`

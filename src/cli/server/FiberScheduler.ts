@@ -27,7 +27,7 @@ interface Task {
  */
 export const makeSchedule = (nowMs = () => performance.now()): (run: () => void) => () => void => {
   const waiting: Array<Task> = []
-  /** The number of tasks at the front that have begun. */
+  /** The number of tasks at the front of `waiting` that have started in this turn. */
   let begun = 0
   let isScheduled = false
   const runAll = (): void => {

@@ -112,7 +112,8 @@ const checkFiles = ({ cluster, values }: Startup.Checked, flags: Flags) =>
   )
 
 /**
- * Runs a server until it is interrupted, its parent process ends, or its disk fails or is refused.
+ * Runs a server until it is interrupted, its parent process ends, or the server halts because its
+ * disk has failed or its data is refused.
  */
 export const serve = Effect.fnUntraced(function*(flags: Flags) {
   if (flags.printConfig) yield* Console.log(EffectiveSettings.print(yield* Sources.Sources))

@@ -6,13 +6,15 @@ const isSupported = process.versions.v8.startsWith("13.6.")
 
 /** Each option, with the one that restores V8's default. */
 const options = [
-  // By default, V8 looks through the whole heap after every 64 MiB of new bytes outside of it. With
+  // By default, V8 collects the whole heap after every 64 MiB of new buffers outside the heap. With
   // values of 1 MiB, that took half of the processor time, and delayed heartbeats. With this
-  // option, V8 only looks through new objects, which frees nearly all of these bytes, until old
-  // objects and bytes together have grown in proportion.
+  // option, V8 collects only the young generation, which frees nearly all of these buffers. It
+  // collects the whole heap only when old objects and buffers together have grown by a certain
+  // percentage.
   ["--external-memory-accounted-in-global-limit", "--no-external-memory-accounted-in-global-limit"],
-  // Limits this proportion. Otherwise a server with short values would take 550 instead of 340 MB,
-  // and be slower, because new memory costs more time than memory that was used before.
+  // Limits the growth between two collections of the whole heap to 40 %. Otherwise a server with
+  // short values would take 550 instead of 340 MB, and be slower, because new memory costs more
+  // time than memory that was used before.
   ["--heap-growing-percent=40", "--heap-growing-percent=0"],
   // The objects of requests in flight survive one collection. V8 would conclude that such objects
   // live long, and allocate later ones in the old generation, where they are expensive to free.

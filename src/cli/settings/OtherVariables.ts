@@ -1,2 +1,6 @@
-/** The variables of all settings. `bundle.ts` fills the list in `dist/cli/short.cjs`. */
+/**
+ * The environment variables of all commands' settings. `Short.ts` loads only a few commands, and
+ * needs this list to recognize the variables of the others. The list is empty here, and `bundle.ts`
+ * fills it in `dist/cli/short.cjs`.
+ */
 export const variables: ReadonlyArray<string> = []

@@ -36,9 +36,10 @@ const parseJson = (text: string): unknown => {
 }
 
 /**
- * Parses YAML. Effect 4.2 returns a `Result`, and its type makes the compiler notice the next
- * change of `Yaml.parse`. Effect 4.1 returns the value itself and throws errors. A file that has
- * only comments is empty.
+ * Parses YAML. A file that has only comments gives no settings.
+ *
+ * `Yaml.parse` returns a `Result` in Effect 4.2, but in Effect 4.1 it returns the value itself and
+ * throws errors. This handles both. The type annotation makes the compiler report a further change.
  */
 const parseYaml = (text: string): unknown => {
   const parsed: Result.Result<unknown, Error> = Yaml.parse(text)
@@ -59,7 +60,7 @@ const formatByExtension = (path: string): Format | undefined => {
   return /\.toml$/i.test(path) ? toml : undefined
 }
 
-/** Converts with JSON, because tables of TOML have no `toString`. */
+/** Formats a value for an error message. It uses JSON, because TOML tables have no `toString`. */
 const inWords = (value: unknown): string =>
   value instanceof Date ? value.toISOString() : JSON.stringify(value) ?? String(value)
 

@@ -62,7 +62,10 @@ export const ownArguments = (args: ReadonlyArray<string>): ReadonlyArray<string>
 
 const configVariable = variableName("config")
 
-/** The file must be known before the flags are read, since they fall back to it. */
+/**
+ * Returns the path of the settings file. It searches the raw arguments, because the parser needs
+ * the file's values as fallbacks while it reads the flags.
+ */
 const findFile = (args: ReadonlyArray<string>, environment: Opened["environment"]): string | undefined => {
   for (const [i, arg] of ownArguments(args).entries()) {
     if (arg === "--config") return args[i + 1]
@@ -76,13 +79,17 @@ export const hasFile = (args: ReadonlyArray<string>, environment: Opened["enviro
   findFile(args, environment) !== undefined
 
 /**
- * Kubernetes puts these into every container for a service that is called `titan`, or `titan-…`.
+ * Recognizes the variables that Kubernetes adds to every container if a service is called `titan`
+ * or `titan-…`. They begin with `TITAN_`, but must not be reported as unknown settings.
  */
 const isOfKubernetes = (name: string, value: string): boolean =>
   /_SERVICE_HOST$|_SERVICE_PORT(_[A-Z0-9_]+)?$|_PORT_\d+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?$/.test(name) ||
   (name.endsWith("_PORT") && /^(tcp|udp|sctp):\/\//.test(value))
 
-/** Titan sets these for the commands that it runs, and those may call `titan`. */
+/**
+ * Recognizes the variables that Titan sets for the commands that it runs. Such a command may call
+ * `titan`, which must not report them as unknown settings.
+ */
 const isFromTitan = (name: string): boolean => /^TITAN_(?:WATCH|LOCK|CRON|JOB|DEV)_/.test(name)
 
 /**

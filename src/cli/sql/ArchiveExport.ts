@@ -151,6 +151,6 @@ export const run = (options: Options) =>
   ).pipe(
     Effect.catchTag("StorageError", ({ _tag, message }: StorageError) =>
       Effect.fail(failure(failed, _tag, `${options.path} was not written: ${message}`))),
-    // A replay logs its progress for a server's operator.
+    // Show only errors, because the replay's progress messages are meant for a server's log.
     Effect.provideService(References.MinimumLogLevel, "Error")
   )

@@ -59,7 +59,10 @@ export const beginsLikeDump = (input: Input): boolean => {
 const framing =
   /^(?:begin|commit|end|pragma (?:foreign_keys|defer_foreign_keys|writable_schema) =|pragma (?:user_version|application_id) = [1-9]|delete from sqlite_sequence$|analyze sqlite_(?:schema|master)$)/
 
-/** Returns true if a statement does the same in an empty database as beside other tables. */
+/**
+ * Returns true if a statement's effect doesn't depend on other tables of the target database, so
+ * that the statement can be loaded into an empty local database for an import.
+ */
 export const isSelfContained = (sql: string): boolean => {
   const words = /^insert\b/i.test(sql) ? "insert" : wordsOf(sql, 5)
   if (!/^(?:insert|create table)\b/.test(words)) {

@@ -27,7 +27,9 @@ export const io = <A>(file: string, operation: () => Promise<A>): Effect.Effect<
     catch: (error) => failure(failed, "StorageError", `cannot write ${file}: ${messageOf(error)}`)
   }))
 
-/** Returns the path that the export may take, after symbolic links. */
+/**
+ * Checks that the export may be written to `file`. Returns its path with symbolic links resolved.
+ */
 export const checkTarget = Effect.fnUntraced(function*(file: string, mayOverwrite: boolean) {
   if (file === "" || (yield* io(file, () => BackupTarget.isStream(file)))) {
     return yield* usageError("--export: expected the name of a regular file")

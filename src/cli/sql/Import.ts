@@ -19,16 +19,18 @@ import * as LocalFile from "./LocalFile.ts"
 import * as ResultFormats from "./ResultFormats.ts"
 import { turnsOffKeys } from "./Run.ts"
 
-/** `path` is a SQLite file with the content of `file`. */
+/**
+ * An import that is ready to send. `path` is a SQLite file with the content of the user's `file`.
+ */
 interface Opened extends LocalFile.Origin {
   readonly path: string
-  /** True for `--file`, whose errors are those of statements. */
+  /** True if the dump came from `--file`. Errors are then reported like those of a script. */
   readonly isScript?: boolean
 }
 
 const progressMs = 5000
 
-/** The reasons for which the file is to blame. */
+/** The database errors that are caused by the content of the imported file. */
 const refusingReasons: ReadonlySet<DatabaseError["reason"]> = new Set(["Statement", "Constraint", "Refused", "Limit"])
 
 const lost = (): CommandFailed =>
@@ -104,8 +106,9 @@ export const run = Effect.fnUntraced(
 )
 
 /**
- * Loads the text of `--file` if it only creates and fills tables of its own. Returns `undefined`
- * for any other script, whose faults the leader reports.
+ * Loads the text of `--file` into a local database if it is a dump, that is, if it only creates and
+ * fills its own tables. Returns `undefined` for any other script. The caller sends such a script to
+ * the leader, which reports any errors in it.
  */
 export const openDump = Effect.fnUntraced(function*(file: string, input: DumpText.Input) {
   const origin = { file, extensions: [] }

@@ -106,7 +106,7 @@ class Loader {
     this.#file = file
     this.#database = database
     database.enableDefensive(false)
-    // A dump must not reach other files.
+    // Forbid `attach`, so that a dump can't read or write other files.
     database.limits.attach = 0
     database.exec("pragma journal_mode = memory; pragma synchronous = off; pragma cache_size = -262144; begin")
   }
@@ -119,8 +119,9 @@ class Loader {
     if (control !== undefined) return void (this.begunAt = control === "begin" ? line : undefined)
     const isTuning = keyword === "vacuum" ||
       (keyword === "pragma" && !/\b(?:writable_schema|user_version|application_id)\b/i.test(sql))
-    // A dump may clear `sqlite_sequence` although no table in it creates that table, because the
-    // original file keeps it after its last table with `autoincrement` is dropped.
+    // Skip `delete from sqlite_sequence` if that table doesn't exist. A dump can have the statement
+    // without any `autoincrement` table, because the original file keeps `sqlite_sequence` after
+    // the last such table is dropped.
     const clearsNothing = /^delete from "?sqlite_sequence\b/i.test(sql) && !hasTable(this.#database, "sqlite_sequence")
     if (!isTuning && !clearsNothing) this.#database.exec(sql)
     this.statements++
@@ -184,7 +185,10 @@ export const load = Effect.fnUntraced(
   }
 )
 
-/** Refuses definitions with strings in double quotes, for a file that the leader won't check. */
+/**
+ * Fails if a definition in the schema uses double quotes for a string. Call it if the file isn't
+ * uploaded as a whole, because the leader then doesn't check the file.
+ */
 export const checkQuotes = Effect.fnUntraced(function*(origin: Origin, path: string) {
   const lenient = yield* connect(origin, path, { readOnly: true, enableDoubleQuotedStringLiterals: true })
   const strict = yield* connect(origin, ":memory:", {})

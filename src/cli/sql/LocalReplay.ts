@@ -24,7 +24,7 @@ import { StorageError } from "../../services/Storage.ts"
 /** Content of format 5 (`ReplayContent.ts`). */
 type Content = Stream.Stream<Uint8Array, StorageError>
 
-/** Returns the machines beside the store that are open before the first entry. */
+/** Returns the snapshot's state machines, except for the key-value store. */
 export const machinesIn = Effect.fnUntraced(
   function*(content: Content) {
     let heads: ReadonlyArray<NamedContent.Head> = []
@@ -43,7 +43,7 @@ export const machinesIn = Effect.fnUntraced(
   )
 )
 
-/** Stands in for a machine of the cluster's program. */
+/** A stub that ignores all commands. It replaces the user's machines, whose code `titan` lacks. */
 const skipping = Layer.succeed(StateMachine)({
   apply: (commands) => Effect.succeed(commands.map(() => Reply.unreadable)),
   query: () => Effect.succeed(Reply.unreadable),

@@ -38,7 +38,8 @@ export const toRequests = (statements: ReadonlyArray<Statement>): Requests => {
 const attempt = Effect.fnUntraced(function*(access: Access, requests: Requests, isMigration: boolean) {
   const given = { ...yield* access.circumstances, isMigration }
   const results: Array<StatementResult> = []
-  // It keeps no statements for a replay, because the whole script can run again.
+  // `keptBytes: 0` keeps no statements for a replay of the transaction, because a retry runs the
+  // whole script again.
   const options = { holdMs: lockHoldMs, keptBytes: 0, isLong: true, isTiedToConnection: true }
   const transaction = new OpenTransaction(access, given, options)
   yield* Effect.addFinalizer(() => transaction.release)

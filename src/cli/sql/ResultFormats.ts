@@ -12,7 +12,10 @@ export { visible }
 
 export type Format = "table" | "json" | "csv"
 
-/** Returns the error that ends a command. SQLite's messages can quote stored text. */
+/**
+ * Returns the error that ends a command. Escapes control characters in its message, because
+ * SQLite's messages can quote stored text.
+ */
 export const toFailed = (error: Client.Refusal, reword = (message: string) => message): CommandFailed => {
   const failed = Client.toFailed(error)
   return new CommandFailed({ ...failed, message: visible(reword(failed.message)) })
@@ -49,7 +52,7 @@ const table = ({ columns, rows }: Result): string => {
   )
 }
 
-/** Null is an empty field, and the empty text has quotes. */
+/** Formats a CSV field. Null gives an empty field, and the empty string gives `""`. */
 const field = (value: Value): string => {
   if (value === null) return ""
   const text = value instanceof Uint8Array ? hex(value) : String(value)

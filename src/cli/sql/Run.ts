@@ -96,7 +96,8 @@ export const run = Effect.fnUntraced(function*(
   if (reading.consistency !== "linearizable") return yield* usageError("--consistency: only for statements that read")
   const isMigration = pieces.some(turnsOffKeys)
   const requests = LongScript.toRequests(pieces.map(({ sql }) => ({ sql, values: [], isScript: isMigration })))
-  // SQLite would end a statement at a zero byte, and run a missing value as null.
+  // Check the statements of a long script here, because SQLite would not report these mistakes. It
+  // cuts a statement off at a zero byte, and treats a parameter without a value as null.
   const problem = requests.length > 1 ? pieces.map(problemOf).find(Boolean) : undefined
   if (problem !== undefined) return yield* usageError(`${problem}; nothing was run`)
   const ran = requests.length > 1

@@ -13,11 +13,17 @@ import { commandIn } from "../../services/machine/encoding/EntryCommand.ts"
 import * as NamedRequests from "../../services/machine/encoding/NamedRequests.ts"
 import { databaseOf } from "../../services/status/MachineStatus.ts"
 
-/** A transaction that uses the store, after a command of a skipped machine. */
+/**
+ * A point at which the replay may go wrong. The transaction at `index` uses the store, and follows
+ * a command of the skipped `machine`.
+ */
 export interface Doubt {
   readonly machine: string
   readonly index: LogIndex
-  /** Machines with a schema write to the store only if a program has wrapped them for that. */
+  /**
+   * True if the machine has a schema. The risk is then lower, because such a machine writes to the
+   * store only if the user's program has wrapped it for that purpose.
+   */
   readonly hasSchema: boolean
 }
 
@@ -27,7 +33,7 @@ export class SkippedMachines {
   readonly opened = new Map<string, boolean>()
   /** The skipped machines that have had a command after the snapshot. */
   readonly #used = new Set<string>()
-  /** The first transaction that uses the store after such a command. */
+  /** For each machine in `#used`, the index of the first later transaction that uses the store. */
   readonly #doubts = new Map<string, LogIndex>()
 
   /** `database` is the name of its state machine. */
@@ -57,7 +63,10 @@ export class SkippedMachines {
     }
   }
 
-  /** In the order of the log. Commands of a machine that was never opened have had no effect. */
+  /**
+   * Returns the doubts in log order. Leaves out machines that were never opened, because their
+   * commands had no effect.
+   */
   get doubts(): ReadonlyArray<Doubt> {
     return [...this.#doubts].flatMap(([machine, index]) => {
       const hasSchema = this.opened.get(machine)

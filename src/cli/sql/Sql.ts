@@ -143,7 +143,7 @@ const readFile = Effect.fnUntraced(function*(file: string, input: DumpText.Input
 const connected = <A, E, R>(flags: Flags, use: (client: RaftClient["Service"]) => Effect.Effect<A, E, R>) =>
   Client.withClient(flags, Effect.flatMap(RaftClient, use), flags.timeoutMs)
 
-/** Only an import needs SQLite in this process. */
+/** Loads the import code on demand, because only an import needs SQLite in this process. */
 const loadImport = Effect.promise(() => import("./Import.ts"))
 
 /** Returns true if the text is a dump, and was imported. */
@@ -159,7 +159,8 @@ const runAsDump = Effect.fnUntraced(function*(flags: Flags, file: string, input:
 }, Effect.scoped)
 
 const runFile = Effect.fnUntraced(function*(flags: Flags, file: string, options: Run.Options) {
-  // A pipe can be read only once.
+  // A regular file is passed on by its path. Anything else is read into memory, because the text
+  // may be needed twice and a pipe can be read only once.
   const isRegular = file !== "-" && orUndefined(() => statSync(file).isFile()) === true
   const input = isRegular ? file : yield* InputFile.read(file, "statements")
   if (yield* runAsDump(flags, file, input, options)) return

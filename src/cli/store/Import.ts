@@ -18,7 +18,7 @@ interface Flags extends Client.Flags {
   readonly existing: ImportBatch.Mode
 }
 
-/** Transactions in flight. The leader writes those that wait to its log together. */
+/** The number of transactions in flight. With several, the leader can batch its log writes. */
 const concurrency = 16
 
 const progressMs = 2000
@@ -46,7 +46,7 @@ const refuseExisting = Effect.fnUntraced(function*(
 const progressText = ({ skipped, unchanged, written }: ImportBatch.Counts, total: number): string =>
   `${(written + unchanged + skipped).toLocaleString("en-US")} of ${counted(total, "key")}`
 
-/** Adds the lines of the batch that failed, and how to go on. */
+/** Adds the failed batch's line numbers to an error, and says how to resume the import. */
 const explained = (failure: CommandFailed, batch: ReadonlyArray<ImportFile.Item>, progress: string): CommandFailed => {
   const first = batch[0]?.line
   const last = batch.at(-1)?.line

@@ -20,14 +20,17 @@ export const value = (bytes: Uint8Array): string => {
   return `(${bytes.length} bytes)`
 }
 
-/** Returns the text, in JSON if it has control characters. */
+/** Returns the text as it is, or as a JSON string if it has control characters. */
 export const text = (given: string): string => isPrintable(given) ? given : JSON.stringify(given)
 
 /** Returns the key as text, or in base64 if it is not text. */
 export const key = ({ key, keyBytes }: Pick<Entry, "key" | "keyBytes">): string =>
   key === "" ? `(base64) ${Client.base64(keyBytes)}` : text(key)
 
-/** Returns text as an argument for a shell, which would replace `$HOME` between double quotes. */
+/**
+ * Quotes text as a shell argument. Uses single quotes if it has characters such as `$`, which a
+ * shell would interpret between double quotes.
+ */
 const argument = (given: string): string =>
   isPrintable(given) && /[$`\\!"]/.test(given) ? `'${given.replaceAll("'", "'\\''")}'` : JSON.stringify(given)
 

@@ -43,7 +43,7 @@ const grant = Command.make("grant", {
     }])
   )
 
-/** Renews a lease three times in its time to live. Ends only when the lease has ended. */
+/** Renews a lease whenever a third of its time to live has passed, until the lease ends. */
 const keep = Effect.fnUntraced(function*(flags: Client.Flags, id: number) {
   yield* stopGracefully
   let isReachable = true

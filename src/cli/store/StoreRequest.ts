@@ -14,7 +14,7 @@ import * as WholeNumber from "../text/WholeNumber.ts"
 
 type Store = KeyValueClient["Service"]
 
-/** Runs reads and watches. Their errors do not say "not applied". */
+/** Runs a read or a watch. Its errors are worded for a read, without a write's "not applied". */
 export const read = <A, E extends Client.Refusal, R = never>(
   given: Client.Flags,
   ask: (store: Store) => Effect.Effect<A, E, R>

@@ -65,7 +65,8 @@ const watch = Effect.fnUntraced(function*(flags: Flags) {
   }
   const problem = command[0] === undefined ? undefined : Executable.executableProblem(command[0])
   if (problem !== undefined) {
-    // Only a prefix that begins with a dash belongs after --.
+    // Look for a missing PREFIX only if the command can't run, because a prefix that begins with a
+    // dash may rightly stand after `--`.
     const missing = Executable.missingArgument("watch", ["PREFIX"], flags, yield* Sources.Sources)
     return yield* missing ?? new CommandFailed({ ...problem, message: problem.message, exitCode: failed })
   }

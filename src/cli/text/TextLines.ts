@@ -1,7 +1,10 @@
 /** Splits text files of any size and encoding into lines. */
 import * as TextFile from "../../layers/wire/TextFile.ts"
 
-/** Returns the position of the next line break, or the end. In UTF-16 a character has two bytes. */
+/**
+ * Returns the position of the next line break, or the end. In UTF-16, it skips a match at an odd
+ * position, because those bytes belong to two different characters.
+ */
 const endOfLine = (bytes: Buffer, from: number, lineBreak: Buffer): number => {
   let at = bytes.indexOf(lineBreak, from)
   while (at !== -1 && at % lineBreak.length !== 0) at = bytes.indexOf(lineBreak, at + 1)

@@ -20,7 +20,10 @@ const hasTerminal = (): boolean => {
   }
 }
 
-/** Signals that ask a program to stop, and nothing else. SIGHUP may mean to reload files. */
+/**
+ * Signals that may be passed on late, so that the command can finish its work. SIGHUP isn't among
+ * them, because it may ask the command to reload files instead of to stop.
+ */
 const postponable: ReadonlySet<NodeJS.Signals> = new Set(["SIGTERM", "SIGINT"])
 
 /** The longest time that a timer of Node can wait. */

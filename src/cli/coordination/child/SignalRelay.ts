@@ -9,7 +9,7 @@ import { ownSession } from "./ProcessTree.ts"
 
 /** A command that runs. */
 export interface Recipient {
-  /** False if the command belongs to the terminal of this process. */
+  /** True if the command leads its own session, and false if it shares this process's terminal. */
   readonly isLeader: boolean
   /** True if the command has to end, because its lock is lost. */
   readonly isEnding: boolean
@@ -38,8 +38,9 @@ let latest: NodeJS.Signals | undefined
 let mustStop = false
 
 /**
- * Returns whether the commands get this signal from the terminal, too. If a terminal closes, only
- * the first process of its session gets SIGHUP, and a shell passes it on to its commands.
+ * Returns true if the terminal sends this signal to the commands, too. SIGHUP is a special case: a
+ * terminal that closes sends it only to the first process of its session. If that is a shell, the
+ * shell passes it on to all. If it is this process, the commands haven't got it.
  */
 const isSentToAll = (name: NodeJS.Signals): boolean =>
   shared.some((one) => one === name) && !(name === "SIGHUP" && ownSession() === process.pid)
@@ -49,7 +50,8 @@ const receive = (name: NodeJS.Signals): void => {
   for (const one of recipients) one.receive(name, isShared && !one.isLeader)
   if (!stops.has(name)) return
   latest = name
-  // The command may go on after the other signals: it can take SIGHUP as an order to reload files.
+  // SIGTERM always stops this program. SIGINT and SIGHUP do so only if all commands are already
+  // ending, because a command may handle them and go on, for example by reloading its files.
   if (name === "SIGTERM" || [...recipients].every(({ isEnding }) => isEnding)) mustStop = true
   for (const resume of waiting) resume()
 }
@@ -60,7 +62,8 @@ export const add = (recipient: Recipient): () => void => {
     latest = undefined
     mustStop = false
     for (const name of [...directed, ...shared]) restore.push(replaceListeners(name, () => receive(name)))
-    // Ctrl-Z would also stop the renewals, and the watchdog would then kill the command.
+    // Undo Ctrl-Z by continuing the process group at once. A suspended program can't renew its
+    // lock, so the watchdog would kill the command.
     restore.push(replaceListeners("SIGTSTP", () => process.kill(0, "SIGCONT")))
   }
   recipients.add(recipient)
@@ -76,7 +79,10 @@ export const stopAsked: Effect.Effect<void> = Effect.callback((resume) => {
   return Effect.sync(() => waiting.delete(done))
 })
 
-/** Returns whether the signal that asks this program to stop has ended a command with this code. */
+/**
+ * Returns true if `exitCode` shows that the command died of the latest stop signal that this
+ * program received.
+ */
 export const hasCaused = (exitCode: number): boolean =>
   latest !== undefined && exitCode === 128 + constants.signals[latest]
 

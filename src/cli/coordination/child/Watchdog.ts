@@ -28,7 +28,10 @@ export interface Order {
   readonly isOver?: boolean
 }
 
-/** The longest pause between two looks at the clock, so that a suspended machine notices soon. */
+/**
+ * The longest pause between two checks of the deadlines. It is short, so that the watchdog notices
+ * a missed deadline soon after the machine wakes from suspension.
+ */
 const lookMs = 250
 
 /** The pause between two looks at the processes while they end. */

@@ -45,7 +45,7 @@ export class RowImport {
   readonly #access: Access.Access
   readonly #write: Writes.Write
   #rows = 0
-  /** The present step, once the database has changed. */
+  /** Names the current step for messages. It is `undefined` while the database is unchanged. */
   #step: string | undefined
 
   constructor(client: Access.Client, name: string, file: string, source: SourceFile) {
@@ -68,7 +68,7 @@ export class RowImport {
     )
   }
 
-  /** Returns the statements that drop what has the same names as in the file. */
+  /** Returns the statements that drop the database's objects whose names the file also uses. */
   readonly #drops = Effect.fnUntraced(function*(this: RowImport, mayOverwrite: boolean) {
     const names = new Set(
       [...this.#source.ofType("table"), ...this.#source.ofType("view")].map(({ name }) => name.toLowerCase())

@@ -14,10 +14,10 @@ export const plain = (sql: string, ...values: ReadonlyArray<Value>): Statement =
 export const insertBytes = 256 << 10
 export const insertValues = 8000
 
-/** The modules whose tables only show other data. */
+/** Modules whose virtual tables have no rows of their own, so that there is nothing to copy. */
 const withoutRows = /^(?:fts5vocab|fts4aux|fts3tokenize|dbstat)$/
 
-/** Returns a sum whose depth stays within SQLite's limit. */
+/** Returns a SQL sum as a balanced tree, because SQLite limits the depth of an expression. */
 const sumOf = (terms: ReadonlyArray<string>): string =>
   terms.length < 2
     ? terms[0] ?? "0"
@@ -26,7 +26,11 @@ const sumOf = (terms: ReadonlyArray<string>): string =>
 const namesOf = (database: DatabaseSync, table: string): ReadonlySet<unknown> =>
   new Set(database.prepare(`select lower(name) as name from ${table}`).all().map(({ name }) => name))
 
-/** Leaves out the tables that the modules of extensions create, because some don't declare them. */
+/**
+ * Leaves out shadow tables, which an extension creates by itself for a virtual table. Some
+ * extensions don't declare them, so this creates the virtual tables in a scratch database to see
+ * which other tables appear.
+ */
 const withoutShadows = (all: ReadonlyArray<Definition>, extensions: ReadonlyArray<string>) => {
   using plainSqlite = opened(":memory:", {}, [])
   using scratch = opened(":memory:", {}, extensions)
@@ -198,7 +202,10 @@ export class SourceFile {
     ]
   }
 
-  /** Returns the statements for the counters of `autoincrement` and of the header. */
+  /**
+   * Returns the statements that restore `autoincrement` counters, `user_version` and
+   * `application_id`.
+   */
   counters(): ReadonlyArray<Statement> {
     const hasSequences = this.#all("select 1 from sqlite_schema where name = 'sqlite_sequence'").length > 0
     const sequences = hasSequences ? this.#all("select name, seq from sqlite_sequence") : []
