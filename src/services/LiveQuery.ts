@@ -14,8 +14,8 @@ import type { MachineError } from "./procedures/MachineError.ts"
 import * as Backoff from "./time/Backoff.ts"
 
 /**
- * The reasons of temporary errors. `SubscriptionFailed` is one of them, because it arrives without
- * its own, finer reason, and that may be the temporary `TooMany`.
+ * The reasons of `MachineError` after which the stream is resumed. `SubscriptionFailed` is included
+ * because it may stand for the temporary `TooMany`, and the browser isn't told whether it does.
  */
 const passingReasons: ReadonlySet<unknown> = new Set<MachineError["reason"]>([
   "DeadlineExceeded",
@@ -30,15 +30,19 @@ const isPassing = (error: unknown): boolean =>
     passingReasons.has(error.reason))
 
 /**
- * A server that stops interrupts its streams. Resume after that too: `Stream.retry` alone would
- * treat the interruption as the caller's own, and end the stream.
+ * Returns true if the stream ended with a temporary error or an interruption. A server interrupts
+ * its streams when it stops. `Stream.retry` alone would treat that as the caller's own
+ * interruption, and end the stream.
  */
 const canResume = (cause: Cause.Cause<unknown>): boolean =>
   cause.reasons.every((reason) =>
     Cause.isInterruptReason(reason) || (Cause.isFailReason(reason) && isPassing(reason.error))
   )
 
-/** Warns of a `MachineError`, because it lasts if no server can serve the query. */
+/**
+ * Logs a retry. A `MachineError` is logged as a warning, because it keeps recurring while no server
+ * can serve the query.
+ */
 const logResumption = (cause: Cause.Cause<unknown>): Effect.Effect<void> =>
   Predicate.isTagged(Cause.squash(cause), "MachineError")
     ? Effect.logWarning("a live query has failed, and begins again", cause)

@@ -85,8 +85,8 @@ export interface Machine<Id, C extends Procedure, Q extends Procedure, E = never
   readonly layerRpc: Layer.Layer<Rpc.ToHandler<C | Q>, never, Id>
   /**
    * Implements the machine in two calls: `implement(options)(handlers)`. The options describe the
-   * state. The handlers must be pure and leave the old state unchanged. They have a call of their
-   * own so that their literals need no `as const`.
+   * state. The handlers must be pure and leave the old state unchanged. They are passed in a second
+   * call so that TypeScript keeps the literal types in their results without `as const`.
    */
   readonly implement: <S, const UsesTime extends boolean = false>(
     options: ImplementOptions<S, C, Q, UsesTime>
@@ -96,7 +96,10 @@ export interface Machine<Id, C extends Procedure, Q extends Procedure, E = never
    * `previous`. Programs don't use it.
    */
   readonly "~versions": {
-    /** Carries the type of the commands. A definition of Titan 0.5 has its versions here. */
+    /**
+     * Lets TypeScript infer the type of this version's commands. In a definition made by Titan 0.5,
+     * which has no `options`, this field also holds the versions at run time.
+     */
     readonly chain: Previous<Request<C>>
     readonly options: UntypedOptions
     readonly conversions: object | undefined
@@ -140,7 +143,7 @@ export interface Previous<C> {
 }
 
 /**
- * The procedures of a machine, and its relation to earlier programs.
+ * Options for `make` and `contract`: the machine's procedures, and how it follows earlier versions.
  *
  * @category options
  * @since 0.5.0
@@ -161,13 +164,15 @@ export interface Options<Version, C extends Procedure, Q extends Procedure, E, O
    */
   readonly keepKeys?: Durations.Input
   /**
-   * Lets a procedure use the keys of the one that it replaces, as in `{ Charge: "Pay" }`. A call
-   * that has run under either name then doesn't run again. Keep the entry in all later releases.
+   * Lets a procedure share the remembered `primaryKey` values of the one that it replaces, as in
+   * `{ Charge: "Pay" }`. A call that has run under either name then doesn't run again. Keep the
+   * entry in all later releases.
    */
   readonly sharedKeys?: { readonly [Tag in NoInfer<C>["_tag"]]?: string }
   /**
-   * The procedures whose stored keys this release may stop finding, because it removes them, or
-   * removes or edits their `primaryKey`. A repetition of an earlier call then runs again.
+   * The procedures whose remembered `primaryKey` values may stop matching in this release, because
+   * it removes the procedure, or removes or edits its `primaryKey`. A repetition of an earlier call
+   * then runs again.
    */
   readonly dropKeys?: ReadonlyArray<string>
   /**
@@ -210,7 +215,10 @@ type Shared = Contract<unknown, Procedure, Procedure, unknown>
 
 const conversionsOf = ({ convert, isKnown }: UntypedOptions): object => ({ command: convert, isKnown })
 
-/** Returns the members that need neither the codecs of the log nor a server. */
+/**
+ * Checks the options, and returns the part of a definition that `make` and `contract` share. That
+ * part needs neither the codecs of the log nor a server.
+ */
 const sharedOf = (name: string, options: UntypedOptions): Shared & { readonly convertedAt: number | undefined } => {
   KnownOptions.check(options, optionNames, "a machine")
   const problem = problemOf(name, options)

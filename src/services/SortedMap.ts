@@ -87,7 +87,7 @@ export const fromIterable = <K extends Key, V>(entries: Iterable<readonly [K, V]
 }
 
 /**
- * Returns the number of entries, without counting them.
+ * Returns the number of entries in constant time.
  *
  * @category operations
  * @since 0.7.0
@@ -174,7 +174,8 @@ export const map: {
 export type FirstParts<K> = K extends readonly [...infer Head, unknown] ? Readonly<Head> | FirstParts<Head> : never
 
 /**
- * Options for `range`. All bounds apply together, so a cursor from a client can't leave its prefix.
+ * Options for `range`. All bounds apply together, so an `after` cursor that a client sends can't
+ * reach keys outside `prefix`.
  *
  * @category options
  * @since 0.7.0

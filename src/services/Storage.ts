@@ -107,8 +107,8 @@ export interface Identity {
 }
 
 /**
- * The disks that a server knows in its cluster. They are stored beside its log
- * (`decisions/lost-disks.md`).
+ * The disk ids that a server has recorded for the members of its cluster, to detect a member that
+ * has lost its data. They are stored beside its log (`decisions/lost-disks.md`).
  *
  * @category models
  * @since 0.1.0
@@ -160,15 +160,15 @@ export interface Recovered {
   /** Contiguous entries. */
   readonly entries: ReadonlyArray<Entry>
   /**
-   * Why the state at `prev` is missing, if it is: the snapshot is damaged or lost. Only a snapshot
-   * from a leader restores it.
+   * Set if the snapshot is damaged or lost, so that the state at `prev` is missing. The text says
+   * what is wrong. Only a snapshot from a leader restores the state.
    */
   readonly damage: string | undefined
   /**
-   * `titan recover` makes a new cluster, whose log must continue at an index that the old cluster
-   * never used. This is that index, present while the log still begins before it. Before it takes
-   * requests, the server writes a snapshot at this index, and continues its log from there. The
-   * storage must keep this value until its log begins at this index.
+   * The index to which the log must jump after `titan recover`. That command makes a new cluster,
+   * whose log must continue at an index that the old cluster never used. Before the server takes
+   * requests, it writes a snapshot at this index, and continues its log from there. The storage
+   * must keep and return this value for as long as its log begins before this index.
    */
   readonly movesTo?: LogIndex
 }
@@ -276,9 +276,9 @@ export class Storage extends Context.Service<Storage, {
     readonly write: (notes: Uint8Array) => Effect.Effect<void, StorageError>
   }
   /**
-   * Further notes with the rules of `machineNotes`, which say whether this server's state differs
-   * from the majority. Without this optional property, a diverged server that restarts serves until
-   * the next comparison.
+   * Stores whether this server's state was found to differ from the majority's. The rules of
+   * `machineNotes` apply. Without this optional property, a diverged server that restarts serves
+   * requests until the servers next compare their states.
    */
   readonly verdictNotes?: {
     readonly read: Effect.Effect<Uint8Array | undefined, StorageError>
@@ -325,15 +325,15 @@ export class Storage extends Context.Service<Storage, {
    * The commands in `write` share their memory with the log. Don't change them, and don't transfer
    * them to a worker.
    *
-   * An empty write returns at once. On a full disk, a write waits for room, as long as that breaks
-   * no promise. If it is interrupted during that wait, it has written nothing.
+   * An empty write returns at once. On a full disk, a write waits for room, as long as the storage
+   * can still keep its guarantees. If it is interrupted during that wait, it has written nothing.
    */
   readonly persist: (write: Write) => Effect.Effect<void, StorageError>
   /** Measurements of the writes by `persist` and `compact`, if the storage collects them. */
   readonly writes?: Writes
   /**
-   * Returns false while the disk is known to have little more room than the current operations
-   * need.
+   * Returns false while the disk is known to be nearly full: it has little more room than the
+   * current operations need.
    */
   readonly hasRoom: () => boolean
   /**
@@ -366,9 +366,9 @@ export class Storage extends Context.Service<Storage, {
    */
   readonly openSnapshot: Effect.Effect<SnapshotReader | undefined, StorageError, Scope.Scope>
   /**
-   * Verifies the latest snapshot at a low pace, if `recover` has skipped parts of it. Describes the
-   * damage, until another snapshot replaces this one. Only a storage that skips parts needs this
-   * optional property.
+   * Slowly verifies the latest snapshot, if `recover` has skipped parts of it. Returns a
+   * description of any damage, and keeps returning it until another snapshot replaces this one.
+   * Only a storage that skips parts needs this optional property.
    */
   readonly checkSnapshot?: Effect.Effect<string | undefined>
   /**

@@ -66,8 +66,9 @@ export interface InstallSnapshotResponse {
   readonly last: EntryId
   readonly result: InstallSnapshotResult
   /**
-   * Text from one node to another, outside of Raft. The other fields then match no transfer, so
-   * earlier versions ignore the message. A transport must deliver it unchanged.
+   * Text from one node to another that is no part of Raft, and only uses this message as a carrier.
+   * The other fields then match no snapshot transfer, so earlier versions ignore the message. A
+   * transport must deliver the note unchanged.
    */
   readonly note?: string
 }
@@ -127,9 +128,9 @@ export interface Contact {
   /** The median of recent round trips in milliseconds; `undefined` if it was not measured. */
   readonly roundTripMs: number | undefined
   /**
-   * How far that server's wall clock is at least ahead of this server's, in milliseconds. It is
-   * negative if that clock is behind. Missing if the server isn't connected or doesn't tell its
-   * time.
+   * A lower bound on how far that server's wall clock is ahead of this server's, in milliseconds.
+   * It is negative if that clock is behind. Missing if the server isn't connected or doesn't tell
+   * its time.
    */
   readonly clockAheadMs?: number | undefined
   /** The version of the server's program, if it is connected and has told it. */
@@ -146,8 +147,8 @@ export interface Contact {
 }
 
 /**
- * The state of a node, as far as its transport needs it to judge other servers' knowledge of the
- * members.
+ * The parts of a node's state that its transport needs to judge what other servers report about the
+ * members, for example that this server was removed.
  *
  * @category models
  * @since 0.7.0
@@ -193,9 +194,9 @@ export class Transport extends Context.Service<Transport, {
    */
   readonly configure?: (settings: Settings) => void
   /**
-   * Called after every turn of the node's main loop. `graceMs` is the time that the node adds to
-   * its timeouts because it observes delays. The transport must add the same time before it gives
-   * up a connection.
+   * Called after every iteration of the node's main loop. `graceMs` is the time that the node adds
+   * to its timeouts because it observes delays. The transport must add the same time before it
+   * gives up a connection.
    */
   readonly useGrace?: (graceMs: number) => void
   /**
@@ -251,9 +252,9 @@ export class Transport extends Context.Service<Transport, {
   /** Returns whether this server has found a cluster, and waits until a member adds it. */
   readonly isWaiting?: () => boolean
   /**
-   * Members, including this server, that are reached at another address than the one in the
-   * configuration in force, and confirm that address themselves. The leader writes the new
-   * addresses into the log.
+   * Returns the new addresses of members that have moved, possibly including this server. A member
+   * has moved if it is reached at another address than the one in the configuration in force, and
+   * confirms that address itself. The leader writes the new addresses into the log.
    */
   readonly moved?: () => ReadonlyMap<NodeId, string>
   /**

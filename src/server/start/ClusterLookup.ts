@@ -53,8 +53,8 @@ const joinRequest = <E>(
   }))
 
 /**
- * The cluster has a voter of this id, so a server without data can't be that voter: its votes and
- * acknowledged entries are lost.
+ * The error for a server without data whose id is already a voter of the cluster. It must not take
+ * that voter's place, because it has lost the votes and the acknowledged entries.
  */
 const lostDisk = (id: NodeId, directory: string): ServerError =>
   new ServerError({
@@ -130,7 +130,7 @@ const checkName = Effect.fnUntraced(function*(directory: string, givenName: stri
   }
 })
 
-/** Without this line, a misspelled `--data-dir` would look like the loss of all data. */
+/** Logs that the server is new. Otherwise a misspelled `--data-dir` would look like data loss. */
 const reportNew = (id: NodeId, directory: string) =>
   Effect.annotateLogs(Effect.logInfo(`${resolve(directory)} has no data yet: this is a new server`), { node: id })
 
@@ -163,8 +163,8 @@ export const findClusterId = Effect.fnUntraced(function*<E>(options: Options<E>)
 })
 
 /**
- * Asks the cluster again if the server was stopped after it created its data directory and before
- * it got the cluster's configuration.
+ * Asks to join again if this server doesn't have the cluster's configuration yet. That happens if
+ * it was stopped after it created its data directory and before the configuration arrived.
  */
 export const joinIfUnknown = Effect.fnUntraced(function*<E>(options: Options<E>) {
   const { begins } = options.cluster
@@ -181,14 +181,16 @@ export const joinIfUnknown = Effect.fnUntraced(function*<E>(options: Options<E>)
   })
 })
 
-/** A new server that hears no leader asks again after so many of the longest election timeouts. */
+/**
+ * A new server without a leader waits this many maximum election timeouts, then asks to join again.
+ */
 const rejoinTimeouts = 20
 
 /**
- * Asks to join again and again, until this server has data. A leader with `keepVoters` removes a
- * new server that it can't reach in time, and that server would then wait for ever. Without
- * `keepVoters`, this returns at once. Only an operator removes servers then, and joining again
- * would undo that.
+ * Keeps asking to join until this server has the cluster's configuration. A leader with
+ * `keepVoters` removes a new server that it can't reach in time, and that server would then wait
+ * for ever. Without `keepVoters`, this returns at once, because only an operator removes servers
+ * then, and joining again would undo the removal.
  */
 export const joinUntilKnown = Effect.fnUntraced(function*<E>(options: Options<E>) {
   const { status } = yield* RaftNode

@@ -1,4 +1,4 @@
-/** Tells a developer whose edit was refused how to start from scratch. */
+/** Tells a developer how to start from scratch when an edited program no longer fits its data. */
 import { resolve } from "node:path"
 import { StorageError } from "../../services/Storage.ts"
 import * as SettingNames from "../settings/SettingNames.ts"
@@ -7,8 +7,9 @@ import * as SettingNames from "../settings/SettingNames.ts"
 export const variable = "TITAN_DEV_FRESH"
 
 /**
- * Adds that advice to the error of a program that doesn't fit its data. A program's options can
- * name another directory than `titan dev` did, and that one may hold data that matters.
+ * Adds the advice in `TITAN_DEV_FRESH` to the error of a program that doesn't fit its data. The
+ * advice is to delete the data, so it is added only if `directory` is the one that `titan dev`
+ * chose. A program's options can name another directory, which may hold data that matters.
  */
 export const add = <E>(error: E, directory: string, environment: NodeJS.ProcessEnv = process.env): E | StorageError => {
   if (!(error instanceof StorageError) || error.reason !== "Unsupported") return error

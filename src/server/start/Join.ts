@@ -26,7 +26,7 @@ export interface Request {
   readonly credentials: Security
 }
 
-/** A failure that another server, or a later attempt, may not have. */
+/** A failure that may go away by asking another server, or by trying again later. */
 class TemporaryFailure extends Data.TaggedError("TemporaryFailure")<{ readonly reason: string }> {}
 
 const attemptMs = 8000
@@ -46,7 +46,9 @@ const refused = (message: string, refusal?: string): ServerError =>
 
 const redirectsMax = 4
 
-/** Returns true if a redirect leaves TLS. The token must not be sent without it. */
+/**
+ * Returns true if a redirect leads from HTTPS to a URL without TLS, which must not get the token.
+ */
 const leavesTls = (from: string, to: URL): boolean => from.startsWith("https:") && to.protocol !== "https:"
 
 /** Sends the request to a server and follows redirects to the leader. */
@@ -89,8 +91,8 @@ const attempt = Effect.fnUntraced(function*(server: string, request: Request) {
   // Retry after `QuorumLost`. Adding a learner can't break a quorum, so this refusal means that the
   // leader had already lost its quorum, and a retry may reach its successor.
   const lacksQuorum = refusal?.reason === "QuorumLost"
-  // A proxy answers 502 while its server restarts. After that or a timeout (504), the outcome is
-  // unknown, and the next request tells it.
+  // A proxy answers 502 while its server restarts. After that or a timeout (504), it is unknown
+  // whether this server was added. Repeating the request is safe, and its answer settles that.
   if (retry || lacksQuorum || (status >= 502 && status <= 504)) return yield* new TemporaryFailure({ reason })
   return yield* refused(`the cluster refused ${request.id}: ${reason}`, refusal?._tag)
 })

@@ -1,8 +1,9 @@
 /**
- * Writes the file `refused` into a data directory that the cluster has refused as a copy. The
- * original server has voted and acknowledged entries since the copy was taken. Without the file, a
- * supervisor would keep restarting the copy. Once the original was down for a moment, the others
- * would accept the copy as a server that has moved.
+ * Keeps a stale copy of a data directory from starting again after the cluster has refused it, by
+ * writing the file `refused` into it. The copy is stale because the original server has voted and
+ * acknowledged entries since it was taken. Without the file, a supervisor would keep restarting the
+ * copy. As soon as the original was down for a moment, the others would accept the copy as a server
+ * that has moved.
  */
 import * as Effect from "effect/Effect"
 import { Buffer } from "node:buffer"
@@ -23,7 +24,7 @@ export const mark = (directory: string, { isCopy, message }: DiskRefused): Effec
       Effect.logError(error.message))
     : Effect.void
 
-/** Fails if the directory has the mark. */
+/** Fails if the directory contains the file `refused`. */
 export const check = (directory: string, id: NodeId): Effect.Effect<void, ServerError> =>
   Effect.suspend(() => {
     const path = join(directory, fileName)

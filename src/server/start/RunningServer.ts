@@ -1,6 +1,6 @@
 /**
- * A server that runs: the service with which a program notices that it has stopped, and the work
- * from its start until it hands over its leadership and stops.
+ * The `Server` service, through which a program notices that its server has stopped. Also contains
+ * the work that a server does from its start until it hands over its leadership and stops.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"

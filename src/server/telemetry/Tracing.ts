@@ -24,8 +24,8 @@ import * as TracingEnvironment from "./TracingEnvironment.ts"
 type Environment = TracingEnvironment.Environment
 
 /**
- * Returns the sampling ratio for traces that begin here. Other traces keep the decision of their
- * first service.
+ * Returns the sampling ratio for traces that begin on this server. A trace that began in another
+ * service keeps that service's sampling decision.
  */
 const parseRatio = (env: Environment): number => {
   const sampler = env["OTEL_TRACES_SAMPLER"] ?? "parentbased_always_on"
@@ -102,7 +102,10 @@ export const checkEndpoint = (endpoint: Option.Option<string>, name: string): Ef
   return problem === undefined ? Effect.void : Effect.fail(invalid(`${name}: ${problem}`))
 }
 
-/** `endpoint` must be valid, and takes precedence over the environment. */
+/**
+ * Exports traces if an endpoint is set. `endpoint` must be valid, and takes precedence over the
+ * environment.
+ */
 export const layer = (
   id: NodeId,
   endpoint: Option.Option<string>,

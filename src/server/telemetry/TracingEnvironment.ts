@@ -94,8 +94,8 @@ const checks: Readonly<Record<string, Check>> = {
 const anyCase: ReadonlySet<string> = new Set(["OTEL_SDK_DISABLED", "OTEL_TRACES_SAMPLER", "OTEL_TRACES_EXPORTER"])
 
 /**
- * Returns the valid variables and the problems of the others. `endpoint` replaces those of the
- * environment.
+ * Returns the valid variables, and a problem for each invalid one. If `endpoint` is given, it
+ * replaces the endpoints in the environment.
  */
 export const read = (
   environment: Environment,

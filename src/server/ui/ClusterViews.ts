@@ -200,7 +200,10 @@ class Collector {
     if (describe !== undefined) yield* Effect.forkScoped(this.#describeStore(describe))
   })
 
-  /** Returns the messages with the first view after `after`, and the events since then. */
+  /**
+   * Waits for a view that is newer than position `after`. Returns the messages with that view and
+   * the events since `after`, and the page's new position.
+   */
   readonly next = (after: Position): Effect.Effect<readonly [string, Position]> =>
     Effect.gen({ self: this }, function*() {
       while (this.#view === undefined || this.#version <= after.version) yield* Deferred.await(this.#published)
@@ -212,7 +215,10 @@ class Collector {
     })
 }
 
-/** Runs until the scope closes. A page that reads slowly gets the latest view each time. */
+/**
+ * Starts a collector that runs until the scope closes. A page that reads `messages` slowly skips
+ * views, and gets the latest one each time.
+ */
 export const make = Effect.fnUntraced(
   function*(options: Options): Effect.fn.Return<{ readonly messages: Stream.Stream<string> }, never, Scope.Scope> {
     const waker: Pick<Collector, "wake" | "tell"> = { wake: () => undefined, tell: () => undefined }

@@ -35,7 +35,7 @@ export interface Options {
   readonly name: string | undefined
   readonly tls: MemberRequests.Tls
   readonly tokens: Tokens.Tokens | undefined
-  /** The longest value of the key-value store, or `undefined` if the servers don't have it. */
+  /** The size limit for a value of the key-value store, or `undefined` if there is no store. */
   readonly valueBytesMax: number | undefined
   /** Returns the client that sends a token. */
   readonly clientOf: (token: string | undefined) => Layer.Layer<RaftClient, SettingsError>
@@ -156,14 +156,16 @@ export const make = Effect.fnUntraced(function*(options: Options): Effect.fn.Ret
       return Effect.map(Gateway.answerPage(gateway, request, titan), HttpServerResponse.setHeaders(headersOfData))
     }
     const job = options.valueBytesMax === undefined ? undefined : JobRoutes.find(request)
-    // Admit a limited token here. The store refuses the data for which it has no right.
+    // Admit a token that has the role for only part of the data. The store itself refuses requests
+    // for data outside that part.
     const unauthorized = tokens && AccessControl.refuseRole(tokens, request, job?.role ?? "read", "part")
     if (unauthorized !== undefined) return unauthorized
     if (job !== undefined) return Effect.provideService(Clients.provideClient(job.handler), Clients.Clients, clients)
     return Effect.succeed(path === "/ui/cluster" && isRead(request) ? cluster(request) : notFound(request))
   }
 
-  // The router runs middleware without interruption, but a request to the leader may take long.
+  // The router runs middleware uninterruptibly. Make the answer interruptible, because a request to
+  // the leader may take long.
   return (titan) =>
     Effect.flatMap(
       HttpServerRequest.HttpServerRequest,

@@ -34,7 +34,7 @@ const decode = Schema.decodeUnknownEffect(ServerStatus)
 interface Options {
   readonly members: MemberRequests
   readonly headers: Readonly<Record<string, string>>
-  /** `undefined` if the token may not read events. */
+  /** Receives the events of a polled server. `undefined` if the token may not read events. */
   readonly onEvents: ((events: ReadonlyArray<ServerEvent>) => void) | undefined
   /** Called when a server begins or ceases to answer, or follows another leader. */
   readonly onChange: () => void
@@ -75,7 +75,7 @@ export class MemberPolls {
     return [...this.#polled.values()]
   }
 
-  /** Asks exactly these servers from now on. */
+  /** Sets the servers to poll: starts polling new ones, and stops polling those not in `urls`. */
   readonly follow = (urls: ReadonlyMap<string, string>): Effect.Effect<void> =>
     Effect.gen({ self: this }, function*() {
       for (const [id, { url }] of this.#polled) {

@@ -28,7 +28,10 @@ const changesHeader = "titan-changes"
  */
 const isShown = ({ headers }: Request): boolean => headers["accept"]?.includes("text/html") === true
 
-/** `message` contains no text of the request, so it is safe in HTML. */
+/**
+ * Returns an HTML page that shows `message`. It needs no escaping, because it contains no text from
+ * the request.
+ */
 const htmlOf = (message: string): string =>
   `<!doctype html>
 <html lang="en">
@@ -79,8 +82,9 @@ const isFromHere = ({ headers, remoteAddress }: Request): boolean =>
   !Object.keys(headers).some((name) => /^(?:forwarded|via|x-real-ip|x-forwarded-.*)$/.test(name))
 
 /**
- * Returns the refusal of a request that the dashboard's own page has not sent, or may not send from
- * its machine. Returns `undefined` if the request is allowed.
+ * Refuses a request that comes from another site's page, a change without `changesHeader`, and, on
+ * a server without tokens, a request from another machine. Returns `undefined` if the request is
+ * allowed.
  */
 export const refuse = (request: Request, tokens: Tokens.Tokens | undefined): Effect.Effect<Answer> | undefined => {
   if (tokens === undefined && !isFromHere(request)) {

@@ -25,8 +25,9 @@ const files: Readonly<Record<string, PageFile>> = {
 export const isFile = (path: string): boolean => Object.hasOwn(files, path)
 
 /**
- * The folder of the files as seen from this module in `dist/server/ui`, from its bundle in
- * `dist/promise/chunks`, `dist/cli` or `dist`, and from the source. CommonJS has only `__dirname`.
+ * The places where the files may be. The paths are relative to this module, which runs from
+ * `dist/server/ui`, from a bundle in `dist/promise/chunks`, `dist/cli` or `dist`, or from the
+ * source. CommonJS has only `__dirname`.
  */
 const folders = ["../../ui", "ui", "../ui", "../../../dist/ui"].map((path) =>
   join(import.meta.dirname ?? __dirname, path)
@@ -48,8 +49,8 @@ const encodingFor = ({ headers }: Request): keyof typeof compressions | undefine
 }
 
 /**
- * Sends a file. Browsers ask again each time, because the next version of the server has other
- * files at the same paths.
+ * Sends a file. Browsers must check their cached copy each time, because the next version of the
+ * server has other files at the same paths.
  */
 export const answer = (request: Request, path: string): Effect.Effect<Answer> =>
   Effect.promise(async () => {

@@ -36,7 +36,7 @@ export interface TokenAccess {
 export interface ServerView {
   readonly id: string
   readonly url: string | null
-  /** Its part in the configuration, or null for a server that has been removed. */
+  /** Its role in the configuration, or null for a server that has been removed. */
   readonly member: Member["role"] | null
   /** The last status that it reported, or null if it has never answered. */
   readonly status: ServerStatus | null
@@ -57,7 +57,7 @@ export interface StoreView
 }
 
 export interface MachineRate {
-  /** Absent for a machine that runs alone. */
+  /** The name of the state machine. Absent if it runs alone, without the key-value store. */
   readonly machine?: string | undefined
   readonly writesPerSecond: number
 }
@@ -75,7 +75,9 @@ export interface ClusterView {
   readonly writesPerSecond: number | null
   /** The mean time in which the leader committed an entry, or null if there was none. */
   readonly commitMs: number | null
-  /** The rates of the leader's `ownMachines`, once they are known. */
+  /**
+   * The write rate of each machine in the leader's status field `ownMachines`, once it is known.
+   */
   readonly machineRates?: ReadonlyArray<MachineRate>
   /** Null if the servers run another state machine, or if no leader answers. */
   readonly store: StoreView | null

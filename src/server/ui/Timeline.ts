@@ -6,7 +6,9 @@ import type { ClusterEvent } from "./Protocol.ts"
 
 const keptMs = 15 * 60_000
 
-/** An election takes less time than this. Only a longer gap without a leader is worth a line. */
+/**
+ * A time without a leader is shown only if it is longer than this. A normal election is shorter.
+ */
 const leaderlessMs = 2000
 
 /**
@@ -24,9 +26,9 @@ interface Merged {
 export class Timeline {
   readonly #seen = new Map<string, number>()
   readonly #merged = new Map<string, Merged>()
-  /** The servers that don't answer, with the time since when. */
+  /** The servers that don't answer, each with the time at which it became unreachable. */
   readonly #away = new Map<string, number>()
-  /** The last return of each server. */
+  /** For each server, the latest event that says that it has started or is reachable again. */
   readonly #returns = new Map<string, ClusterEvent>()
   #leaderless: ClusterEvent | undefined
   #sequence = 0
@@ -93,7 +95,7 @@ export class Timeline {
     const { server, timeMs } = event
     const isBack = this.#away.delete(server)
     const last = this.#returns.get(server)
-    // The others may have reported the return first.
+    // Another server may already have reported that this one is back. Then replace that event.
     const isReported = last !== undefined && Math.abs(last.timeMs - timeMs) < returnMs
     const started = isBack || isReported ? { ...event, text: `${server} has started again and is back` } : event
     this.#returns.set(server, started)

@@ -5,7 +5,7 @@ import type { StateMachine } from "../machine/interface/MachineService.ts"
 
 type MachineLayer = Layer.Layer<StateMachine>
 
-/** Returns `undefined` without the option, and for a value that `problem` refuses. */
+/** Returns the option's Layer, or `undefined` if the option is missing or invalid. */
 export const layerOf = (given: unknown): MachineLayer | undefined =>
   [given, propertiesOf(given).layer].find((one): one is MachineLayer => Layer.isLayer(one))
 

@@ -22,7 +22,8 @@ export interface NodeMachine extends Omit<Service, Filled>, Required<Pick<Servic
 }
 
 /**
- * Returns the format that a machine's `apply` reads. A wrapped machine has one once it is adopted.
+ * Returns the machine's `format`, unless a wrapper has replaced the `apply` that it describes. For
+ * a wrapped machine, call `adopt` first.
  */
 export const findFormat = (machine: Service): Format | undefined =>
   machine.format?.apply === machine.apply ? machine.format : undefined
@@ -44,8 +45,8 @@ export const adapt = (given: Service): NodeMachine => {
   return {
     ...machine,
     applyNow: Eager.of(given, "apply"),
-    // Keep the mark of a `query` that answers without a fiber (`PromptQueries.ts`). Without it,
-    // each watch would run the query on its own, instead of sharing the answer.
+    // Keep the hidden property that lets `query` answer without a fiber (`PromptQueries.ts`).
+    // Without it, each watch would run the query on its own, instead of sharing the answer.
     query: PromptQueries.like(given.query, machine.query),
     ...Reception.make(given),
     hasReplies: (machine.format ?? machine.machines) !== undefined,

@@ -1,10 +1,10 @@
 /**
  * Adapts a program's `Storage` for its node.
  *
- * Snapshots can share the pages of databases (`SharedPages.ts`). That relies on shortcuts which
- * skip parts of a snapshot's bytes. A program's decorator that replaces a stream, `read` or `write`
- * may change or copy those bytes, so it gets all of them, and the shortcuts are off. Any other
- * decorator keeps the shortcuts.
+ * Snapshots can share the pages of databases (`SharedPages.ts`). The node then leaves the shared
+ * pages out of the bytes that it writes or sends. If a program's decorator replaces a snapshot's
+ * stream, `read` or `write`, it may change or copy those bytes, so it must get the whole snapshot.
+ * With any other decorator, the pages are still left out.
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
@@ -103,8 +103,8 @@ const reading = (storage: Service, warn: Warn): Pick<NodeStorage, "openSnapshot"
 
 const receiving = (storage: Service, warn: Warn): Pick<NodeStorage, "claimPages" | "receiveSnapshot"> => {
   const { pages } = storage
-  // Whether a decorator has replaced `write` shows only once a writer is opened. So the first
-  // transfer may begin without the shared pages, and then has to begin again.
+  // The node learns that a decorator has replaced `write` only when it opens a writer. So the first
+  // transfer may wrongly begin with the shared pages left out, and then has to begin again.
   let isWriteReplaced = false
   let wasAsked = false
   return {

@@ -33,14 +33,14 @@ export const names = { storage: true, transport: true } as const
 
 type Name = keyof typeof names
 
-/** Returns the problem of an option that is no function. */
+/** Returns an error message if the option `storage` or `transport` is not a function. */
 export const problem = (options: { readonly [K in Name]?: unknown }): string | undefined => {
   const wrong = (["storage", "transport"] as const)
     .find((name) => options[name] !== undefined && typeof options[name] !== "function")
   return wrong && `${wrong} must be a function that returns a Layer, such as (id, standard) => standard`
 }
 
-/** Throws that problem. */
+/** Throws if the option `storage` or `transport` is not a function. */
 export const check = (options: Parameters<typeof problem>[0]): void => {
   const message = problem(options)
   if (message !== undefined) throw new SettingsError({ message })
@@ -83,7 +83,7 @@ export const storage = checked("storage", Storage, {
   compact: true
 })
 
-/** Does the same for `transport`. */
+/** Builds the result of the option `transport` for one node, and checks its members. */
 export const transport = checked("transport", Transport, {
   send: true,
   reconfigure: true,

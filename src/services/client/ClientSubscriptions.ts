@@ -74,8 +74,8 @@ const begin = Effect.fnUntraced(function*(
 })
 
 /**
- * Failures that don't end by themselves. If every server that answers fails in the same of these
- * ways, a retry helps only if some other server is down at the moment.
+ * Failures that don't go away by themselves. If all servers that answer fail for the same one of
+ * these reasons, a retry helps only if some other server is down at the moment.
  */
 const lasting: ReadonlyArray<{
   readonly reason: SubscriptionFailed["reason"]
@@ -143,8 +143,8 @@ const beginAnywhere = Effect.fnUntraced(function*(
       if (part !== undefined) {
         return yield* new SubscriptionFailed({ reason: "Unauthorized", message: describeFailure(begun.failure), part })
       }
-      // This server served the subscription for some time, only without a message. The failures
-      // before that no longer matter.
+      // This server kept the subscription open for some time, although it had no message to send.
+      // So it was working, and the failures before that no longer matter.
       if (nowMs(clock) - startedMs > 2 * attemptMs) {
         failures.clear()
         round = 0
@@ -159,7 +159,7 @@ const beginAnywhere = Effect.fnUntraced(function*(
   }
 })
 
-/** Returns the error of a subscription that has delivered messages. */
+/** Returns the error for a subscription that breaks after it has delivered messages. */
 const interrupted = (failure: SubscribeFailure): SubscriptionFailed =>
   failure._tag === "SubscriptionFailed" ? failure : new SubscriptionFailed({
     reason: "Interrupted",

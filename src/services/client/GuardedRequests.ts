@@ -1,4 +1,4 @@
-/** The type of a node behind a guard, which may refuse each request. */
+/** The type of a node whose requests pass an access check, so each can fail with `Forbidden`. */
 import type * as Effect from "effect/Effect"
 import type * as Exit from "effect/Exit"
 import type * as Stream from "effect/Stream"
@@ -27,7 +27,7 @@ type Single =
   | "takeSnapshot"
   | "status"
 
-/** The requests that clients can send to a node. A node itself refuses none of them. */
+/** The requests that clients can send to a node. A plain node fits too, and never forbids one. */
 export type GuardedNode =
   & { readonly [K in Single]: OrForbidden<Service[K]> }
   & { readonly [K in "proposeAll" | "readAll"]: EachOrForbidden<Service[K]> }

@@ -15,7 +15,10 @@ interface Writes {
 const waiting = new WeakMap<Uint8Array, (lane: Lane) => Sent>()
 const undecorated = new WeakMap<Lane, Writes["propose"]>()
 
-/** Returns the members of a client that write. */
+/**
+ * Returns a client's `propose` and `lane`, and records them so that the function `propose` below
+ * can tell whether a program has decorated them.
+ */
 export const writes = (plain: Writes["propose"], lane: Lane): Required<Writes> => {
   const propose: Writes["propose"] = (command) => waiting.get(command)?.(lane) ?? plain(command)
   undecorated.set(lane, propose)
@@ -24,15 +27,17 @@ export const writes = (plain: Writes["propose"], lane: Lane): Required<Writes> =
 
 /**
  * Proposes a command by calling `inLane`. If a program has decorated `client.propose`, the
- * decorator must see the command, so this calls it with the bytes from `plain` instead. These bytes
- * must work without a lane, because the decorator may change them or send them elsewhere. If it
- * passes the same array on to the original `propose`, that one calls `inLane` after all.
+ * decorator must see the command, so this calls the decorator with the bytes from `plain` instead.
+ * These bytes must work without a lane, because the decorator may change them or send them
+ * elsewhere. If the decorator passes the same array on to the original `propose`, the original
+ * recognizes the array and calls `inLane` after all.
  */
 export const propose = (client: Writes, plain: () => Uint8Array, inLane: (lane: Lane) => Sent): Sent => {
   const { lane } = client
   if (lane !== undefined && undecorated.get(lane) === client.propose) return inLane(lane)
   const command = plain()
-  // The client that gets the command uses its own lanes, unless those are decorated too.
+  // The decorator may pass the command to another client, which then sends it in its own lane. But
+  // if the program has decorated `lane` too, use that decorated `lane`.
   waiting.set(command, lane === undefined || undecorated.has(lane) ? inLane : () => inLane(lane))
   return client.propose(command)
 }

@@ -18,7 +18,7 @@ export type Propose = (command: Uint8Array, revise?: Revise) => Effect.Effect<Ui
 const lanesMax = 64
 
 export class Lanes {
-  /** The traffic of all other commands. */
+  /** The rules and the session for the commands that belong to no lane. */
   readonly first: WriteTraffic
   readonly #all: Array<WriteTraffic>
   readonly #newTraffic: () => WriteTraffic

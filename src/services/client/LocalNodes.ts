@@ -22,5 +22,5 @@ export const attach = <C extends object>(client: C, onEachNode: OnEachNode): C =
 export const attachNode = <C extends object>(client: C, node: RaftNode["Service"]): C =>
   attach(client, (work) => Effect.suspend(() => work(node)))
 
-/** Returns `undefined` for the client of a remote program. */
+/** Returns the client's `OnEachNode`, or `undefined` if its nodes are in other processes. */
 export const find = (client: object): OnEachNode | undefined => Reflect.get(client, key)

@@ -25,8 +25,8 @@ export const OwnServer = Context.Reference<OwnServer | undefined>("titan/client/
 })
 
 /**
- * After the own server has failed a read, reads go to the leader for this long. Each further
- * attempt could delay them again.
+ * After the server in this process has failed a read, reads go straight to the leader for this
+ * long. Trying that server first could delay each of them again.
  */
 const avoidedMs = 5000
 

@@ -33,7 +33,7 @@ export const bound = <S extends object>(service: S): S => {
       enumerable: true,
       ...(isMethod
         ? { value: member.bind(service) }
-        // A getter can return another effect each time.
+        // Read the member again on each run, because a getter can return another effect each time.
         : Effect.isEffect(member)
         ? { value: Effect.suspend(() => read() as typeof member) }
         : { get: read })

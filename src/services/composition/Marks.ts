@@ -12,7 +12,10 @@ interface Mark {
   readonly set: (member: object, value: unknown) => void
 }
 
-/** A program may load two copies of Titan, which share these marks. Never change their names. */
+/**
+ * Creates a mark with a registered symbol, so that two copies of Titan in one program share it.
+ * Never change the names of these marks.
+ */
 const registered = (name: string): Mark => {
   const key = Symbol.for(name)
   return {
@@ -23,8 +26,9 @@ const registered = (name: string): Mark => {
 }
 
 /**
- * Marks a function that passes requests on unchanged, and so may get one in an envelope
- * (`Envelope.ts`). A program's own function may transform the bytes, and must not get one.
+ * Marks a function that passes requests on unchanged. Only such a function gets requests with the
+ * prefix in which a client names its version (`Envelope.ts`). A program's own function may
+ * transform the bytes, so it must get them without that prefix.
  */
 export const passesRequests: Mark = registered("titan/passesRequests")
 

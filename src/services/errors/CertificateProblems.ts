@@ -4,7 +4,7 @@
  */
 import type { Explanation } from "./Obstacle.ts"
 
-/** The faults that an operator has to correct elsewhere than in the client's token and CA. */
+/** The faults of a server's certificate, each with advice on how to correct it. */
 export const faults = {
   expired: {
     obstacle: "Expired",

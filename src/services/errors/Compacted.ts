@@ -1,4 +1,4 @@
-/** The error of all histories: of keys, of rows, and of the events of a state machine. */
+/** The error for a read of discarded history: of keys, of rows, or of a state machine's events. */
 import * as Schema from "effect/Schema"
 import * as ErrorIdentity from "./ErrorIdentity.ts"
 import * as ErrorResponse from "./ErrorResponse.ts"

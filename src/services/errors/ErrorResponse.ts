@@ -34,7 +34,7 @@ export const json = (
 /** For a request that may succeed a second later. Every 503 has this header. */
 export const retryAfter = { "retry-after": "1" }
 
-/** Caches must not keep these responses, because the same request may succeed later. */
+/** Like `json`, but forbids caching, because the same request may succeed later. */
 export const respond = (body: Body, headers: Readonly<Record<string, string>> = {}): Response =>
   Effect.sync(() =>
     json(body, { "cache-control": "no-store", ...(ErrorTable.statusOf(body) === 503 ? retryAfter : {}), ...headers })
@@ -54,8 +54,9 @@ export const respondWith = <E extends { readonly _tag: ErrorTable.Tag; readonly 
 export type Outcome = "not-applied" | "unknown"
 
 /**
- * Returns what a server that cannot look into the log knows about a request that it refuses. An
- * earlier request with the same number in a session may have been applied.
+ * Returns the outcome to report when a server refuses a request without looking into the log. For a
+ * request in a session it is unknown, because an earlier attempt with the same number may have been
+ * applied.
  */
 export const refusedOutcome = ({ headers }: Pick<HttpServerRequest.HttpServerRequest, "headers">): Outcome =>
   headers["titan-session"] === undefined ? "not-applied" : "unknown"
@@ -93,7 +94,10 @@ export const responseTo = (
     }
   })
 
-/** Returns the HTTP status for an error of Titan. Some respond with the tag of another error. */
+/**
+ * Returns the HTTP status for an error of Titan. It prefers the error's own response to the table,
+ * because some errors respond with the tag of another error.
+ */
 export const statusOf = (error: Error & { readonly _tag?: string }): number => {
   const other = HttpServerResponse.empty({ status: ErrorTable.statusOf(error) })
   return Effect.runSync(HttpServerRespondable.toResponseOrElse(error, other)).status

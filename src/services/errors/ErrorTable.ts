@@ -6,7 +6,7 @@
  */
 
 export interface Row {
-  /** The HTTP status, which is also `statusCode` in promises. */
+  /** The HTTP status. Errors of `titan-raft/promise` also have it as `statusCode`. */
   readonly status: number
   /** Other statuses, by the error's `reason` or `outcome`. */
   readonly statusIf?: Readonly<Record<string, number>>

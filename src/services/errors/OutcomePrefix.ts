@@ -1,6 +1,6 @@
 /**
- * The message of an error begins with one of these prefixes, which states its outcome. Only this
- * module separates the prefix from the rest.
+ * The message of an error begins with a prefix that states its outcome, such as "not applied: ".
+ * Only this module separates the prefix from the rest.
  */
 
 export const prefixes = { "not-applied": "not applied: ", unknown: "unknown: " } as const

@@ -1,6 +1,7 @@
 /**
- * Refusals that depend on the state of a server, so that an earlier attempt may have succeeded.
- * Also the text with which all front ends refuse a token.
+ * Errors with which a server refuses a request because of its present state, such as overload. An
+ * earlier attempt of the same request may therefore have succeeded. Also has the text with which
+ * all front ends refuse a token.
  */
 import * as ErrorResponse from "./ErrorResponse.ts"
 
@@ -49,8 +50,8 @@ export const respond = (
 ) => {
   const { _tag, quota } = error
   if (_tag !== "DiskFull") return ErrorResponse.respond({ _tag, outcome })
-  // Clients have to delete something from a full store first. A disk may have room soon, or another
-  // server may lead.
+  // Send `Retry-After` for a full disk, because it may have room soon, or another server may lead.
+  // A full store gets none, because clients have to delete something first.
   return error.isStoreFull === true
     ? ErrorResponse.respond({ _tag, message, isStoreFull: true, ...(quota === undefined ? {} : { quota }), outcome })
     : ErrorResponse.respond({ _tag, message, outcome }, ErrorResponse.retryAfter)

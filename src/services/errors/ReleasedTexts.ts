@@ -16,7 +16,8 @@ export const peerReason = (message: string): "SameClusterId" | undefined =>
   message.includes(phrases.sameClusterId) ? "SameClusterId" : undefined
 
 /**
- * Never change this phrase. A status has only a refusal's text, so other versions search for it.
+ * A phrase in the refusal of a peer that is still joining. Never change it: a status reports only
+ * the text of a refusal, so other versions search for this phrase.
  */
 export const stillJoining = "is still joining its cluster"
 
@@ -39,6 +40,9 @@ const pollTexts: ReadonlyArray<readonly [string, Obstacle]> = [
   ["does not answer", "Timeout"]
 ]
 
-/** Decodes the `problem` of a member, which released servers give the dashboard without a field. */
+/**
+ * Derives the kind of a member's `problem` from its text, for the dashboard. Released servers send
+ * only the text.
+ */
 export const pollObstacle = (problem: string): Obstacle | undefined =>
   pollTexts.find(([text]) => problem.startsWith(text))?.[1] ?? fromSystem(problem).obstacle

@@ -6,10 +6,13 @@ import { defaultOf } from "../options/MemoryLimits.ts"
 /** The most timers of a machine. */
 export const timersMax = 500_000
 
-/** The most bytes of their names and commands together. */
+/** The most bytes that the names and commands of a machine's timers may have together. */
 export const timerBytesMax = 128 << 20
 
-/** The most timers that one entry fires, so that other work goes on after an outage. */
+/**
+ * The most timers that one log entry fires, so that the timers that became due during an outage
+ * don't hold up other work.
+ */
 export const firedTimersMax = 200
 
 /** The most bytes of the events of one command. */

@@ -32,8 +32,8 @@ const toJob = (
 })
 
 /**
- * The time after which a page reads a job without a next run again. If a job is paused or has no
- * program, its runs become due without any change in the store.
+ * How long an answer stays valid if one of its jobs has no planned next run. Such a job is paused
+ * or has no program. Its runs still become due, and no change in the store signals that.
  */
 const dueWithinMs = 10_000
 
@@ -54,7 +54,7 @@ const plannedMax = 5
 /** `GET /ui/jobs/runs?name=report` */
 export const runs = Effect.flatMap(query(Schema.Struct({ ...Live, name: Schema.String })), ({ name, since }) => {
   const read = Effect.gen(function*() {
-    // Checks the name, too.
+    // This call also validates the name.
     const runs = yield* CronJob.runs(name)
     const found = yield* History.status(yield* KeyValueClient, name)
     const planned = found?.next === undefined ? [] : yield* CronJob.planned(name, { limit: plannedMax })

@@ -14,10 +14,13 @@ import { KeyValueClient } from "../../../layers/kv/KeyValueClient.ts"
 import { answer, live, preview, query } from "./JobAnswers.ts"
 import type { StepView } from "./Messages.ts"
 
-/** The number of children in one answer. */
+/** The most child jobs in one answer. */
 const childrenMax = 100
 
-/** Children that need attention come first, because an answer may not have all. */
+/**
+ * The sort order of child jobs by state. Those that need attention come first, because an answer is
+ * cut off after `childrenMax`.
+ */
 const order = ["failed", "removed", "running", "delayed", "waiting", "completed"]
 
 /** The number of steps in one answer. */
@@ -48,7 +51,7 @@ const OneJob = Schema.Struct({
   from: Schema.optionalKey(Schema.FiniteFromString.check(Schema.isInt()))
 })
 
-/** `GET /ui/queues/activity?queue=emails&id=welcome-ada`. A job that is gone has nothing. */
+/** `GET /ui/queues/activity?queue=emails&id=welcome-ada`. A missing job gives empty lists. */
 export const get = Effect.flatMap(query(OneJob), ({ from, id, queue: name, since }) => {
   const read = Effect.gen(function*() {
     const store = yield* KeyValueClient

@@ -23,7 +23,7 @@ export interface Live {
 export interface RunView {
   readonly atMs: number
   readonly status: "running" | "finished" | "failed" | "interrupted"
-  /** Names the program that has run it, or "". */
+  /** The label of the program that executed this run, or "". */
   readonly label: string
   readonly startedMs: number
   readonly endedMs: number | null
@@ -124,7 +124,7 @@ export interface JobActivity extends Live {
   /** Some of the children, those that have not completed first. */
   readonly children: NonNullable<Relatives["children"]>
   readonly childCount: number
-  /** The number of children that have completed. */
+  /** The number of child jobs that have completed. */
   readonly completed: number
   /** Names the failed descendant that keeps this job waiting. */
   readonly failure: string | null
@@ -145,8 +145,11 @@ export interface NewJob {
 /** The answer to a change of many jobs. */
 export interface JobsChanged {
   readonly count: number
-  /** The workflows that can't be retried, including those of earlier answers. Absent if 0. */
+  /**
+   * The number of workflows that can't be retried, including those counted in earlier answers.
+   * Absent if 0.
+   */
   readonly refused?: number
-  /** The field `upTo` of the next request, or null if all jobs are done. */
+  /** The cursor to send as `upTo` in the next request, or null if no jobs are left to change. */
   readonly upTo: string | null
 }

@@ -20,7 +20,7 @@ import { prefixOf } from "../../../layers/kv/ReservedPrefixes.ts"
 import { answer, body, live, preview, query } from "./JobAnswers.ts"
 import type { QueuedJobView, QueueScheduleView, QueueView, WithNulls } from "./Messages.ts"
 
-/** Requests that run at the same time. */
+/** The most requests to the store that a route runs at the same time. */
 const concurrency = 16
 
 /** The number of queues in one answer. */
@@ -29,7 +29,7 @@ const queuesMax = 100
 /** The number of jobs or schedules in one answer. */
 const jobsMax = 50
 
-/** Longer payloads and results are left out of lists, in characters or bytes. */
+/** Lists leave out payloads and results that are longer than this, in characters or bytes. */
 const shownMax = 4096
 
 const Live = { since: Schema.optionalKey(Schema.String), after: Schema.optionalKey(Schema.String) }

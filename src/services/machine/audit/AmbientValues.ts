@@ -32,7 +32,10 @@ interface Source extends Omit<Reading, "place"> {
 
 const later: NonNullable<Source["moved"]> = (ms, { aheadMs }) => ms + aheadMs
 
-/** A monotonic clock never goes back, and metrics may refuse a negative duration. */
+/**
+ * Moves a monotonic clock forward even if `aheadMs` is negative. Such a clock never goes back, and
+ * metrics may refuse a negative duration.
+ */
 const onward: NonNullable<Source["moved"]> = (ms, { aheadMs }) => ms + Math.abs(aheadMs)
 
 /**
@@ -41,7 +44,10 @@ const onward: NonNullable<Source["moved"]> = (ms, { aheadMs }) => ms + Math.abs(
  */
 const printers = ["debug", "error", "info", "log", "warn"] as const
 
-/** Sources without `moved` give another value with each call anyway. */
+/**
+ * The global clocks and random functions to watch. `moved` simulates another server's value.
+ * Sources without it need no simulation, because they give another value with each call anyway.
+ */
 const sources: ReadonlyArray<Source> = [
   { source: "Date.now", kind: "clock", holder: () => Date, key: "now", moved: later },
   { source: "performance.now", kind: "clock", holder: () => performance, key: "now", moved: onward },
@@ -133,7 +139,8 @@ export class AmbientValues {
       return date
     }
     this.#replace(globalThis, "Date", { value: new Proxy(real, { construct }) })
-    // Libraries test for `value.constructor === Date`, which must stay true.
+    // Libraries test for `value.constructor === Date`, which the proxy would make false. So put the
+    // real `Date` back as soon as code reads `constructor`.
     const get = (): Function => {
       globalThis.Date = real
       return constructor

@@ -8,7 +8,10 @@ import { AmbientValues, type Elsewhere, type Reading } from "./AmbientValues.ts"
 export const cure = "Schemas must be pure, because each server decodes a value again, also after a restart. "
   + "Move the rule into the handler, which gets timeMs with usesTime: true"
 
-/** False if a schema has no transformation, and only Effect's checks, such as `isInt`. */
+/**
+ * Returns true if a schema has a transformation, or a check that is not one of Effect's, such as
+ * `isInt`.
+ */
 export const hasOwnCode = (schema: Schema.Constraint | undefined): boolean =>
   schema !== undefined && describe(schema).checks.some((check) => !check.startsWith("is"))
 
@@ -24,7 +27,8 @@ const callOf = ({ place, source }: Reading): string => `${source}()${place === u
 
 /**
  * Runs `work` with the real clock, and again with extreme times and random numbers. If its result
- * changes, returns the names of the calls that it has made. Only tests use this.
+ * changes, returns the names of the clocks and random functions that it called. Only tests use
+ * this.
  */
 export const findDependence = (work: () => string): string | undefined => {
   const under = (ambient: AmbientValues): string | undefined =>

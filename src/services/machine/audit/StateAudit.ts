@@ -27,8 +27,9 @@ const withinStack = <A>(recursive: () => A): A | undefined => {
 }
 
 /**
- * Returns `undefined` if a value is too deep. `Formatter.format` then marks the place where the
- * stack overflowed, which varies between calls, because optimized code needs less stack.
+ * Formats a value for comparison, or returns `undefined` if it is nested too deeply. The text of
+ * such a value is useless, because `Formatter.format` marks the place where the stack overflowed.
+ * That place varies between calls, because optimized code needs less stack.
  */
 const formatted = (value: unknown): string | undefined => {
   const text = withinStack(() => Formatter.format(value))
@@ -50,7 +51,8 @@ export const encodingProblem = <T>(
     const bytes = encode(value)
     const copy = decode(bytes)
     if (withinStack(() => isKept(value, copy)) === true) return undefined
-    // Some values, such as URLs, are equal only to themselves.
+    // Compare the formatted texts too, because `Equal` compares some values, such as URLs, by
+    // identity.
     const before = formatted(value)
     const after = formatted(copy)
     const looksSame = before === undefined || after === undefined || before === after
@@ -151,7 +153,7 @@ export class Audit<S, R> {
     return encodingProblem(initial, this.#state) === undefined ? decode(encode(initial)) : initial
   }
 
-  /** Runs `apply`, and returns or throws what it does. */
+  /** Runs `apply` with the checks, and passes on its result or its exception. */
   applying<A extends Applied<S, unknown, R>>(apply: () => A, call: Call<S, R>): A {
     const { at: { index }, state } = call
     const isChecked = this.#budgets.commands.allows()

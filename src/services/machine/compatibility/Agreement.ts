@@ -24,9 +24,9 @@ import * as CommandLevels from "./CommandLevels.ts"
 import * as UndefinedFields from "./UndefinedFields.ts"
 
 /**
- * Returns the layout to declare for a leader that sends only the parts in `agreed`. It lists the
- * leader's own checks. A server with a stricter check then sees the difference, and decodes each
- * command before it applies it (`CommandGuard.ts`).
+ * Returns the layout to declare for a leader that sends only the parts in `agreed`. The result
+ * lists the leader's own schema checks. A server with a stricter check then sees that they differ
+ * from its own, and decodes each command before it applies it (`CommandGuard.ts`).
  */
 export const declarable = (own: SchemaLayout, agreed: SchemaLayout = own): SchemaLayout =>
   covers(agreed, own) ? own : { nodes: agreed.nodes, checks: own.checks }
@@ -86,7 +86,10 @@ export class Agreement {
   readonly #declared: Other
   readonly #others: Array<Other & { readonly id: NodeId }> = []
   readonly #unsure: Array<NodeId> = []
-  /** True if the log or a member has a part that the leader lacks, and would skip in decoding. */
+  /**
+   * True if the log or a member has a part that the leader lacks. The leader would silently skip
+   * that part when it decodes a command.
+   */
   #knowsLess: boolean
   #codec: Codec<unknown> | undefined
 
@@ -101,9 +104,10 @@ export class Agreement {
       if (announced === undefined) continue
       const other = compared(own, announced.layout)
       this.#knowsLess ||= other.toOwn.lost !== undefined
-      // A member whose types conflict with the declared ones would make the leader refuse every
-      // command, and a member with a wrapper may convert the commands that it doesn't know. So
-      // leave both to their own check before `apply` (`CommandGuard.ts`).
+      // Once the log declares the leader's whole layout, two kinds of members don't block commands.
+      // One whose types conflict with the declared ones would make the leader refuse every command.
+      // One with a wrapper may convert the commands that it doesn't know. Both check each command
+      // themselves before they apply it (`CommandGuard.ts`).
       const isLeftToGuard = other.misread !== undefined || (announced.isWrapped && !covers(own, other.layout))
       if (!other.knowsAll && !(this.#declared.knowsAll && isLeftToGuard)) this.#others.push({ ...other, id })
     }

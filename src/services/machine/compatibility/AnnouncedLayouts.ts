@@ -81,11 +81,12 @@ export const placesOf = ({ machine }: Hosted, version: number): CheckPlaces.Chec
 
 export const isWrapped = ({ machine }: Hosted): boolean => machine.format?.checks?.seesClientBytes === false
 
-/** A server announces this name if its program keeps the events of a version. */
+/** Returns the name that a server announces if its program keeps the events of this version. */
 export const eventsName = (name: string, version: number): string => `titan/events/${name}/${version}`
 
 /**
- * A server announces this name if its program computes idempotency keys as the record describes.
+ * Returns the name with which a server announces how its program computes idempotency keys.
+ * Programs with the same `KeyRecord` announce the same name.
  */
 export const keysName = (name: string, { marks, version }: KeyRecord): string => {
   const hash = process.getBuiltinModule("node:crypto").hash("sha256", JSON.stringify(marks), "base64url")

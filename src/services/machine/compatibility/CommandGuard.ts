@@ -48,7 +48,10 @@ type Writers = ReadonlyArray<SchemaNotes.Writer>
 /** Checks commands against the schemas of the programs that may have written them. */
 export class Reader implements CommandReader {
   readonly checks: CommandChecks
-  /** Ends each message with the machine's name. It is empty for a machine that runs alone. */
+  /**
+   * The suffix of error messages, which names the machine. It is empty for a machine that runs
+   * alone.
+   */
   readonly #suffix: string
   readonly #format: Format
   readonly #levelMax: number
@@ -74,7 +77,7 @@ export class Reader implements CommandReader {
     return version === 1 ? this.#format : undefined
   }
 
-  /** Returns the schemas with which this program reads the commands of writers of one version. */
+  /** Returns this program's schemas for the machine version that these writers used. */
   #formatFor([writer]: Writers): Format {
     return this.formatOf(writer === undefined ? this.running : writer.version ?? 1) ?? this.#format
   }
@@ -291,7 +294,8 @@ export class CommandGuard {
       return Effect.gen({ self: this }, function*() {
         const first = before.length === 0 ? [] : yield* this.#apply(before)
         for (const one of change) yield* this.#follow(one)
-        // Pass the entry on although the machine refuses a declaration: every entry needs a result.
+        // Pass the entry to the machine even if it is a schema declaration, which the machine
+        // refuses, because every entry needs a result.
         const second = yield* machine.apply(change)
         yield* this.#followVersion
         return [...first, ...second, ...(after.length === 0 ? [] : yield* this.#apply(after))]

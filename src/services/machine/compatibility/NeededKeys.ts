@@ -22,8 +22,8 @@ const problemOf = ({ commandIn, machine, name, versions }: Versioned, log: Recov
     record = KeyEntries.recordIn(command) ?? record
     running = Math.max(running, VersionEntries.decode(command)?.version ?? 1)
   }
-  // If the log switches to a later version after the record, the servers have compared the keys
-  // before that switch, and the record no longer describes the running version.
+  // Compare only if the record is for the version that runs at the end of the log. If the log has
+  // switched to a later version since, the servers compared their keys before that switch.
   const loss = record?.version === running ? lossOf?.(record) : undefined
   return loss && refused(`this program's state machine${name && ` "${name}"`} ${loss.harm}`, loss.cure)
 }

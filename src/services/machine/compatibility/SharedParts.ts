@@ -58,8 +58,8 @@ const hasStricterBound = (gone: Checks, added: Checks): boolean => {
 /**
  * Returns true if the edit adds a check or tightens a bound. A program may loosen a check if it
  * adds an entry to `levels`, which holds back the newly valid commands. That doesn't help with a
- * stricter check: a handler that returns an older value in a result, an event or a timer's command
- * would then fail on this server alone.
+ * stricter check. A handler may put a value that was stored earlier into a result, an event or a
+ * timer's command, and only this server would then refuse it.
  */
 const isStricter = (gone: Checks, added: Checks): boolean => gone.length === 0 || hasStricterBound(gone, added)
 

@@ -44,9 +44,9 @@ export const leaderChecksFrom = (recovered: Recovered, ofTitan: (logged: number)
   levelsOf(recovered).find(({ level }) => hasFeature({ level: ofTitan(level) }, "leaderChecks"))?.index ?? Infinity
 
 /**
- * Like `leaderChecksFrom`, except for a cluster that has only ever had this server. It has accepted
- * every command itself, so one that it refuses now shows that the program's checks were edited, and
- * the start must report that.
+ * Like `leaderChecksFrom`, but returns `Infinity` if this server has always been the only member.
+ * Such a server has accepted every command itself. If it refuses one now, the program's checks were
+ * edited, and the start must report that.
  */
 const trustedFrom = (recovered: Recovered, ofTitan: (logged: number) => number): LogIndex => {
   const hasChanges = recovered.entries.some(({ payload }) => payload._tag === "Configuration")
@@ -131,7 +131,7 @@ const withoutTail = Effect.fnUntraced(function*(
   return { ...recovered, ...start, entries: entries.filter(({ index }) => index > last.index) }
 })
 
-/** See `StateMachine.reopen`. */
+/** Calls the machine's optional `reopen`. See `StateMachine.reopen`. */
 export const reopen = (
   machine: StateMachine["Service"],
   { entries, prev }: Recovered
@@ -270,7 +270,8 @@ const openWithoutFormat = Effect.fnUntraced(function*<A>(
   restore: Restore<A>
 ): Effect.fn.Return<Opened<A>, StorageError> {
   return {
-    // Make a single machine copy its results. `Combined.ts` does that for named machines.
+    // Copy the results of a machine that runs alone, because it may reuse their memory.
+    // `Combined.ts` does that for named machines.
     machine: machine.machines === undefined ? owning(machine) : machine,
     ...yield* openNamed(machine, storage, recovered, restore),
     schemas: {

@@ -1,6 +1,7 @@
 /**
- * Copies the results of state machines over bytes at once. Such a machine may return its own memory
- * and change it with the next request, but the caller and its session keep the result.
+ * Copies the results of a state machine that works on raw bytes, as soon as it returns them. Such a
+ * machine may return its own memory and change it with the next request, while the caller and its
+ * session still hold the result.
  */
 import * as Effect from "effect/Effect"
 import { attached, bound } from "../../composition/BoundService.ts"
@@ -14,7 +15,7 @@ export const owning = (given: StateMachine["Service"]): StateMachine["Service"] 
   return {
     ...attached(machine),
     apply: (commands, store) => Effect.map(machine.apply(commands, store), (results) => results.map(copy)),
-    // Eager, because an answer that is complete at once needs no fiber (`PromptQueries.ts`).
+    // Use `mapEager`, so that an answer that is ready at once needs no fiber (`PromptQueries.ts`).
     query: Marks.copy(machine.query, (query: Uint8Array) => Effect.mapEager(machine.query(query), copy))
   }
 }

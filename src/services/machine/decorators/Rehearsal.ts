@@ -13,16 +13,17 @@ import type { Committed } from "../interface/Requests.ts"
 interface Wrapper {
   readonly snapshot: Effect.Effect<Stream.Stream<Uint8Array>>
   /**
-   * Returns the bytes that the wrapper passes on for a command, or `undefined` if it fails before.
-   * The wrapper is interrupted at the gate, so the inner machine applies nothing.
+   * Returns the bytes that the wrapper passes to the inner `apply` for a command, or `undefined` if
+   * the wrapper fails first. The wrapper is interrupted at that call, so the inner machine applies
+   * nothing.
    */
   readonly rehearse: (committed: Committed) => Effect.Effect<ReadonlyArray<Uint8Array> | undefined>
 }
 
 /**
- * Returns true if a command needs a rehearsal. One that only the wrapper can unpack, and whose
- * schema is unknown, doesn't: it is checked when it is applied. Nothing suggests that its schema
- * has changed, and a rehearsal would refuse every wrapper that keeps a state.
+ * Returns true if a command needs a rehearsal. It needs none if only the wrapper can unpack it and
+ * its schema is unknown: such a command is checked when it is applied. Nothing suggests that its
+ * schema has changed, and rehearsing it would keep every stateful wrapper from starting.
  */
 const isInDoubt = (reader: CommandReader, { committed: { command }, writers }: Stored): boolean =>
   reader.isEncoded(command)

@@ -53,8 +53,9 @@ class CheckedWrapper implements CommandChecks {
   }
 
   /**
-   * Below this feature level, some servers would pass the declaration of a schema to the program's
-   * wrapper like a command, and the wrapper might throw.
+   * True if the feature level allows schema declarations in this machine's log. At lower levels,
+   * some servers would pass a declaration to the program's wrapper like a command, and the wrapper
+   * might throw.
    */
   get takesDeclarations(): boolean {
     return hasFeature(this, "ownMachines")

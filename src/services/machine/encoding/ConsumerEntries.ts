@@ -19,7 +19,7 @@ export const errorLengthMax = 500
 const name = Schema.String.check(Schema.isMaxLength(64))
 
 export const Progress = Schema.Struct({
-  /** The consumer has handled all events up to this index. It is 0 before the oldest one. */
+  /** The consumer has handled all events up to this log index. 0 is before the oldest event. */
   position: Schema.Int,
   /**
    * True once it has handled an event from after its registration. Until then, a consumer without
@@ -32,7 +32,10 @@ export const Progress = Schema.Struct({
   // The machine stores the remaining fields only from the feature level `eventPositions` on.
   /** Present while it is in the middle of an entry: it has handled `count` events of `index`. */
   within: Schema.optionalKey(Schema.Struct({ index: Schema.Int, count: Schema.Int })),
-  /** The index of its registration. Every server keeps the events after it, but maybe no others. */
+  /**
+   * The log index at which the consumer was registered. Every server keeps the events after it, but
+   * may have dropped earlier ones.
+   */
   since: Schema.optionalKey(Schema.Int)
 })
 export type Progress = typeof Progress.Type
@@ -40,7 +43,7 @@ export type Progress = typeof Progress.Type
 const ConsumerEntry = Schema.TaggedUnion({
   /** Creates the consumer unless it exists. */
   Open: { name, start: Schema.Literals(["oldest", "now"]) },
-  /** Never creates a consumer, and never moves one back. */
+  /** Stores a consumer's progress. Never creates a consumer, and never moves its position back. */
   Report: { name, progress: Progress },
   Drop: { name }
 })

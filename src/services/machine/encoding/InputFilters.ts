@@ -12,7 +12,10 @@ import { type Codec, lenientCodec } from "./ValueCodec.ts"
 
 export type InputFilters = ReadonlySet<SchemaAST.Check<never>>
 
-/** Leaves out Effect's checks, because servers compare these when they start. */
+/**
+ * Returns the filters in `check` that the program has written itself. Effect's built-in checks are
+ * left out, because servers compare those when they start.
+ */
 const ownIn = (check: SchemaAST.Check<never>): ReadonlyArray<SchemaAST.Check<never>> => {
   if (findRepresentation(check)?.id !== undefined) return []
   return check._tag === "FilterGroup" ? check.checks.flatMap(ownIn) : [check]

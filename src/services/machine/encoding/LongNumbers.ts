@@ -37,8 +37,8 @@ const exceeding = (digitsMax: number): (root: unknown) => boolean => {
 }
 
 /**
- * In an encoded bigint, every byte but the last is at least this. But so is every byte of Chinese
- * text, so a long run of such bytes alone proves nothing.
+ * In an encoded bigint, every byte but the last has at least this value. So does every byte of
+ * Chinese text in UTF-8, so a long run of such bytes need not be a bigint.
  */
 const high = 0x80
 

@@ -25,7 +25,10 @@ const Opening = Schema.Struct({
   level: Schema.Int,
   /** The schema of the commands that follow, if the machine has one. */
   command: Schema.optionalKey(SchemaLayout),
-  /** The schema of the state, in the first opening of each version. Titan 0.6.0 ignores it. */
+  /**
+   * The schema of the state. Only the first `Opening` of each version has it. Titan 0.6.0 ignores
+   * it.
+   */
   state: Schema.optionalKey(SchemaLayout),
   /** The version of the machine that has these schemas. */
   version: Version,
@@ -33,7 +36,10 @@ const Opening = Schema.Struct({
   initial: Schema.optionalKey(Schema.Uint8ArrayFromBase64)
 })
 
-/** The content of the command that opens a machine, or changes its level or schema. */
+/**
+ * The content of the command that opens a machine, which creates it in the cluster. The same
+ * command later changes its feature level or schema.
+ */
 export type Opening = typeof Opening.Type
 
 const openings = jsonBytes(Opening)
@@ -103,7 +109,8 @@ export const decodeOpening = (bytes: Uint8Array): Opening => openings.decode(byt
 
 /**
  * Returns the feature level that a server supports for the machine `name`, or `undefined` if it
- * does not have the machine. A machine may have a name that every object inherits.
+ * does not have the machine. Uses `hasOwn`, because a machine may have a name such as
+ * `constructor`.
  */
 export const levelIn = (supported: Readonly<Record<string, number>> | undefined, name: string): number | undefined =>
   supported !== undefined && Object.hasOwn(supported, name) ? supported[name] : undefined

@@ -1,4 +1,7 @@
-/** Lists the entries that Titan writes for a machine, and tells them from its commands. */
+/**
+ * Lists the kinds of entries that Titan itself writes for a machine, and tells them from clients'
+ * commands. Each kind begins with its own prefix, called its *mark*.
+ */
 import { firstLevel } from "../../../support/Features.ts"
 import * as ConsumerEntries from "./ConsumerEntries.ts"
 import * as KeyEntries from "./KeyEntries.ts"
@@ -65,5 +68,8 @@ const findMarked = (command: Uint8Array): Kind | undefined => all.find(({ isMark
 /** Returns `undefined` for the command of a client. All marks begin with the byte 0. */
 export const kindOf = (command: Uint8Array): Kind | undefined => command[0] === 0 ? findMarked(command) : undefined
 
-/** Returns true for the time, the aging of keys and a consumer's position. They need no schema. */
+/**
+ * Returns true for entries that carry the time, the aging of idempotency keys or a consumer's
+ * position. They don't depend on the machine's schema.
+ */
 export const isBookkeeping = (command: Uint8Array): boolean => kindOf(command)?.changesSchema === false

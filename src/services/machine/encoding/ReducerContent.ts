@@ -22,7 +22,10 @@ import type { Codec } from "./ValueCodec.ts"
 /** Something that a machine keeps beside its state. */
 export interface Part {
   readonly name: string
-  /** Takes a copy, and must be quick. The result encodes it later, in pieces that aren't empty. */
+  /**
+   * Captures the present content, and must be quick. Encoding happens later, when the result is
+   * iterated. No piece may be empty.
+   */
   capture(): Iterable<Uint8Array>
   /** Gets no pieces if the snapshot lacks this part. */
   restore(pieces: ReadonlyArray<Uint8Array>): SlicedWork.Steps<void>
@@ -41,7 +44,7 @@ const mark = new TextEncoder().encode("\0parts 1")
 /** A piece ends at this size. Each item counts as its own size plus 128 bytes. */
 const pieceBytes = 64 << 10
 
-/** Divides items into the groups of one piece each. */
+/** Divides items into groups of about `pieceBytes`. Each group becomes one piece of a snapshot. */
 export function* inGroups<A>(items: Iterable<A>, sizeOf: (item: A) => number): Generator<ReadonlyArray<A>> {
   let group: Array<A> = []
   let bytes = 0

@@ -100,8 +100,8 @@ export const withoutReason: Uint8Array = unreadableBecause(
 )
 
 /**
- * The client appends this advice itself. It can't be a part of `withoutReason`, because servers
- * send that reply and clients recognize it by its exact bytes.
+ * Advice that the client appends to the message of `withoutReason`. It can't be a part of that
+ * reply, because servers send the reply and clients recognize it by its exact bytes.
  */
 const aloneAdvice = ". The client of a Machine needs layerClient({ alone: true }) exactly if it runs without the store"
 
@@ -117,7 +117,10 @@ export const isRunning = (reply: Uint8Array): boolean => reply.length === 1 && r
 
 export const isDenied = (reply: Uint8Array): boolean => reply.length === 1 && reply[0] === denied[0]
 
-/** The first reply to an idempotency key, and the version of the machine that gave it. */
+/**
+ * The answer to a repeated command: the reply that its idempotency key got the first time, and the
+ * version of the machine that gave it.
+ */
 export interface Repeated {
   readonly version: number
   readonly reply: Uint8Array
@@ -196,7 +199,7 @@ export const tooNew = (problem: typeof TooNew.Type): Uint8Array =>
 export const isTooNew = (reply: Uint8Array): boolean =>
   reply.length > tooNewMark.length && startsWith(reply, tooNewMark)
 
-/** Returns the argument of `tooNew`. */
+/** Decodes a reply that `tooNew` has made. */
 export const problemIn = (reply: Uint8Array): typeof TooNew.Type =>
   decodeTooNew(new TextDecoder().decode(reply.subarray(tooNewMark.length)))
 
