@@ -13,7 +13,7 @@ import { prefixOf } from "../../layers/kv/ReservedPrefixes.ts"
 export interface Contender {
   /** The fencing token that the program has if it holds the lock. Lower ones come first. */
   readonly token: number
-  /** The `label` of its options. */
+  /** The `label` that the program gave in its options. */
   readonly label: string
   readonly key: string
   /** Revoke this lease to remove a program that hangs. Its other locks are then lost, too. */

@@ -72,7 +72,7 @@ export const next = Effect.fnUntraced(function*(
 })
 
 /**
- * Takes several numbers at once, for programs that need many.
+ * Reserves a block of consecutive numbers, for programs that need many.
  *
  * **Example** (A thousand ids in one request)
  *

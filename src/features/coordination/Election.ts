@@ -161,9 +161,11 @@ export const observe = (
     const store = yield* KeyValueClient
     yield* refuseIf(Request.nameProblem(name))
     const prefix = prefixOf("elections", name)
-    // The program can start before the cluster does.
+    // Retry the first read without a time limit, because the program can start before the cluster.
     const patience = new Patience(name, Infinity, yield* Clock.Clock)
-    /** Waits until the leader that was seen can have changed. */
+    /**
+     * Waits until the leader may have changed: its key is deleted, or a first contender arrives.
+     */
     const change = ({ leader, revision }: View) =>
       Option.match(leader, {
         onNone: () => nextChange(store, prefix, "put", revision + 1),

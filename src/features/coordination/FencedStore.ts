@@ -19,7 +19,7 @@ export interface Fence {
   readonly isHeld: Txn.Condition
   /** Returns the time until others may hold the lock. 0 if it is known to be lost. */
   readonly remainingMs: Effect.Effect<number>
-  /** Fails with the loss of the lock. `isMissing` is true if the cluster has found no lock. */
+  /** Fails with `LockLost`. `isMissing` is true if the cluster found that `isHeld` is false. */
   readonly fail: (outcome: LockLost["outcome"], isMissing?: boolean) => Effect.Effect<never, LockLost>
 }
 
@@ -28,8 +28,8 @@ interface Fenced extends Fence {
 }
 
 /**
- * Runs an operation if the lock is held, and returns its result. Also tries during the grace
- * period, because the lease can still be renewed.
+ * Runs an operation if the lock is held, and returns its result. The operation is still sent in the
+ * grace period (shortly before the lease ends), because the lease can still be renewed.
  */
 const held = Effect.fnUntraced(function*<A>({ fail, isHeld, remainingMs, store }: Fenced, operation: Txn.Operation<A>) {
   if ((yield* remainingMs) <= 0) return yield* fail("not-applied")
@@ -62,7 +62,7 @@ const deleteKey = Effect.fnUntraced(function*(on: Fenced, [key, condition = {}]:
 })
 
 const deleteRange = Effect.fnUntraced(function*(on: Fenced, [keys, options]: Parameters<Service["deleteRange"]>) {
-  // The store itself refuses an empty prefix, because it would delete everything.
+  // Leave an empty prefix to the store, which refuses it because it would delete everything.
   if (keys === "") return yield* on.store.deleteRange(keys, options)
   const { result, revision } = yield* held(on, Txn.delete(typeof keys === "string" ? { prefix: keys } : keys, options))
   return { ...result, revision }

@@ -80,7 +80,7 @@ export interface HoldOptions {
   readonly graceMs: number
 }
 
-/** Ends when the key may have been deleted since `from`. */
+/** Waits until the key may have been deleted since revision `from`. The caller must check. */
 const untilSuspicious = Effect.fnUntraced(function*({ key, lease, shared, store }: HoldOptions, from: number) {
   const keys = Effect.suspend(() => shared?.keys(lease.id, lookMs) ?? Effect.undefined)
   const hasManyUsers = () => (shared?.users ?? 0) > watchesMax
@@ -126,7 +126,7 @@ const onLeaseLoss = (
   return () => waiting.interruptUnsafe()
 }
 
-/** Returns the lock to its holder, and watches over it until the scope closes. */
+/** Builds the `Held` for an acquired lock, and detects its loss until the scope closes. */
 export const hold = Effect.fnUntraced(function*(options: HoldOptions): Effect.fn.Return<Held, never, Scope.Scope> {
   const { key, lease, name, store, token } = options
   const keys = [key, ...options.others ?? []]
@@ -221,8 +221,9 @@ const supervise = Effect.fnUntraced(function*<A, E, R>(held: Held, work: Effect.
 })
 
 /**
- * Acquires something with all options but `finishWithin`, uses it, and releases it. An interruption
- * ends the wait at once, and the use only after `finishWithin`.
+ * Calls `acquire`, passes its result to `use`, and then releases it. `acquire` gets all options
+ * except `finishWithin`. An interruption stops `acquire` at once, but lets `use` go on for up to
+ * `finishWithin`.
  */
 export const whileAcquired = <H, A, E, R, E2, R2>(
   options: WorkOptions | undefined,
@@ -240,7 +241,10 @@ export const whileAcquired = <H, A, E, R, E2, R2>(
   return Effect.andThen(refuseIf(finishWithinProblem(duration)), whole)
 }
 
-/** Separates `finishWithin` from the other options. A non-object is left for their check. */
+/**
+ * Separates `finishWithin` from the other options. A value that isn't an object is passed on
+ * unchanged, so that the later validation of the options rejects it.
+ */
 const splitFinishWithin = (
   options: WorkOptions | undefined
 ): readonly [WorkOptions["finishWithin"], Options | undefined] => {

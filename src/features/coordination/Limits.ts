@@ -22,8 +22,9 @@ export const permitsMax = 1_000_000
 export const partiesMax = 1000
 
 /**
- * The time for which a barrier's gate outlasts the last opening. During this time, the gate tells a
- * program that was cut off whether it may pass. Afterwards, the program needs the history.
+ * The time for which a barrier keeps the keys that record who passed, after it last opened. A
+ * program that was disconnected reads them to learn whether it may pass. After this time, it has to
+ * search the store's history instead.
  */
 export const barrierGateMs = 3_600_000
 

@@ -67,7 +67,7 @@ export interface WorkOptions extends Options {
 /** A request for a place in a queue. */
 export interface Request {
   readonly store: Service
-  /** Such as "lock". */
+  /** The word for the requested thing, such as "lock". */
   readonly noun: string
   readonly name: string
   readonly label: string
@@ -96,7 +96,7 @@ export const nameProblem = (name: unknown): string | undefined => {
     : `the name is too long: with its prefix it has more than ${nameBytesMax} bytes`
 }
 
-/** Times as the options give them, or their defaults. */
+/** Converts `ttl`, `wait` and `grace` to milliseconds, and fills in their defaults. */
 export const parseTimes = ({ grace, ttl = ttlSecondsDefault * 1000, wait = Infinity }: Options) => {
   const ttlMs = Math.ceil(Arguments.toMs(ttl))
   const graceMs = grace === undefined ? ttlMs / graceDivisor : Arguments.toMs(grace)
@@ -118,7 +118,7 @@ const nouns: Partial<Record<Area, string>> = {
 export const subjectOf = (area: Area, name: unknown): string =>
   `the ${nouns[area] ?? "scheduled job"} ${JSON.stringify(String(name).slice(0, 60))}`
 
-/** Returns the problem with options that are no object, or with the first unknown one. */
+/** Returns a message if `options` is not an object, or has an option that is not in `names`. */
 export const unknownOption = <O extends object>(
   options: O | undefined,
   names: KnownOptions.Names<NoInfer<O>>,
@@ -126,7 +126,10 @@ export const unknownOption = <O extends object>(
 ): string | undefined =>
   options === undefined ? undefined : Arguments.options(options) ?? KnownOptions.problem<O>(options, names, what)
 
-/** `others` are the names of further options that the caller checks. */
+/**
+ * Returns the first problem with the name or the options, if there is one. `others` names further
+ * options that are allowed, and that the caller validates itself.
+ */
 export const requestProblem = (
   area: Area,
   name: unknown,

@@ -20,14 +20,15 @@ const keysPerName = 8
 const keysMax = 512
 
 /**
- * Reads a page. With a limited token, the servers refuse a range that begins after the last key
- * that the token may see. That counts as the end of the list.
+ * Reads a page. If the client's token may read only some keys, the servers refuse a range that
+ * begins after the last of them. That refusal counts as the end of the list.
  */
 const readPage = (store: Service, prefix: string, { from, ...rest }: Rest) =>
   Effect.catchIf(
     store.range({ from, to: behind(prefix) }, { ...rest, keysOnly: true }),
     ({ _tag }) => _tag === "Unauthorized" && from !== prefix,
-    // This read fails too if the token may see nothing.
+    // If the token may read nothing below `prefix`, this read fails too, so the caller gets the
+    // error and not an empty list.
     () => Effect.map(store.range(prefix, { limit: 1, keysOnly: true }), (page) => ({ ...page, items: [], more: false }))
   )
 

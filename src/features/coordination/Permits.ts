@@ -25,7 +25,10 @@ interface Demand {
   readonly awaited: number
 }
 
-/** Adds up the permits of all keys below a prefix. Leaves out waiters from the token `end` on. */
+/**
+ * Adds up the held and the awaited permits of all keys below a prefix. Waiters count only if their
+ * key was created before the revision `end`.
+ */
 const countDemand = Effect.fnUntraced(function*(
   store: Service,
   prefix: string,
@@ -46,7 +49,7 @@ const countDemand = Effect.fnUntraced(function*(
   }
 }, Effect.retry({ while: ({ _tag }) => _tag === "Compacted" }))
 
-/** The longest pause after each conflict with another program, in milliseconds. */
+/** After its nth conflict with another program, a program pauses for up to n times this long. */
 const conflictMs = 4
 
 export class Seats {
@@ -72,12 +75,12 @@ export class Seats {
     return checkSize(this.#store, { all: this.#all, name: this.#request.name, size: this.#permits })
   }
 
-  /** Waits in the queue. */
+  /** Returns the steps for acquiring permits by waiting in the queue. */
   inTurn(patience: Patience): Way<SizeMismatch> {
     return { request: this.#request, seat: (taken) => this.#seatFor(taken, patience) }
   }
 
-  /** Waits until the place is the first one and there are enough permits, and takes them. */
+  /** Waits until this program is first in the queue and enough permits are free, and takes them. */
   readonly #seatFor = Effect.fnUntraced({ self: this }, function*(this: Seats, taken: Taken, patience: Patience) {
     if (taken.view.token === undefined) {
       yield* this.#checkSize
@@ -103,7 +106,7 @@ export class Seats {
     return (yield* patience.untilAnswered(taken.place.move(token, `${holding}${take}/`))) ?? (yield* new PlaceLost())
   })
 
-  /** Takes permits without a place in the queue, or fails. */
+  /** Returns the steps for acquiring permits without waiting: take them now, or fail. */
   get atOnce(): Way<SizeMismatch> {
     const request = { ...this.#request, prefix: `${this.#prefix}holding/${this.#take}/`, waitMs: 0 }
     return {
@@ -135,7 +138,8 @@ export class Seats {
           const view = yield* place.join([isUnchanged])
           if (view.token !== undefined || (yield* hasOtherSize(this.#store, this.#all, this.#permits))) return view
         } else {
-          // The waiters are about to take what they need, unless one of them has just died.
+          // There are enough permits for the waiters too, so they should leave the queue soon. Give
+          // up if they don't, because one of them may have died.
           const nowMs = monotonicMs(clock)
           queueMs ??= nowMs
           if (nowMs - queueMs > transitMsMax) return refused

@@ -62,9 +62,7 @@ export class SharedLease {
   readonly #keeping: Fiber.Fiber<never, GrantError | LeaseLost>
   /** The latest request for the keys of the lease. */
   #keys: { readonly sinceMs: number; readonly read: Deferred.Deferred<ReadonlySet<unknown> | undefined> } | undefined
-  /**
-   * Keys that stop a delayed request from writing an abandoned place, and when each was written.
-   */
+  /** The keys that block delayed requests (see `Place.remove`), and when each was written. */
   readonly #forbidding: Array<{ readonly key: string; readonly atMs: number }> = []
   /** The wall clock when the lease was asked for. */
   readonly #beganMs: number
@@ -128,7 +126,8 @@ export class SharedLease {
   /** Begins a use. Returns false if the lease has rested for so long that it could end soon. */
   get enter(): Effect.Effect<boolean> {
     return Effect.flatMap(this.#lease?.remainingMs ?? Effect.succeed(Infinity), (remainingMs) => {
-      // A grace period is at most half of the `ttl`, so more time than that suits any lock.
+      // Reuse an idle lease only if more than half of its `ttl` is left. A grace period is at most
+      // that half, so the new lock doesn't count as lost right away.
       if (this.#users === 0 && remainingMs <= this.#ttlMs / 2) {
         this.#forget()
         return Effect.as(Effect.forkDetach(this.#end), false)
@@ -144,7 +143,7 @@ export class SharedLease {
     return Deferred.await(this.#granted)
   }
 
-  /** Returns a lease that is also lost when a user gives it up. */
+  /** Wraps `lease` so that its `lost` also fails when `giveUp` is called. */
   #withGivingUp(lease: Lease): Lease {
     const givenUp = Effect.flatMap(
       Deferred.await(this.#givenUp),
@@ -153,7 +152,10 @@ export class SharedLease {
     return { ...lease, lost: Effect.raceFirst(lease.lost, givenUp) }
   }
 
-  /** Runs an effect of a user. At a loss of the lease, `instead` replaces it, as in `raceFiber`. */
+  /**
+   * Runs `effect`. If the lease is lost first, interrupts it and runs the effect that `instead`
+   * returns. If `instead` returns `undefined`, `effect` goes on.
+   */
   unlessLost<A, E, R, B, E2>(
     effect: Effect.Effect<A, E, R>,
     instead: (reason: LeaseLost["reason"]) => Effect.Effect<B, E2> | undefined
@@ -198,7 +200,10 @@ export class SharedLease {
     })
   }
 
-  /** The last user lets the lease rest, or ends it. No other attempt may join in between. */
+  /**
+   * Removes one user. After the last one, the lease rests or is revoked. The count and that
+   * decision happen in one synchronous step, so that no new user can join in between.
+   */
   #leaveNow(): Effect.Effect<void> {
     if (--this.#users > 0) return Effect.void
     const isResting = this.#canRest && this.#isOpen && this.#lease !== undefined && setResting(this.#lease, true)
@@ -207,18 +212,21 @@ export class SharedLease {
     return this.#end
   }
 
-  /** Makes the last user end the lease, because it has keys that nobody deletes. */
+  /**
+   * Makes the last user revoke the lease instead of letting it rest. Call this if the lease may
+   * have keys that nothing else deletes.
+   */
   endWithUsers(): void {
     this.#canRest = false
   }
 
-  /** Ends a use whose keys last as long as the lease. */
+  /** Ends a use without deleting its keys. They disappear when the last user revokes the lease. */
   readonly leave: Effect.Effect<void> = Effect.suspend(() => {
     this.endWithUsers()
     return this.leaveAfter(Effect.void)
   })
 
-  /** Tells all users that the lease is lost. Others begin another lease from now on. */
+  /** Tells all users that the lease is lost. Later locks get a new lease. */
   giveUp(reason: LeaseLost["reason"]): Effect.Effect<void> {
     return Effect.sync(() => {
       this.#forget()

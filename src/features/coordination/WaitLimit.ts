@@ -1,4 +1,4 @@
-/** The time that a caller wants to wait, over all its attempts. */
+/** Tracks how long a caller is still willing to wait, across all its attempts. */
 import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import { NoLeader } from "../../services/RaftClient.ts"
@@ -45,7 +45,7 @@ export class Patience {
     return this.#waitMs !== Infinity && this.leftMs <= 0
   }
 
-  /** Runs `effect` no longer than the caller wants to wait, but for `leastMs` in any case. */
+  /** Runs `effect` until the caller's time to wait is over, but allows it at least `leastMs`. */
   during<A, E, R>(effect: Effect.Effect<A, E, R>, leastMs = 0): Effect.Effect<void, E, R> {
     return Effect.suspend(() => {
       const ms = Math.max(leastMs, this.leftMs)

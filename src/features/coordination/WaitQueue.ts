@@ -19,11 +19,11 @@ export interface View {
   readonly revision: number
   /** The `createRevision` of the place, or `undefined` if its key does not exist. */
   readonly token: number | undefined
-  /** The nearest rival before the place. */
+  /** The key of the nearest earlier place that this one has to wait for, if there is one. */
   readonly before: string | undefined
 }
 
-/** Reads the nearest keys first. */
+/** Range options that return the newest keys first. */
 const nearest = { sortBy: "createRevision", descending: true, keysOnly: true } as const
 
 /** A condition that is true if none of the keys exists. */
@@ -34,7 +34,10 @@ const readLast = (queue: string) => Txn.range(queue, { ...nearest, limit: 1 })
 
 const firstKey = ({ items }: Txn.Page): string | undefined => items[0]?.key
 
-/** Reads the last key of the first queue that has one. One queue needs no nested transaction. */
+/**
+ * Builds a read of the newest key in the first queue that isn't empty. With a single queue, the
+ * read is a plain range instead of a nested transaction.
+ */
 const lastIn = (queue: string, others: ReadonlyArray<string>): Txn.Operation<string | undefined> => {
   if (others.length === 0) {
     const { operation, resultOf } = readLast(queue)
@@ -50,9 +53,12 @@ export class Place {
   readonly #lease: Lease
   readonly #id: string
   readonly key: string
-  /** The keys in further queues. They have the same token, because they are written together. */
+  /**
+   * The place's keys in other queues, for a request for several locks. All keys have the same
+   * token, because one transaction writes them.
+   */
   readonly others: ReadonlyArray<{ readonly key: string; readonly rivals: string }>
-  /** The key after a move. */
+  /** The place's new key, if `move` was called. */
   #movedTo: string | undefined
   #isWritten = false
   /** The number of requests to write the key that were not answered, and may still arrive. */
@@ -111,7 +117,10 @@ export class Place {
     })
   }
 
-  /** Looks at all queues again, up to the first one that has a rival before the place. */
+  /**
+   * Checks that the place still exists, and finds the earlier place that it has to wait for. With
+   * several queues, it stops at the first one that has such a place.
+   */
   readonly look = Effect.fnUntraced(
     { self: this },
     function*(this: Place, token: number): Effect.fn.Return<View, RequestError> {
@@ -201,7 +210,7 @@ export class Place {
 /** The pause before keys are read again, while no server accepts a watch. */
 const lookAgainMs = 1000
 
-/** The time in which a watch should begin. Afterwards, the keys are read again. */
+/** The time that a watch gets to start. If it takes longer, the keys are read again. */
 const startMsMax = 5000
 
 /**

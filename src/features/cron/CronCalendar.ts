@@ -9,10 +9,16 @@ const minuteMs = 60 * secondMs
 const hourMs = 60 * minuteMs
 const dayMs = 24 * hourMs
 
-/** Every combination of date and weekday comes within this time, also around the year 2100. */
+/**
+ * The limit of the search for the next time. Every combination of date and weekday occurs within
+ * this span, even across 2100, which is not a leap year.
+ */
 const searchMsMax = 41 * 366 * dayMs
 
-/** Returns true if day of the month and weekday must both match. `Cron` does not declare it. */
+/**
+ * Returns true if the day of the month and the weekday must both match. The type `Cron` doesn't
+ * expose this flag, so it is read from the JSON form.
+ */
 export const needsBoth = (cron: Cron): boolean => (cron.toJSON() as { readonly and: boolean }).and
 
 /** Returns the values in ascending order. An empty set stands for all values. */
@@ -39,7 +45,7 @@ export class CronCalendar {
     return this.#hours.length === 24
   }
 
-  /** Returns the first matching time at or after `wallMs`, or `Infinity` at the end. */
+  /** Returns the first matching time at or after `wallMs`, or `Infinity` if there is none. */
   from(wallMs: number): number {
     let day = Math.floor(wallMs / dayMs) * dayMs
     const today = this.#hasDay(new Date(day)) ? this.#timeFrom(wallMs - day) : undefined

@@ -8,7 +8,7 @@ import * as Effect from "effect/Effect"
 import type { Lease } from "../../layers/kv/KeyValueClient.ts"
 import { monotonicMs } from "../../services/time/MonotonicClock.ts"
 
-/** The smallest step back that counts. cron(8) also takes over 3 hours for a correction. */
+/** The smallest step back that counts. cron(8) also treats a step over 3 hours as a correction. */
 const stepMsMin = 3 * 3_600_000
 
 /**
@@ -22,9 +22,9 @@ export class CronClocks {
   #sinceMs: number | undefined
 
   /**
-   * Returns the present time if the clocks were set back, and otherwise `undefined`. They were set
-   * back if `doneUntil` has been far ahead of both this machine's clock and the leader's for
-   * `certainMs`.
+   * Returns the present time if the clocks were set back, and otherwise `undefined`. They count as
+   * set back if `doneUntil`, the time up to which the job has run, has been far ahead of both this
+   * machine's clock and the leader's for `certainMs`.
    */
   readonly setBack = Effect.fnUntraced({ self: this }, function*(this: CronClocks, doneUntil: number, lease: Lease) {
     const clock = yield* Clock.Clock

@@ -13,7 +13,7 @@ export interface Policy {
   readonly restarts: number
 }
 
-/** The state of a job in the store, and what this copy knows besides. */
+/** The input of `decide`: the job's state in the store, and what only this copy knows. */
 export interface Situation {
   readonly job: Job
   readonly isPaused?: boolean
@@ -31,7 +31,7 @@ export type Decision =
   /** Wait for `ms` or for the next change of the state. */
   | { readonly _tag: "Wait"; readonly ms: number }
 
-/** Decides again at once. */
+/** A wait of 0 ms, which makes the worker decide again at once. */
 export const again: Decision = { _tag: "Wait", ms: 0 }
 
 /** Returns the runs that were interrupted and may start again. */
@@ -64,7 +64,7 @@ export const decide = (
   return { _tag: "Wait", ms: occurrences.after(Math.max(nowMs, job.doneUntil)) - nowMs }
 }
 
-/** Returns the job with another run, as if its schedule had this time. */
+/** Returns the job with an extra run that is due at `at`, as if its schedule had that time. */
 export const requested = (job: Job, at: number): Job => ({ ...job, left: [...job.left ?? [], at] })
 
 /** Returns the job after a run was started. */
@@ -113,7 +113,7 @@ export const setBack = (job: Job, nowMs: number): Job => ({ ...job, doneUntil: n
 
 const leftUntil = ({ left = [] }: Job, ms: number): Pick<Job, "left"> => ({ left: left.filter((one) => one <= ms) })
 
-/** Limits the search in two schedules whose times alternate and rarely or never meet. */
+/** The most steps of `missedInBoth`, because two schedules may rarely or never share a time. */
 const comparedMax = 2000
 
 /** Returns the latest missed occurrences that both schedules have. */
@@ -130,8 +130,8 @@ const missedInBoth = (before: Occurrences, after: Occurrences, fromMs: number, t
 }
 
 /**
- * Returns the job with a new schedule. A missed run is still made up for if both schedules have its
- * time. Apart from that, the new schedule applies only from now on.
+ * Returns the job with a new schedule. A missed run still starts late if its time is in both the
+ * old and the new schedule. Apart from that, the new schedule applies only from now on.
  */
 export const rescheduled = (job: Job | undefined, schedule: StoredSchedule, nowMs: number): Job => {
   if (job === undefined) return { ...schedule, doneUntil: nowMs, runs: 0, begun: [] }

@@ -23,14 +23,14 @@ export interface PastRun {
    * to the cluster.
    */
   readonly status: "running" | "finished" | "failed" | "interrupted"
-  /** The option `label` of the copy that has started the run. */
+  /** The `label` option of the program that started the run. */
   readonly label: string
   readonly startedAt: Date
   /** `undefined` unless the run has finished or failed. */
   readonly endedAt: Date | undefined
   /** The error of a run that has failed. */
   readonly error: string | undefined
-  /** The number of copies that have started the run, one after the other. */
+  /** How often the run was started. More than 1 if it was restarted after an interruption. */
   readonly starts: number
 }
 
@@ -70,7 +70,7 @@ const toPastRun = (record: Records.Record, isRunning: boolean): PastRun => ({
   starts: record.starts
 })
 
-/** Reads both ranges as they were at one moment. */
+/** Reads the keys below `jobs` and below `records` at the same revision. */
 const read = Effect.fnUntraced(function*(store: Service, jobs: string, records: string) {
   const { revision } = yield* store.range(jobs, { countOnly: true })
   return yield* Effect.forEach([jobs, records], (keys) => Stream.runCollect(store.scan(keys, { revision })))
@@ -115,8 +115,8 @@ export const planned = Effect.fnUntraced(function*(
 const timeMax = 253_402_300_800_000
 
 /**
- * Checks a stored job. Any program that may write one job could otherwise store values that make
- * the list of all jobs fail.
+ * Checks that a stored job has a valid schedule and valid times. Without this check, a program that
+ * may write only one job could store values that make the listing of all jobs fail.
  */
 const isSound = ({ doneUntil, left = [], schedule }: Records.Job): boolean =>
   Cron.parse(schedule)._tag === "Success" && [doneUntil, ...left].every((ms) => Math.abs(ms) < timeMax)

@@ -46,7 +46,7 @@ export type { Run } from "./CronRun.ts"
  * A run starts when the clocks of a copy and of the cluster's leader have both reached its time.
  *
  * If both clocks were more than 3 hours ahead and are set back, the job goes on after ten minutes.
- * Times that come again run again.
+ * It then runs a second time for the times that it had already run too early.
  *
  * After a copy has died during a run, the next run may wait for `ttl`.
  *

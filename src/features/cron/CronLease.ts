@@ -1,4 +1,4 @@
-/** The lease with which a copy of a job starts its runs. */
+/** The lease that a program uses to start the runs of a job. */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import type { Lease, Service } from "../../layers/kv/KeyValueClient.ts"

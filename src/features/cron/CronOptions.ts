@@ -93,7 +93,7 @@ const optionNames: ReadonlyArray<string> = [
   keyof Options
 >
 
-/** Returns complete options, or fails with the first problem. */
+/** Validates the options and fills in their defaults. Fails with the first problem. */
 export const complete = Effect.fnUntraced(function*(
   name: string,
   schedule: string | Cron.Cron,

@@ -47,9 +47,15 @@ export const Job = Schema.Struct({
    * and deletes them.
    */
   left: Schema.optionalKey(Schema.Array(Schema.Int)),
-  /** The id of the timeline in which the job was changed last. Version 0.1.0 deletes it. */
+  /**
+   * The id of the timeline in which the job was last changed. A restore or recovery starts a new
+   * timeline, so another id reveals one. Version 0.1.0 deletes this field.
+   */
   timeline: Schema.optionalKey(Schema.String),
-  /** True if the latest program that changed the job is listed under `programs`. */
+  /**
+   * True if the program that last changed the job registers itself below `programs/`. Version 0.1.0
+   * doesn't, so without this flag, the list of the job's programs may be incomplete.
+   */
   isListed: Schema.optionalKey(Schema.Boolean)
 })
 export type Job = typeof Job.Type
@@ -101,6 +107,9 @@ export const recordKey = (name: string, number: number): string => `${recordsKey
 export const scheduleMark = ({ and, onDstOverlap, schedule, timeZone }: StoredSchedule): string =>
   `~${createHash("sha256").update(JSON.stringify([schedule, timeZone, and, onDstOverlap])).digest("hex").slice(0, 12)}`
 
-/** Returns whether the program of a key has the schedule, or doesn't say which one it has. */
+/**
+ * Returns true if a program's key ends with the hash of this schedule, or has no hash because an
+ * earlier version wrote it.
+ */
 export const mayHave = (programKey: string, schedule: StoredSchedule): boolean =>
   !/~[\da-f]{12}$/.test(programKey) || programKey.endsWith(scheduleMark(schedule))

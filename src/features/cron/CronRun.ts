@@ -14,7 +14,7 @@ import * as Worker from "./CronWorker.ts"
 
 /**
  * A run of a job, as its work sees it. A run is held like a lock. Use `token`, `isHeld` or `store`
- * to keep out the writes of an earlier run that was taken for dead but is still going.
+ * to keep out the writes of an earlier run that the cluster considers dead but that is still going.
  *
  * @category models
  * @since 0.2.0

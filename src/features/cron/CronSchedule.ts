@@ -19,7 +19,9 @@ export const StoredSchedule = Schema.Struct({
   /** A cron expression, such as `*\/5 * * * *`. */
   schedule: Schema.String,
   timeZone: Schema.String,
-  /** True if day of the month and day of the week must both match, which the text can't say. */
+  /**
+   * True if the day of the month and the weekday must both match. A cron expression can't say so.
+   */
   and: Schema.optionalKey(Schema.Boolean),
   onDstOverlap: Schema.optionalKey(Schema.Literals(["earlier", "later", "both"]))
 })
@@ -38,7 +40,7 @@ const describe = (cron: Cron.Cron, schedule: string): StoredSchedule => ({
 const makeCalendar = ({ and, schedule }: StoredSchedule): CronCalendar =>
   new CronCalendar(Cron.parseUnsafe(schedule), and)
 
-/** Returns the schedule that a program gives, or the problem with it. */
+/** Converts a program's schedule to its stored form, or returns the problem with it. */
 export const make = (
   given: string | Cron.Cron,
   timeZone: string | undefined
@@ -63,7 +65,7 @@ export const make = (
     ))
 }
 
-/** Refuses a schedule without any time. */
+/** Refuses a schedule that never matches, such as one for 30 February. */
 const possible = (schedule: StoredSchedule, given: string): Result.Result<StoredSchedule, string> =>
   makeCalendar(schedule).from(0) === Infinity
     ? Result.fail(`the schedule ${JSON.stringify(given)} would never run, because none of its months has such a day`)
@@ -76,10 +78,10 @@ const checkTimeZone = (given: string | undefined): Result.Result<string, string>
     : Result.fail(`there is no time zone ${JSON.stringify(given)}; use a name such as "Europe/Berlin", or "+02:00"`)
 }
 
-/** The number of occurrences that are computed one after the other before the search is used. */
+/** `between` steps forward through at most this many occurrences, then searches from the end. */
 const stepsMax = 100
 
-/** No change of the clocks is longer. */
+/** An upper bound for how far a time zone's clocks move in one change. */
 const shiftMsMax = 86_400_000
 
 /** A change of a time zone's clocks. Offsets are local time minus UTC. */
@@ -126,7 +128,8 @@ export class Occurrences {
 
   /** Returns the first occurrence from `ms` on if the clocks do not change again after `change`. */
   #since({ atMs, offsetBeforeMs, offsetMs }: Change, ms: number): number {
-    // The clocks have shown the times up to this one before they were set back.
+    // After the clocks are set back, the local times before `shownMs` come a second time. With
+    // "earlier", only their first occurrence counts, so the search starts at `shownMs` or later.
     const shownMs = this.#repeated === "earlier" ? atMs + offsetBeforeMs : -Infinity
     const found = this.#calendar.from(Math.max(ms + offsetMs, shownMs)) - offsetMs
     if (!this.#hasSkipped || offsetMs <= offsetBeforeMs) return found
@@ -160,13 +163,14 @@ export class Occurrences {
   last(fromMs: number, toMs: number): number | undefined {
     let before = toMs
     let behind = toMs
-    // The steps back double, so that the cost depends on the distance and not on the whole range.
+    // Step back, doubling the step each time, so that the cost depends on how far back the
+    // occurrence is and not on the size of the range.
     for (let stepMs = 1000; this.after(before) > toMs; stepMs *= 2) {
       if (before <= fromMs) return undefined
       behind = before
       before = Math.max(fromMs, before - stepMs)
     }
-    // A second has at most one occurrence.
+    // Bisect down to one second, which holds at most one occurrence.
     while (behind - before > 1000) {
       const middle = Math.floor((before + behind) / 2)
       if (this.after(middle) <= toMs) before = middle

@@ -51,7 +51,10 @@ export class CronTransactions {
     this.#label = options.label
   }
 
-  /** Returns false if the job has changed meanwhile. */
+  /**
+   * Applies `operations` if the job is unchanged since the view was read, and returns whether it
+   * did. Refreshes the view in either case.
+   */
   readonly #change = (operations: ReadonlyArray<Txn.Operation<unknown>>): Effect.Effect<boolean, RequestError> => {
     const change = Txn.if(Txn.revision(this.#key).is(this.#view.jobRevision)).then(...operations)
     return Effect.map(

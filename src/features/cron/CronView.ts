@@ -15,7 +15,7 @@ import * as Records from "./CronRecords.ts"
 /** The pause before a job that could not be read is read again, in milliseconds. */
 const retryMs = 1000
 
-/** After so many failures in a row, a warning says that the job does not run. */
+/** After this many failed reads in a row, a warning says that the job does not run. */
 const failuresMax = 2
 
 export class CronView {
@@ -32,7 +32,10 @@ export class CronView {
   jobRevision = 0
   /** The job's `doneUntil` when it was last seen. It is kept if the job is deleted. */
   lastDoneUntil = -Infinity
-  /** The timeline of this state. `undefined` in a cluster with servers of version 0.1.0. */
+  /**
+   * The timeline in which this state was read. A restore or recovery starts a new timeline.
+   * `undefined` in a cluster with servers of version 0.1.0.
+   */
   timeline: Timeline | undefined
   readonly #isStale = Latch.makeUnsafe()
   /** The worker adds the ids of its unconfirmed starts here. See `Situation.unstarted`. */
@@ -42,7 +45,7 @@ export class CronView {
    * is recorded, even if its lease is lost before. So a copy never repeats a run that it has ended.
    */
   readonly #performed = new Set<number>()
-  /** Opened by each change. */
+  /** Opens whenever the view changes, which wakes the worker. */
   readonly changed = Latch.makeUnsafe()
 
   constructor(name: string, patience: Patience) {
@@ -57,8 +60,8 @@ export class CronView {
   }
 
   /**
-   * True if the job comes from a backup, or from before a recovery. Runs that are not done here may
-   * have run in the earlier timeline.
+   * True if the job was last written before a restore or recovery. Runs that the stored job shows
+   * as not done may then have run already.
    */
   get isFromEarlierTimeline(): boolean {
     const { job, jobRevision, timeline } = this
@@ -66,7 +69,10 @@ export class CronView {
     return job.timeline === undefined ? jobRevision < timeline.revision : job.timeline !== timeline.id
   }
 
-  /** Returns true if the view belongs to `timeline`. Otherwise, has the state read again. */
+  /**
+   * Returns true if the view was read in `timeline`. Otherwise, discards the view and makes
+   * `follow` read the state again.
+   */
   expect(timeline: Timeline | undefined): boolean {
     if (timeline?.id === this.timeline?.id) return true
     this.#revision = -1
@@ -81,7 +87,7 @@ export class CronView {
       : { job, isPaused: this.#isPaused, running: new Set([...this.#running.keys(), ...this.#performed]), unstarted }
   }
 
-  /** Counts a run as running until `performance` has ended. */
+  /** Runs `performance`, and counts the run for the time `at` as in progress until it has ended. */
   whilePerforming<A, E, R>(at: number, performance: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> {
     return Effect.suspend(() => {
       this.#performed.add(at)
@@ -100,7 +106,7 @@ export class CronView {
     return this.#running.get(at)
   }
 
-  /** Takes all keys of the job, as they were at `revision`, unless a later state is known. */
+  /** Replaces the view with the job's keys at `revision`, unless the view is newer or unread. */
   replace(entries: ReadonlyArray<Entry>, revision: number): void {
     if (this.isKnown && revision >= this.#revision) this.#take(entries, revision)
   }

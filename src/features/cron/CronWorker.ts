@@ -32,13 +32,13 @@ import { CronTransactions, type End, type Started } from "./CronTransactions.ts"
 import { CronView } from "./CronView.ts"
 import { clockMsWarn, errorCharactersMax, retryMs, stopMsMax } from "./Limits.ts"
 
-/** The longest time between two looks at the clock, because clocks jump. */
+/** The worker checks the time at least this often while it waits, because clocks can jump. */
 const lookMs = 10_000
 
 /**
  * A copy stores its own schedule after this many checks in a row have found no program with the
- * stored one. The checks take a minute, so that a program that only restarts or loses its lease is
- * back in time.
+ * stored one. The checks span a minute, which gives a program that is only restarting, or has lost
+ * its lease, time to come back.
  */
 const orphanedLooksMax = 6
 
@@ -56,7 +56,7 @@ export interface Options extends Decision.Policy {
   readonly label: string
 }
 
-/** Reports that the work is done. Needed for work that ends although it was interrupted. */
+/** Marks the work as done, so that the run counts as finished even if it was interrupted. */
 export type Finish = () => void
 
 /** The work of a job. */
@@ -158,7 +158,7 @@ class Worker<E, R> {
     return !programs.some(({ key }) => Records.mayHave(key, job))
   }, Effect.orElseSucceed(() => false))
 
-  /** Does what is due, or waits for it. */
+  /** One iteration of the worker's loop: starts the run that is due, or waits for one. */
   readonly turn = Effect.fnUntraced({ self: this }, function*(this: Worker<E, R>) {
     const { changed } = this.#view
     changed.closeUnsafe()
@@ -175,8 +175,8 @@ class Worker<E, R> {
     if (decision._tag !== "Wait") return
     const waitMs = Math.ceil(decision.ms)
     const pauseMs = Math.min(lookMs, waitMs)
-    // If the clocks were set back, only repeated checks notice it, so a test's clock must not skip
-    // ahead.
+    // A test's clock may skip `restMs` of idle time. Allow none if `doneUntil` is far in the
+    // future, because only repeated checks detect that the clocks were set back.
     const restMs = isFuture(situation.job.doneUntil, yield* ownTimeMs) ? 0 : waitMs - pauseMs
     const pause = TestHooks.of(this.#store).pause(pauseMs, () => restMs)
     const alarm = yield* Effect.forkChild(Effect.map(pause, () => changed.openUnsafe()), { startImmediately: true })
@@ -238,13 +238,16 @@ class Worker<E, R> {
     return yield* Deferred.await(decided).pipe(Effect.onError(() => RcRef.invalidate(this.#claimants)))
   })
 
-  /** Completes `decided`, and then performs the run if this copy has started it. */
+  /**
+   * Tries to start the due run, and reports the decision to `#start` through `decided`. If this
+   * copy has started the run, it then performs it.
+   */
   readonly #attempt = Effect.fnUntraced({ self: this }, function*(this: Worker<E, R>, decided: Decided) {
     const { giveUp, lease, nextId } = yield* RcRef.get(this.#claimants)
     const nowMs = yield* this.#now(lease)
-    // Check that the cluster was not restored since the view was read. This read also proves that
-    // there is a quorum. A start that is sent during an outage could commit after this program has
-    // gone.
+    // Check that the cluster was not restored since the view was read. This read also keeps the
+    // start from being sent while there is no quorum. Such a start could commit much later, after
+    // this program has exited.
     const isPresent = this.#view.expect(yield* untilAnswered(this.#store.timeline))
     if (!isPresent) return void (yield* Deferred.succeed(decided, Decision.again))
     const { situation } = this.#view
@@ -320,7 +323,7 @@ class Worker<E, R> {
   })
 }
 
-/** Sends the last request of a run while this program stops. */
+/** Sends the last request of a run while this program stops. Waits briefly, and ignores errors. */
 const atStop = <E>(store: Service, request: Effect.Effect<void, E>): Effect.Effect<void> =>
   Effect.ignore(briefly(store, request))
 

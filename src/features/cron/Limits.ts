@@ -24,7 +24,7 @@ export const plannedMax = 10_000
 /** The pause after an error that does not pass by itself, such as a full store. */
 export const retryMs = 5000
 
-/** A larger difference to the leader's clock is reported, in milliseconds. */
+/** A program warns if its clock differs from the leader's by more milliseconds than this. */
 export const clockMsWarn = 10_000
 
 /**

@@ -7,7 +7,7 @@ const dayMs = 86_400_000
 /** Changes are searched and remembered for periods of this length. */
 const periodMs = 32 * dayMs
 
-/** A time in which the offset from UTC does not change. `toMs` does not belong to it. */
+/** A span of time with a constant offset from UTC. `toMs` is exclusive. */
 export interface Stretch {
   readonly fromMs: number
   readonly toMs: number
@@ -69,7 +69,10 @@ export class ZoneOffsets {
   }
 }
 
-/** Shared by all schedules, because a search takes some tenths of a millisecond. */
+/**
+ * The offsets by zone name. All schedules share them, because finding a zone's changes takes some
+ * tenths of a millisecond.
+ */
 const known = new Map<string, ZoneOffsets>()
 
 /** Returns the offsets of a time zone by its name, or `undefined` if there is no such zone. */

@@ -25,13 +25,13 @@ export interface ShardKeys {
 
 const signed = 2n ** 63n
 
-/** Returns a snowflake as text of constant length, in the order of numbers. */
+/** Encodes a snowflake id as text of a fixed length, so that keys sort in the order of the ids. */
 export const ordered = (id: string | bigint): string => (BigInt(id) + signed).toString(16).padStart(16, "0")
 
 /** Returns the snowflake of a text that `ordered` has made. */
 export const toSnowflake = (text: string): string => String(BigInt(`0x${text}`) - signed)
 
-/** The longest part of a primary key that an index key contains as it is. */
+/** Primary keys up to this length appear unchanged in index keys. Longer ones are shortened. */
 const plainMax = 1000
 
 /** Shortens a long primary key to its start and a hash, so that searches by prefix still work. */
@@ -102,7 +102,10 @@ export class ClusterKeys {
     return `${this.#index}n${shortened(address)}${ordered(requestId)}`
   }
 
-  /** The prefixes of all index keys for an address, and of some for similar addresses. */
+  /**
+   * The prefixes of all index keys for an address. They can also match longer addresses that begin
+   * the same way, so the caller must filter the results.
+   */
   ofAddress(address: string): ReadonlyArray<string> {
     const start = address.slice(0, plainMax)
     return [`${this.#index}k${start}`, `${this.#index}n${start}`]

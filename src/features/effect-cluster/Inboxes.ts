@@ -3,9 +3,10 @@
  *
  * A poll first reads the *heads*: one key per shard that is written with each message. That shows
  * which shards got messages since the last poll. Only their inboxes are read, each from the
- * revision that its last read reached. If a request was announced to this process, its inbox is
- * read at the same time as the heads. Only the owner of a shard reads its inbox, so deliveries are
- * tracked in this process's memory, and nothing is written.
+ * revision that its last read reached. If another runner has told this process of a new request (an
+ * *announcement*), that request's inbox is read at the same time as the heads. Only the owner of a
+ * shard reads its inbox, so deliveries are tracked in this process's memory, and nothing is
+ * written.
  */
 import * as Clock from "effect/Clock"
 import type * as Envelope from "effect/cluster/Envelope"
@@ -53,11 +54,11 @@ interface Message {
 interface Inbox {
   /** Everything up to this revision was read. */
   revision: number
-  /** There may be messages after that revision. */
+  /** True if the inbox may have messages after `revision`. */
   hasNews: boolean
   /** Messages that were found and not delivered, by key. */
   readonly waiting: Map<string, Message>
-  /** Requests that have sent a part of a stream. */
+  /** The ids of streaming requests that have sent at least one chunk. */
   readonly streaming: Set<string>
 }
 
@@ -72,7 +73,7 @@ export class Inboxes {
   readonly #places = new Map<string, Place>()
   /** Shards with announced requests, and others that the next poll has to read. */
   readonly #announced = new Set<string>()
-  /** Lets `Sharding` poll again. Unknown until another runner has sent a request. */
+  /** Asks `Sharding` for another poll. It comes with the first announcement from another runner. */
   #poll: Effect.Effect<void> | undefined
   readonly #oneAtATime = Semaphore.makeUnsafe(1).withPermits(1)
   /** The revision up to which the heads of all shards were read. */
@@ -83,14 +84,17 @@ export class Inboxes {
     this.#mail = mail
   }
 
-  /** Returns what a reply needs to know, if this process has delivered the request. */
+  /**
+   * Returns the request's shard, entity type and index key, which are needed to save a reply. Known
+   * only if this process has delivered the request.
+   */
   placeOf(requestId: string): Place | undefined {
     return this.#places.get(requestId)
   }
 
   /**
-   * Makes the next poll read the shard's inbox without waiting for the heads. A poll that is
-   * already running need not find the request, because `Sharding` polls again after each
+   * Makes the next poll read the shard's inbox without waiting for the heads. It does no harm if a
+   * poll that is already running misses the request, because `Sharding` polls again after each
    * announcement.
    */
   announce(requestId: string, shard: string, poll = this.#poll): void {

@@ -6,10 +6,13 @@ export const redeliveryMs = 10 * 60 * 1000
 /** The most messages that one read of an inbox returns. */
 export const inboxPageMax = 1024
 
-/** The time between two looks for lost requests. `Sharding` reads the replies much more often. */
+/**
+ * The shortest time between two checks that the requests which await a reply are still stored.
+ * `Sharding` asks for the replies much more often.
+ */
 export const lostRequestsMs = 5000
 
-/** The requests that one round of the retention reads at once. */
+/** The number of completed requests that the retention cleanup reads at once. */
 export const retentionBatch = 1000
 
 /** A new runner deletes nothing for so many milliseconds, because an outage may just have ended. */

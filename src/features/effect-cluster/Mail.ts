@@ -20,7 +20,7 @@ export interface StoredRequest {
   readonly deliverAt: number | null
 }
 
-/** The parts of a request that a reply needs to know. */
+/** The fields of a request that are needed to save a reply to it. */
 export interface Place {
   readonly shard: string
   readonly entityType: string
@@ -158,7 +158,7 @@ export class Mail {
     return this.#locks === undefined ? Effect.succeed(shards) : this.#locks.served(shards)
   }
 
-  /** True if this process owns the first shard that has an owner, or no shard has one. */
+  /** True if this process is the one that deletes old requests. See `ShardLocks.isFirstOwner`. */
   get isFirstOwner() {
     return this.#locks?.isFirstOwner ?? Effect.succeed(true)
   }

@@ -33,7 +33,7 @@ const notAssigned = ({ entityId, entityType, shardId }: Envelope.PartialRequestE
     }) as never
   )
 
-/** Returns a request if it waits for its entity, whether it was delivered or not. */
+/** Returns a request if its entity has yet to process it, even if it was already delivered. */
 const unprocessed = Effect.fnUntraced(function*(mail: Mail, requestId: string, now: number) {
   const [request, replies] = yield* Effect.all([mail.request(requestId), mail.replies(requestId)], together)
   if (request === undefined || (request.deliverAt ?? now) > now) return []

@@ -9,7 +9,7 @@ import type { Inboxes } from "./Inboxes.ts"
 import { exitKey, formatShard, lastReply, type Mail, requestKey, type StoredRequest } from "./Mail.ts"
 import { addressText } from "./MessageWrites.ts"
 
-/** Requests whose deletion fits into one transaction: each needs five of its 128 operations. */
+/** The most requests that one transaction deletes. Each needs five of its 128 operations. */
 const deletedPerTxn = 25
 
 interface Address {
@@ -125,7 +125,8 @@ export class MessageRemoval {
         const some = items.slice(i, i + deletedPerTxn)
         const { succeeded } = yield* store.txn(
           Txn.if(...some.map(({ key }) => Txn.exists(key))).then(...some.flatMap(({ key, value }) => {
-            // Ids have no spaces, and index keys may have some.
+            // The value is "ID INDEX_KEY". Split at the first space, because only the index key can
+            // contain more.
             const [requestId = ""] = decoder.decode(value).split(" ", 1)
             const index = decoder.decode(value).slice(requestId.length + 1)
             // If this request was cleared, its index key may belong to a later request with the

@@ -52,7 +52,7 @@ export class MessageWrites {
       ] as const
       while (!(yield* this.#mail.commit({ missing: [index], puts }))) {
         const originalId = yield* this.#mail.text(index)
-        // The original may have been deleted since.
+        // The earlier request with this index key has been deleted meanwhile, so try again.
         if (originalId === undefined) continue
         return SaveResultEncoded.Duplicate({
           originalId: Snowflake.Snowflake(originalId),
@@ -79,7 +79,7 @@ export class MessageWrites {
         missing: [exitKey(all)],
         puts: [
           ...acknowledged,
-          // Only the latest acknowledgement matters.
+          // Acknowledgements overwrite each other under one key, because only the latest matters.
           [envelope._tag === "AckChunk" ? `${inbox}a` : `${inbox}i${ordered(envelope.id)}`, JSON.stringify(envelope)],
           [keys.shard(shard).head, ""]
         ]

@@ -15,10 +15,10 @@ import { retentionBatch, retentionStartMs } from "./Limits.ts"
 import type { Mail } from "./Mail.ts"
 import type { MessageRemoval } from "./MessageRemoval.ts"
 
-/** Workflows and cron jobs look at their old replies, to know what has run. */
+/** Workflows and cron jobs read their old replies to learn what has run, so those are kept. */
 const isKept = (entityType: string): boolean => /^(?:Workflow|ClusterCron)\//.test(entityType)
 
-/** The store as a runner has seen it. */
+/** The store's revision and time at the moment of one look. */
 interface Look {
   readonly revision: number
   /** The time by the leader's clock. */
@@ -36,7 +36,7 @@ class Looks {
     this.everyMs = Math.min(Math.max(afterMs / 10, 1000), 60_000)
   }
 
-  /** The least time for which the store has answered since the oldest look. */
+  /** A lower bound for how long the store has been available since the oldest look. */
   get #spanMs(): number {
     // Leave out the first interval, because the store may have failed right after the oldest look.
     return (this.#all.length - 2) * this.everyMs
@@ -71,7 +71,7 @@ export const run = (mail: Mail, removal: MessageRemoval, after: Durations.Input)
     })
     const round = Effect.gen(function*() {
       const { old } = looks
-      // An empty store has the revision 0, which a read takes for no limit.
+      // Skip revision 0 (an empty store), because a read would treat that bound as no limit.
       if (old === undefined || old.revision === 0 || !(yield* mail.isFirstOwner)) return
       const types = Stream.filter(namesBelow(mail.store, mail.keys.allDone), (type) => !isKept(type))
       yield* Stream.runForEach(

@@ -24,8 +24,8 @@ const decode = (value: Uint8Array): Registration => Schema.decodeSync(Registrati
 const encode = Schema.encodeSync(Registration)
 
 /**
- * Returns the next machine id after `last` that no registered runner has. Ids go round, so that an
- * id is free for long before another runner gets it.
+ * Returns the next machine id after `last` that no registered runner has. Ids are given out in a
+ * cycle, so that a freed id is reused as late as possible.
  */
 const nextMachine = (last: number, taken: ReadonlySet<number>): number => {
   for (let i = 1; i <= machines; i++) {

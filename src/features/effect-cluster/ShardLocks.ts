@@ -20,21 +20,21 @@ import type { ClusterKeys } from "./ClusterKeys.ts"
 import { leaseShare, verifyMs } from "./Limits.ts"
 import { ShardsLost } from "./StorageErrors.ts"
 
-/** Locks in one transaction: each needs three of its 128 operations. */
+/** The most locks that one transaction takes. Each needs three of its 128 operations. */
 const locksPerTxn = 42
 
 interface Session {
   readonly lease: KeyValueClient.Lease
   readonly scope: Scope.Closeable
-  /** See `#isSafe`. */
+  /** The least time that the lease must have left for the locks to count as held. See `#isSafe`. */
   readonly safeMs: number
   /**
    * The shards whose locks this runner holds, and the boot time at which it last asked for them.
    */
   readonly shards: Map<string, number>
   /**
-   * The shards that this runner has asked for without an answer, and when. It may own them without
-   * knowing it.
+   * The shards whose lock request got no answer, with the time of the request. The runner may own
+   * them without knowing it.
    */
   readonly asked: Map<string, number>
   /** Shards that are being released, because they stayed in `asked` for longer than the `ttl`. */
@@ -191,7 +191,7 @@ export class ShardLocks {
       for (const shard of shards) if (session.shards.has(shard)) session.shards.set(shard, now)
       if (now - session.verifiedAt >= verifyMs) {
         session.verifiedAt = now
-        // The lease protects the locks. This finds those that were deleted by hand.
+        // The locks last as long as the lease, so this check mainly finds those deleted by hand.
         yield* Effect.ignore(Effect.timeoutOption(this.#verify(session, now), 1000))
       }
       return shards.filter((shard) => session.shards.has(shard))
@@ -217,13 +217,16 @@ export class ShardLocks {
     })
   }
 
-  /** Releases locks that the runner got without an answer, unless it has asked for them again. */
+  /**
+   * Releases locks that the runner owns only because an unanswered request took effect. A shard
+   * that the runner has asked for again within the last `ttl` is left alone.
+   */
   #releaseUnknown(session: Session, owners: ReadonlyMap<string, number>, now: number) {
     const { asked, lease, releasing, shards } = session
     const old = [...asked].flatMap(([shard, at]) => now - at > lease.ttlMs && !shards.has(shard) ? [shard] : [])
     const owned = old.filter((shard) => owners.get(this.#keys.shard(shard).lock) === lease.id)
     for (const shard of old) asked.delete(shard)
-    // A release without an answer is repeated the next time.
+    // A shard stays in `releasing` until its release succeeds, so the next call retries it.
     for (const shard of owned) releasing.add(shard)
     return Effect.forEach(
       releasing,
@@ -284,7 +287,10 @@ export class ShardLocks {
     })
   }
 
-  /** True if this process owns the first shard that has an owner, or none has one. */
+  /**
+   * True if this process owns the first locked shard in key order, or if no shard is locked. This
+   * picks the one runner that deletes old requests.
+   */
   get isFirstOwner() {
     return Effect.map(
       this.#store.range(this.#keys.locks, { keysOnly: true, limit: 1 }),

@@ -12,14 +12,14 @@ export class ShardsLost extends Schema.TaggedError<ShardsLost>()("ShardsLost", {
   }
 }
 
-/** A request gets one final reply, and keeps the first one. */
+/** The request already has a final reply. A second one is refused, and the first one stays. */
 export class ReplyExists extends Schema.TaggedError<ReplyExists>()("ReplyExists", { requestId: Schema.String }) {
   override get message(): string {
     return `not applied: request ${this.requestId} has a final reply already; read that one`
   }
 }
 
-/** The store does not have a request for whose reply a program waits. */
+/** A program waits for the reply to a request that is no longer in the store. */
 export class RequestLost extends Schema.TaggedError<RequestLost>()("RequestLost", { requestId: Schema.String }) {
   override get message(): string {
     return `the store does not have request ${this.requestId}, as after a restored backup, a failed transaction or the end of its retention, and it may have run or not: send it again, if it may run twice`

@@ -67,8 +67,8 @@ export class Transaction {
   }
 
   /**
-   * Returns all changes as one. Conditions on keys that the transaction itself writes were checked
-   * when the change was added.
+   * Merges all changes into one. It leaves out conditions on keys that an earlier change of this
+   * transaction wrote, because those were already checked when the change was added.
    */
   get whole(): Change {
     const puts = new Map<string, string>()

@@ -49,7 +49,7 @@ ErrorIdentity.share({ Contended })
 
 export type UpdateError = WriteError | RangeError | Contended
 
-/** The value of a key, as a change finds it. */
+/** The input of a `Change`: the key's current value. */
 export interface Found<S> {
   /** `undefined` if the key does not exist. */
   readonly value: S | undefined
@@ -72,7 +72,7 @@ export interface Codec<S> {
   readonly decode: (bytes: Uint8Array) => S | undefined
 }
 
-/** A call, until its result is certain. */
+/** A caller's update that is waiting for its result. */
 interface Call<S> {
   readonly change: Change<S, unknown>
   readonly done: Deferred.Deferred<unknown, UpdateError>
@@ -100,7 +100,7 @@ const eagerAttempts = 8
 /** The longest pause, in milliseconds. */
 const pauseMsMax = 250
 
-/** The time that a request for a turn lasts if nobody takes it, in milliseconds. */
+/** The time to live of a request for a turn, in case its client never deletes it. */
 const turnTtlMs = 5000
 
 /** Returns the prefix of the requests for a turn. Very long keys that begin alike share it. */
@@ -110,7 +110,7 @@ const turnsPrefix = (key: string): string => prefixOf("turns", key.slice(0, 1000
 const sum = (requests: ReadonlyArray<Entry>): number =>
   Math.min(pauseMsMax, requests.reduce((ms, { value }) => ms + Number(new TextDecoder().decode(value)), 0))
 
-/** The results of a batch, and the time that the client leaves to others after it. */
+/** The results of a batch, and how long this client then pauses so that others can write. */
 interface Settled {
   readonly exits: ReadonlyArray<Exit.Exit<unknown>>
   readonly pauseMs: number
@@ -208,7 +208,9 @@ export class AtomicUpdates<S> {
     }
   )
 
-  /** Returns the results of the calls once they are certain. */
+  /**
+   * Applies the calls' changes in one write, retries after conflicts, and returns their results.
+   */
   readonly #settle = Effect.fnUntraced(
     { self: this },
     function*(
@@ -258,8 +260,8 @@ export class AtomicUpdates<S> {
   })
 
   /**
-   * Writes the value if the key is as it was. Otherwise returns the present value, and requests a
-   * turn if `waitMs` is positive.
+   * Writes the value if the key's revision is still `keyRevision`. Otherwise, returns the current
+   * value, and requests a turn if `waitMs` is positive.
    */
   readonly #write = Effect.fnUntraced({ self: this }, function*(
     this: AtomicUpdates<S>,

@@ -19,16 +19,19 @@ type Store = KeyValueClient["Service"]
 
 type GrantError = Effect.Error<ReturnType<Store["leases"]["grant"]>>
 
-/** Leases are granted for multiples of a step, in milliseconds. */
+/**
+ * The bounds of the *step*. An entry's time to live is rounded up to a multiple of the step, so
+ * that entries with similar times can share a lease.
+ */
 const stepMsMin = 5000
 const stepMsMax = 3_600_000
 
-/** The most entries of a lease, because one command deletes them all. */
+/** The most entries that share one lease, because a single command deletes them all. */
 const entriesMax = 10_000
 
 /**
- * The share of its time that a lease may lose because the leader's clock is fast. It is the default
- * of `--clock-drift-percent`.
+ * The fraction by which a lease may end early because the leader's clock runs fast. It equals the
+ * default of `--clock-drift-percent`.
  */
 const driftShare = 0.1
 
@@ -106,7 +109,8 @@ export class ExpiryLeases {
       entries: 0
     }
     this.#latest.set(lengthMs, granted)
-    // Several callers wait for the lease, so it must not depend on the first one.
+    // Grant the lease in its own fiber, so that interrupting one caller doesn't affect the others
+    // that wait for it.
     Effect.runForkWith(context)(this.#grant(granted, lengthMs))
     return granted
   }

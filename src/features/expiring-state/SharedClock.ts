@@ -10,7 +10,9 @@ import { monotonicMs } from "../../services/time/MonotonicClock.ts"
 
 export class SharedClock {
   readonly #clock: Clock.Clock
-  /** The latest time of another program that was ahead, and when this one read it. */
+  /**
+   * The latest observed time that was ahead of this clock, and the monotonic time of reading it.
+   */
   #aheadMs = -Infinity
   #readMs = 0
 
@@ -23,7 +25,7 @@ export class SharedClock {
     return Math.max(this.#clock.currentTimeMillisUnsafe(), Math.floor(this.#aheadMs + sinceMs))
   }
 
-  /** Follows a time that another program has written. */
+  /** Advances this clock to a time that another program has written, if that time is later. */
   observe(ms: number): void {
     if (ms <= this.nowMs) return
     this.#aheadMs = ms

@@ -6,7 +6,7 @@ import { AtomicUpdates, type Codec, type UpdateError } from "./AtomicUpdates.ts"
 import { ExpiryLeases } from "./ExpiryLeases.ts"
 import { SharedClock } from "./SharedClock.ts"
 
-/** The state as a change finds it. */
+/** The current state, as it is passed to the function `change`. */
 export interface Present<S> {
   /** `undefined` if the key has no state, or an expired one. */
   readonly state: S | undefined

@@ -71,7 +71,8 @@ const outcomeOf = Effect.fnUntraced(function*(
 ): Effect.fn.Return<Ending> {
   if (exit._tag === "Success") return { _tag: "Completed" }
   const { attempts, options } = header
-  // The job must end even if the program's error or schedule throws.
+  // Catch exceptions here and below, because the attempt must end even if reading the program's
+  // error, or its retry schedule, throws.
   const dead = Result.getOrUndefined(Result.try(() => undecodable(exit.cause)))
   if (dead === undefined && Cause.hasInterruptsOnly(exit.cause)) return { _tag: "Released", isCounted: false }
   const { error, ...explained } = explain(dead ?? exit.cause)

@@ -88,7 +88,7 @@ export const read = Effect.fnUntraced(function*(store: KeyValueClient.Service, j
 
 /**
  * Returns the time and the revision at which the last child in `range` ended, or `undefined` unless
- * all have. A removed child has no time.
+ * all have. A child that was removed has no end time.
  */
 export const lastEnd = Effect.fnUntraced(function*(store: KeyValueClient.Service, job: JobRef, range: Range) {
   if ((yield* progress(store, job, range)) !== "done") return undefined

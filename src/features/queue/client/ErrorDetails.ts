@@ -101,7 +101,8 @@ const toError = (thrown: unknown, walk: Walk, causes: number): JobError =>
     })
     const cause = property(error, "cause")
     const inner = { ...walk, path: [...walk.path, error] }
-    // Libraries attach whole requests and settings to their errors, with secrets under any name.
+    // Drop the fields of an untagged `Error` that hold objects, because libraries attach whole
+    // requests and settings there, with secrets under any name.
     const isKept = (key: string): boolean =>
       tag !== undefined || !(error instanceof Error) || !Predicate.isObjectKeyword(property(shown, key))
     const own = Object.keys(shown).filter((key) => !standardNames.has(key) && isKept(key))
@@ -131,7 +132,7 @@ export const detailsOf = (cause: Cause.Cause<unknown>, step?: string): JobError 
   return JSON.parse(fitting)
 }
 
-/** Returns an error as text, with its stack. Its fields stand in for an empty message. */
+/** Returns an error as text, with its stack. If its message is empty, shows its fields instead. */
 export const errorText = (cause: Cause.Cause<unknown>, details: JobError = detailsOf(cause)): string =>
   orElse(() => {
     const { step: _, ...error } = details

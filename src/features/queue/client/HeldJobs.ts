@@ -17,7 +17,7 @@ export interface HeldJob extends Omit<DispatchedJob, "header">, TimedHeader {
   /** The time at which the job arrived. Once it has begun, the time at which it began. */
   sinceMs: number
   isCompleted?: boolean
-  /** True once the worker knows that the attempt counts no more. It then calls `onLost`. */
+  /** True once the worker knows that it has lost the job. It then calls `onLost`. */
   isLost?: boolean
   onLost?: (() => void) | undefined
 }
@@ -41,9 +41,9 @@ export interface Ended {
   readonly outcome: Ending
   readonly isStored: Deferred.Deferred<void>
   readonly takesNext: boolean
-  /** True if the servers have refused a command with this end, so it is sent by itself. */
+  /** True if the servers refused a batch that contained this end, so it is now sent by itself. */
   readonly isAlone?: boolean
-  /** True if the end has had to wait for room. */
+  /** True if the store was too full for this end, so that it was set aside and retried. */
   readonly wasParked?: boolean
 }
 
@@ -55,7 +55,7 @@ interface Owner {
   /** Runs an effect in the background, until the worker closes. */
   readonly later: (effect: Effect.Effect<void>) => void
   readonly addEnd: (ended: Ended) => void
-  /** Sends the ends so far and the capacity to the servers. */
+  /** Sends the servers the pending ends, and the number of jobs that this worker can take. */
   readonly report: () => void
   /** Compares the held jobs with those that the servers know. */
   readonly readJobs: () => void
@@ -70,7 +70,10 @@ export class HeldJobs {
   readonly #running = new Set<HeldJob>()
   readonly #takers = new Set<Taker>()
   #quickEnds = 0
-  /** Counts the calls of `take`. After only one, the program may never take another job. */
+  /**
+   * Counts the calls of `take`. From the second call on, the program is assumed to take jobs in a
+   * loop. Before that, `end` doesn't pass on `takesNext`.
+   */
   #takes = 0
 
   constructor(clock: QueueClient["clock"], owner: Owner) {
@@ -155,7 +158,7 @@ export class HeldJobs {
     Deferred.doneUnsafe(isStored, Effect.void)
   }
 
-  /** Interrupts the waiting fibers of a worker that stops, and returns its prefetched jobs. */
+  /** For a worker that stops: interrupts its waiting fibers, and gives back its prefetched jobs. */
   dismiss(): void {
     for (const { resume } of this.#takers) resume(Effect.interrupt)
     this.#takers.clear()
@@ -222,8 +225,8 @@ export class HeldJobs {
     }
     for (const job of this.#prefetched.splice(0)) this.end(job, { _tag: "Returned" })
     this.#quickEnds = 0
-    // If a running job was deleted, the servers think that this worker has room, and would keep
-    // sending jobs that it returns. Reading the held jobs reveals the deletion.
+    // Check which jobs the servers think this worker holds. If a running job was deleted, they see
+    // a free slot, and would keep sending jobs that the worker has to give back.
     if (!this.#owner.isStopping()) this.#owner.readJobs()
   }
 }

@@ -10,7 +10,10 @@ import type { AttemptError, JobError } from "../model/AttemptErrors.ts"
 export const named = ({ id, queue }: { readonly id: string; readonly queue: string }): string =>
   `job ${JSON.stringify(id)} of queue ${JSON.stringify(queue)}`
 
-/** Removes the stack of an error that begins in Titan, because a queue stores errors with it. */
+/**
+ * Removes the stack of an error that Titan itself creates. A queue stores a job's error with its
+ * stack, and this one would show only Titan's internals.
+ */
 export const withoutStack = <E extends Error>(error: E): E => {
   error.stack = `${error.name}: ${error.message}`
   return error

@@ -13,7 +13,10 @@ import type { Ending, HeldJob } from "./HeldJobs.ts"
 
 type AnyFiber = Fiber.Fiber<unknown, unknown>
 
-/** Matches a valid `traceparent`. Spans that record nothing have other ids, or only zeros. */
+/**
+ * Matches a valid `traceparent`. This excludes spans that record nothing, because their ids are all
+ * zeros or have another format.
+ */
 const traceparentPattern = /^00-(?!0{32})([\da-f]{32})-(?!0{16})([\da-f]{16})-0([01])$/
 
 const spanOf = (fiber: AnyFiber): Tracer.AnySpan | undefined => Context.getOrUndefined(fiber.context, Tracer.ParentSpan)
@@ -46,7 +49,10 @@ const begin = (operation: "create" | "send" | "process", queue: string, options:
     }
   })
 
-/** A tracer that can't read an error must not keep the job from ending. */
+/**
+ * Ends a span. Ignores failures of the tracer, for example on an error that it can't read, so that
+ * the job still ends.
+ */
 const finish = (span: Tracer.Span, exit: Exit.Exit<unknown, unknown>): Effect.Effect<void> =>
   Effect.asVoid(Effect.exit(Effect.map(Clock.currentTimeNanos, (now) => {
     noteError(span, exit)
@@ -60,7 +66,7 @@ const annotate = (span: Tracer.Span, added: Added): void =>
     ? span.attribute("messaging.message.id", added.id)
     : span.attribute("messaging.batch.message_count", added.length)
 
-/** Adds jobs in a span. `create` is for a job that a transaction sends later. */
+/** Runs `add` in a span. `operation` is "create" if a transaction sends the job later. */
 export const producing = <A extends Added, E>(
   operation: "create" | "send",
   queue: string,

@@ -9,10 +9,10 @@ import type * as KeyValueClient from "../../../layers/kv/KeyValueClient.ts"
 import { bootMs } from "../../../services/time/BootClock.ts"
 import * as TestHooks from "../../../services/time/TestHooks.ts"
 
-/** The longest time between two requests for the leader's time, in milliseconds. */
+/** The milliseconds for which an answer is reused before the leader is asked again. */
 const askMs = 10_000
 
-/** A longer round trip has probably waited for a leader, in milliseconds. */
+/** A round trip of more milliseconds than this has probably included a wait for a leader. */
 const roundTripMsMax = 100
 
 interface Answer {
@@ -63,7 +63,7 @@ export class LeaderClock {
       )
   )
 
-  /** The time of this machine, for durations. Nobody can set it. */
+  /** This machine's boot time, for measuring durations. Setting the clock doesn't affect it. */
   get elapsedMs(): number {
     return bootMs(this.#clock)
   }

@@ -14,7 +14,7 @@ import {
   timeMax
 } from "../model/Limits.ts"
 
-/** Returns a duration in milliseconds. JSON has no infinite numbers. */
+/** Returns a duration in milliseconds, capped at `timeMax` because JSON can't hold `Infinity`. */
 export const toMs = (input: Durations.Input): number => Math.min(Durations.toMs(input), timeMax)
 
 const isGrowing = (given: unknown): given is GrowingPauses =>
@@ -104,8 +104,9 @@ export const nameProblem = (what: string, given: unknown): string | undefined =>
 const addNames = { ...namesOf("job"), children: true } as const
 
 /**
- * Checks `debounce`, and refuses a value that looks like a duration. Real keys such as hashes can
- * look like one too, so giving a `delay` confirms that it is a key.
+ * Checks `debounce`, which is a key. A value that looks like a duration is probably a mistake, so
+ * it is refused. A real key such as a hash can look like one too, so the value is accepted if the
+ * caller also gives `delay`.
  */
 const debounceProblem = ({ debounce, delay, id, maxDelay }: AddOptions): string | undefined => {
   if (debounce === undefined) return maxDelay === undefined ? undefined : "maxDelay needs debounce; otherwise use delay"
@@ -141,7 +142,7 @@ export const toStoredOptions = (options: AddOptions, groupLimit?: number): Store
   const values: Values = {
     ...options,
     group: group && { name: group, limit: groupLimit ?? groupLimitDefault },
-    // Without this field, the record of a job whose id was chosen would stay forever.
+    // Always store `keep` for a job with a custom id, or its record would stay forever.
     keep: id === undefined && toMs(keep) === 0 ? undefined : keep
   }
   const stored: Record<string, unknown> = {}

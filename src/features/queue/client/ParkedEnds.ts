@@ -21,8 +21,8 @@ export const shrink = (outcome: Ending, error: RequestError, isClosing: boolean)
       + `--value-bytes-max or a quota allows about ${error.limitBytes} bytes`
     return { _tag: "Failed", error: reason }
   }
-  // A closing worker can't wait for room. It releases the job, or the attempt would count as a
-  // crash.
+  // A closing worker can't wait for room, so it releases the job without using an attempt. If it
+  // reported nothing, the attempt would count as a crash.
   if (isClosing && textSize(outcome) > 0) return released
   return undefined
 }
@@ -74,7 +74,9 @@ export class ParkedEnds {
     this.#unpark(1)
   })
 
-  /** Retries the oldest end at once, because another one has found room. */
+  /**
+   * Retries the oldest parked end at once. Called when another end was stored, so there is room.
+   */
   retryOldest(): void {
     this.#pauses = 0
     this.#unpark(0)
@@ -85,8 +87,8 @@ export class ParkedEnds {
   }
 
   /**
-   * Sends parked ends again: the oldest one, whose flow gets the largest reserve, and `others`
-   * more. The others take turns, because each is large.
+   * Sends parked ends again: the oldest one, and `others` more. The oldest always goes, because its
+   * flow may exceed the store's limit the most. The rest take turns, because each is large.
    */
   #unpark(others: number): void {
     const revisions = this.#ends.map(({ job }) => job.revision)

@@ -44,9 +44,9 @@ import * as Work from "./working/WorkLoop.ts"
 /** Options of a queue that are the same with and without Effect. */
 export interface QueueDefaults extends JobOptions {
   /**
-   * The number of jobs of one group that run or are next at the same time. The lowest value of all
-   * present workers counts. If they have none, a job keeps the value with which it was added.
-   * Default: 1.
+   * The number of jobs of one group that may be running or ready to run at the same time. The
+   * lowest value among the current workers applies. If no worker sets it, each job uses the value
+   * with which it was added. Default: 1.
    */
   readonly groupLimit?: number | undefined
 }
@@ -67,8 +67,8 @@ export interface Options<A, B> extends QueueDefaults {
 }
 
 /**
- * A new job. `isNew` is false if the queue already had a job, or the record of one, with this id,
- * or if a debounced job has got the new payload.
+ * The result of adding a job. `isNew` is false if the queue already had a job, or the record of
+ * one, with this id, or if the call only replaced the payload of a debounced job.
  *
  * @category models
  * @since 0.2.0
@@ -133,7 +133,7 @@ export interface JobQueue<A, B> {
     payload: A,
     options?: AddOptions
   ) => Effect.Effect<Txn.Operation<boolean> & { readonly id: string }, RequestError>
-  /** Adds a job, and waits for its result. `keep` is at least a minute then. */
+  /** Adds a job, and waits for its result. Raises a shorter `keep` to one minute. */
   readonly run: (payload: A, options?: AddOptions) => Effect.Effect<B, JobFailed | JobNotFound | RequestError>
   /** Waits for the result of a job that has the option `keep`. */
   readonly result: (id: string) => Effect.Effect<B, JobFailed | JobNotFound | RequestError>
@@ -143,8 +143,9 @@ export interface JobQueue<A, B> {
     options?: WorkOptions
   ) => Effect.Effect<void, Malformed, R>
   /**
-   * Runs jobs that have steps, like `work`. A step retries in place, and its stored outcome never
-   * changes. A job whose history does not fit the handler waits for a worker with other code.
+   * Runs jobs that have steps, like `work`. A failing step is retried by itself, without using
+   * attempts of the job, and its stored outcome never changes. A job whose history does not fit the
+   * handler waits for a worker with other code.
    *
    * `timeLimit` and `limit` apply to each run. A dead worker or the `timeLimit` uses an attempt of
    * the job, and stores no error for the step. A failed attempt waits for its running steps up to
@@ -338,14 +339,15 @@ const awaiting = <A, B>(
   return {
     run: Effect.fnUntraced(function*(payload, options = {}) {
       yield* refuseIf(Arguments.optionsNotNull(options))
-      // A chosen id is kept for a day by default.
+      // With a custom id, leave `keep` unset, because its default is then already a day.
       const keep = options.keep ?? input.defaults.keep ?? (options.id === undefined ? awaitedMs : undefined)
       const isShort = keep !== undefined && Arguments.toMs(keep) < awaitedMs
       const { id, isNew } = yield* add({ ...input, newId: ends.newId }, payload, {
         ...options,
         keep: isShort ? awaitedMs : keep
       })
-      // A job that was there before may have completed without a record.
+      // An existing job may have completed without leaving a record. So only for a new job does
+      // `JobNotFound` mean that it was removed.
       if (!isNew) return yield* result(id)
       return yield* Effect.catchTag(
         result(id),

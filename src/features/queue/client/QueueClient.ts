@@ -1,4 +1,4 @@
-/** One queue as a program reaches it: its keys, the leader's clock, and its commands. */
+/** A program's access to one queue: its keys, the leader's clock, and the sending of commands. */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Semaphore from "effect/Semaphore"
@@ -105,7 +105,9 @@ export const operationsOf = (
 /** Returns true if the store or a quota is full. */
 export const isFull = (error: RequestError): boolean => error._tag === "DiskFull" && error.isStoreFull === true
 
-/** Returns true if the store has no room for a command. */
+/**
+ * Returns true if a command was refused because it is too large, or the store or a quota is full.
+ */
 export const isRefused = (error: RequestError): boolean => error._tag === "TooLarge" || isFull(error)
 
 /**
@@ -127,10 +129,13 @@ export const findKey = (store: KeyValueClient.Service, query: StoreQuery & { rea
     return item && { entry: toEntry(item), at: revision }
   }).pipe(Effect.catchIf(isTooNew, () => Effect.undefined))
 
-/** After servers have refused a command as too new, the next one is tried after this time. */
+/** After the servers refuse a command as too new, the client waits this long to try them again. */
 export const upgradeMs = 5000
 
-/** For each feature level, a command that changes nothing and that older servers refuse. */
+/**
+ * Commands that test whether the servers have a feature level. Each changes nothing, and servers
+ * below its level refuse it.
+ */
 const probes = {
   [firstLevel.bulkChanges]: (queue: QueueClient) =>
     queue.sendBulk({ state: "failed", isRetry: false, addedUpTo: 0, placedUpTo: 0 }),
@@ -144,7 +149,7 @@ export class QueueClient {
   readonly #commands: ReturnType<typeof commandsOf>
   readonly #serverLevel: ServerLevel
   readonly #inOrder = Semaphore.makeUnsafe(1)
-  /** The number of commands that this program has executed itself, or has tried to. */
+  /** Counts the commands that this program has tried to execute itself, because of old servers. */
   fallbacks = 0
   /** Servers have refused the details of errors. The client leaves them out until this time. */
   #unexplainedUntilMs = -Infinity
@@ -234,7 +239,8 @@ export class QueueClient {
         this.#inOrder.withPermit(
           Effect.ensuring(Fallback.execute(store, keys, command), Effect.sync(() => this.fallbacks++))
         )
-      // Only servers can execute flows and steps.
+      // After the servers refused a command as too new, execute commands here for a while without
+      // asking them. Flows and steps are always sent, because only servers can execute them.
       const isTooSoon = clock.elapsedMs < (this.#serverLevel.fallbackUntilMs ?? -Infinity)
         && action._tag !== "Flow" && levelOf(action) <= firstLevel.queueCommands
       if (this.#commands === undefined || isTooSoon) return here()
@@ -275,7 +281,10 @@ export class QueueClient {
     )
   }
 
-  /** Fails below `level`, where servers would ignore `what` or leave its keys behind. */
+  /**
+   * Fails if the servers are below the feature level `level`. Such servers would ignore the feature
+   * or leave its keys behind. `what` names the feature in the error message.
+   */
   requireLevel(level: keyof typeof probes, what: string): Effect.Effect<void, RequestError> {
     const known = this.#serverLevel
     if (known.atLeast >= level) return Effect.void

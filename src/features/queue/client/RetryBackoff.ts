@@ -13,7 +13,7 @@ import { Declined, RetryLater, Unrecoverable } from "./JobErrors.ts"
 import { problem, toStoredOptions, wholeProblem } from "./OptionChecks.ts"
 import type { QueueClient } from "./QueueClient.ts"
 
-/** Returns the pause after so many attempts. */
+/** Returns the pause before the next attempt, after `attempts` have failed. */
 export const pauseMs = (growth: Backoff.Growth, attempts: number): number => Backoff.pauseMs(growth, attempts - 1)
 
 /** Returns the pause that a job's own options ask for, if any. */

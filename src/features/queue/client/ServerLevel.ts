@@ -2,9 +2,11 @@
 import type * as KeyValueClient from "../../../layers/kv/KeyValueClient.ts"
 
 export interface ServerLevel {
-  /** The servers have executed a command of this level. */
+  /** The highest level at which the servers are known to have executed a command. */
   atLeast: number
-  /** Present while the servers know no commands of queues: the time at which to ask them again. */
+  /**
+   * Set while the servers are too old for queue commands, to the time at which to try them again.
+   */
   fallbackUntilMs: number | undefined
 }
 

@@ -7,7 +7,7 @@ import { isRefused, type RequestError } from "./QueueClient.ts"
 
 interface Caller<A> {
   readonly item: A
-  /** Only the first call counts. */
+  /** Passes the item's result to its caller. Later calls have no effect. */
   readonly resume: (flag: Effect.Effect<boolean, RequestError>) => void
   isInterrupted: boolean
 }

@@ -73,9 +73,9 @@ export class WorkerLease {
   /** True while the keys of this worker exist, as far as it knows. */
   #hasJoined = false
   #aliveUntilMs = 0
-  /** Jobs up to this revision are known from a read. */
+  /** The revision of the last `readJobs`. Deliveries up to it are ignored as duplicates. */
   #readAt = 0
-  /** The jobs that the worker has held during the present read, including ended ones. */
+  /** During `readJobs`: all jobs that the worker has held since the read began, even ended ones. */
   #known: Set<string> | undefined
   #isPolling = false
   #hasBegun = false
@@ -100,7 +100,8 @@ export class WorkerLease {
     // Add a random part to the name, because another cluster can grant the same lease id.
     const id = this.id ??
       `${lease.id}-${(0x1000 + Math.floor(0xf000 * (yield* this.#hooks.random))).toString(16)}${readsHistories}`
-    // A restore or a recovery ends the lease long before its next renewal.
+    // Opens if joining finds that the lease is gone, as after a restore or recovery. The next
+    // renewal would notice that much later.
     const isOver = Latch.makeUnsafe()
     const connect = Effect.catchTag(this.#connect(id), "LeaseNotFound", () => isOver.open)
     yield* Effect.raceAllFirst([this.#renew(lease), isOver.await, forever(connect)])
@@ -138,7 +139,7 @@ export class WorkerLease {
     return this.#leaseMs < this.#aliveUntilMs
   }
 
-  /** Returns the operations that put the limits of this worker in force. */
+  /** Returns the writes that publish this worker's rate and concurrency limits to the servers. */
   #limiting(id: string): ReadonlyArray<Txn.Operation<unknown>> {
     const { keys } = this.#queue
     const { groupLimit, groupRate, limit, totalConcurrency } = this.#options
@@ -167,8 +168,8 @@ export class WorkerLease {
       yield* this.#queue.requireLevel(firstLevel.groupRates, "workers with groupRate or totalConcurrency")
     }
     const join = run(store, Txn.put(keys.worker(id), label, options), host, ...this.#limiting(id))
-    // The full store of an earlier version refuses every put. A worker that has joined before goes
-    // on anyway, because finishing jobs is what makes room.
+    // Servers of an earlier version refuse every put while the store is full. A worker that has
+    // already joined ignores that, because finishing jobs is what makes room.
     yield* Effect.catchIf(join, (error) => this.#hasJoined && isRefused(error), () => Effect.void)
     this.#hasJoined = true
     this.id = id
@@ -198,7 +199,10 @@ export class WorkerLease {
     yield* Effect.raceFirst(receive, this.#isUnknown.await)
   })
 
-  /** Does the work of the leader, for servers that deliver no jobs. */
+  /**
+   * The fallback for old servers, which deliver no jobs: polls for jobs, and does the queue's
+   * upkeep that the leader would otherwise do.
+   */
   readonly #poll = Effect.suspend(() => {
     const { keys, store } = this.#queue
     const ask = Effect.sync(() => this.#holder.ask())
@@ -219,8 +223,9 @@ export class WorkerLease {
   answered(isRegistered: boolean): Effect.Effect<void> {
     this.#hasJoined &&= isRegistered
     // Connect again if the servers don't know this worker, or if the client has executed a command
-    // as a transaction. The servers don't deliver the jobs that a transaction claims, and joining
-    // again makes a late one fail.
+    // itself, as a transaction. The servers don't deliver jobs that a transaction claims, so the
+    // worker has to read them. Joining again also makes such a transaction fail if it is still in
+    // flight.
     if (!isRegistered || (this.#hasBegun && this.#queue.fallbacks > this.#fallbacks)) this.#isUnknown.openUnsafe()
     return this.#isPolling ? Effect.ignore(this.readJobs) : Effect.void
   }

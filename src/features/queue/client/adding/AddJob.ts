@@ -32,7 +32,10 @@ interface CheckedJob {
 /** An empty payload stands for `undefined`. Throws if the text is not JSON. */
 export const parsePayload = (text: string): unknown => text === "" ? undefined : JSON.parse(text)
 
-/** JSON has no `undefined`, which work without a result returns. */
+/**
+ * The format for any JSON value. It stores `undefined`, which work without a result returns, as
+ * `null`.
+ */
 export const anyJson = (toText: typeof Json.toText): Format<unknown, never> => ({
   encode: (value) => {
     const text = toText(value === undefined ? null : value)
@@ -45,7 +48,7 @@ export const anyJson = (toText: typeof Json.toText): Format<unknown, never> => (
 export interface Input {
   readonly encode: (payload: unknown) => Effect.Effect<string, { readonly message: string }>
   readonly defaults: JobOptions & { readonly groupLimit?: number | undefined }
-  /** The defaults as a job without options stores them. */
+  /** The stored form of `defaults`, for jobs that are added without options. */
   readonly storedDefaults: StoredOptions | undefined
   readonly newId: () => string
 }
@@ -88,8 +91,8 @@ const encodeJob = (queue: QueueClient, checked: CheckedJob): Effect.Effect<NewJo
   const header = { attempts: 0, payloadBytes: payload.length, isCustomId, maxAttempts: 0, options }
   const ticket = Buffer.from(encodeHeader(header, delayMs))
   const job = { id, element: Buffer.from(payload), ticket, ...(replaces === true && { replaces }) }
-  // Check the longest key that the job can ever get. When it gets that key, there is no caller left
-  // to receive an error.
+  // Check now the longest key that the job can ever get. The job may get that key much later, when
+  // there is no caller to receive an error.
   const problem = byteKey(longestKey(keys, id, options?.group?.name))
   if (problem !== undefined) {
     return Effect.fail(malformed(`the id and the group of the job must fit into a key: ${problem}`))

@@ -74,7 +74,8 @@ export const addMany = Effect.fnUntraced(function*<A>(
       continue
     }
     const error = sent.failure
-    // Below feature level 3, a command becomes several transactions.
+    // Below feature level 3, a command becomes several transactions. So even after a definite
+    // error, some of its jobs may have been added.
     const isSplit = queue.isFallingBack && part.length > 1
     const isUnknown = isSplit || !("outcome" in error) || error.outcome !== "not-applied"
     if (!isUnknown && error._tag === "TooLarge" && part.length > 1) {

@@ -75,8 +75,8 @@ export const flatten = Effect.fnUntraced(function*(
     yield* refuseIf(byteKey(key)?.replace(/^/, "the id of the job must fit into a key: "))
     yield* refuseIf(jobs.has(key) ? `the flow has ${named(job)} twice; give each job its own id` : undefined)
     const stored = { ...checked.options, children: children.length }
-    // The parent needs the child's record. Marking the id as custom makes every version keep one,
-    // even a version that forgets the options.
+    // The parent needs the child's record after the child has ended. Mark the id as custom, because
+    // every version of Titan then keeps a record, even one that drops the job's options.
     const keep = {
       keepMs: Math.max(keepMs, childKeepMs),
       ...(keepMs > 0 && keepMs < childKeepMs && { shortKeepMs: keepMs })
@@ -111,7 +111,7 @@ export const sizeOf = ({ element, id, parent, queue, ticket }: FlowJob): number 
 export const jobsOf = ({ id, parent, queue }: FlowJob): number =>
   weightOf(queue + id + (parent?.id ?? "")) * jobsMax / flowPartMax
 
-/** Adds jobs to a flow. Waits while an earlier flow holds their ids. */
+/** Sends one command of a flow's jobs. Waits while an earlier flow still uses their ids. */
 export const sendPart = Effect.fnUntraced(function*(queue: QueueClient, step: FlowStep) {
   for (let waitedMs = 0;; waitedMs += busyMs) {
     const result = yield* queue.send({ _tag: "Flow", step })
@@ -195,7 +195,7 @@ export const relatives = Effect.fnUntraced(function*(
     const { id, queue, state } = Records.decodeChild(entry.value)
     const found = state ?? (yield* Lookup.find(store, keysOf(queue), id))?.state
     if (found !== undefined) return { queue, id, state: found }
-    // The child has ended since the revision.
+    // The child was pending at `revision`, but is gone now. Read how it has ended.
     const done = Option.getOrUndefined(yield* store.get(Records.childKey(keys.done, indexOf(entry))))
     return { queue, id, state: (done && Records.decodeChild(done.value).state) ?? "removed" }
   })

@@ -26,7 +26,7 @@ import { type Input, toCheckedJob, toNewJob } from "./AddJob.ts"
  *
  * If the leader's clock is set back, a schedule normally waits for the next time that it had
  * planned. That could take very long if the clock was more than a day ahead. So a schedule that was
- * stored under such a clock, or has jumped ahead with it, follows the corrected clock after 5
+ * stored or advanced while the clock was that far ahead follows the corrected clock after 5
  * minutes. If the clock jumps forward again, the schedule goes on where it was.
  *
  * @category options

@@ -17,12 +17,15 @@ import { fits, type QueueKeys, splitKey } from "../../model/QueueKeys.ts"
 import type { Keys, Stored } from "../../model/rules/JobMoves.ts"
 import { Rules } from "../../model/rules/JobRules.ts"
 
-/** A worker begins its jobs after at most so many transactions. */
+/** A worker sends at most this many transactions to claim jobs before it starts running them. */
 const claimsMax = 8
 
 type Page = Txn.Page & { readonly revision: number }
 
-/** One run of the rules. A key that was not read yet counts as missing, and the run is repeated. */
+/**
+ * One run of the queue's rules on the keys read so far. If the rules ask for another key, it counts
+ * as missing and is noted in `unread`. The caller then reads it and runs the rules again.
+ */
 class Trial implements Keys {
   readonly revision: number
   readonly level = firstLevel.queueCommands - 1
@@ -61,7 +64,10 @@ class Trial implements Keys {
     return [...stored, ...added].toSorted((a, b) => a.key < b.key ? -1 : 1).slice(0, count)
   }
 
-  /** Ignores the keys that this run has added, which is safe because the rules count first. */
+  /**
+   * Counts the keys below a prefix, without those that this run has added. That is safe, because
+   * the rules count before they add.
+   */
   readonly count = (prefix: string): number => {
     const { count = 0, items = [], revision = 0 } = this.#read(`<${prefix}`) ?? {}
     this.conditions.set(prefix, Txn.createRevision({ prefix }).isBelow(revision + 1))
@@ -107,7 +113,8 @@ const executePart = Effect.fnUntraced(
       )
       const wakes = rules.moves.waiting === 0 ? [] : [Txn.delete({ prefix: keys.idle })]
       const { succeeded } = yield* store.txn(Txn.if(...trial.conditions.values()).then(...changes, ...wakes))
-      // More jobs can be due, or wanted, than one transaction moves.
+      // Repeat if one transaction may not have moved all jobs that are due, or that the worker
+      // wants.
       const { action } = command
       const isClaimCut = action._tag === "Work" && action.capacity > 0 && changes.length >= 2 * fallbackJobsMax
       if (succeeded && action._tag !== "Keep" && !(isClaimCut && ++claims < claimsMax)) return flags
@@ -145,14 +152,20 @@ export const execute = (store: KeyValueClient.Service, keys: QueueKeys, command:
     (flags): ReadonlyArray<boolean> => flags.flat()
   )
 
-/** Returns the keys that a leader would check: turns, running jobs, logs, and groups that wait. */
+/**
+ * Returns the keys whose upkeep a leader would do: the records of which jobs are next in their
+ * groups (`turns`), running jobs, logs, and groups with waiting jobs.
+ */
 export const keysToCheck = (store: KeyValueClient.Service, keys: QueueKeys) =>
   Stream.fromIterable([keys.running, keys.turns, keys.logs]).pipe(
     Stream.flatMap((prefix) => Stream.map(store.scan({ prefix }, { keysOnly: true }), ({ key }) => key)),
     Stream.concat(Stream.map(namesBelow(store, keys.waitingInGroups), keys.waitingIn))
   )
 
-/** Sorts claimed jobs as they have waited. Only the history has the order within one revision. */
+/**
+ * Sorts claimed jobs into the order in which they waited. For jobs that were claimed in the same
+ * revision, it reads that order from the store's history.
+ */
 export const inOrder = (store: KeyValueClient.Service, { waiting }: QueueKeys, jobs: ReadonlyArray<DispatchedJob>) => {
   const sort = Effect.fnUntraced(
     function*(some: Array.NonEmptyArray<DispatchedJob>): Effect.fn.Return<ReadonlyArray<DispatchedJob>> {

@@ -125,7 +125,7 @@ export const read = (keys: QueueKeys, { entry: { key, value }, state }: Place): 
  */
 const readPayload = Effect.fnUntraced(function*(store: Store, key: string, revision: number) {
   const { items: [now] } = yield* store.range({ key })
-  // A later job can have the same id.
+  // Use the current key only if it existed at `revision`, because a later job can reuse the id.
   if (now !== undefined && now.createRevision <= revision) return Records.textOf(now.value)
   const past = yield* Effect.catchTag(store.get(key, { revision }), "Compacted", () => Effect.succeedNone)
   return Option.getOrUndefined(Option.map(past, ({ value }) => Records.textOf(value)))
@@ -138,8 +138,8 @@ const readWorker = Effect.fnUntraced(function*(store: Store, keys: QueueKeys, { 
 })
 
 /**
- * Returns the whole job for a place: adds its worker, and its payload unless that is longer than
- * `bytesMax`. Returns `undefined` if the job is gone by now and its history is compacted.
+ * Returns the whole job for a `Place`. It adds its worker, and its payload unless that is longer
+ * than `bytesMax`. Returns `undefined` if the job is gone by now and its history is compacted.
  */
 export const complete = Effect.fnUntraced(function*(
   store: Store,
@@ -258,7 +258,10 @@ const failureOf = Effect.fnUntraced(
   }
 )
 
-/** Returns true if the token lacks a right. A flow can have jobs in the queues of other teams. */
+/**
+ * Returns true if the client's token may not read the keys. That can be normal, because a flow can
+ * have jobs in the queues of other teams.
+ */
 export const isHidden = (error: KeyValueClient.RangeError): boolean =>
   error._tag === "Unauthorized" && error.part !== undefined
 
@@ -286,9 +289,9 @@ const isHeldByChild = ({ state }: Place, header: JobHeader | undefined): boolean
   state === "delayed" && header?.options?.suspended === "for children"
 
 /**
- * Returns the failure of a descendant if it holds up this job. Failed children that have lost a
- * race don't. Those come before the children of the step in which the job waits, so the latest
- * failure is used.
+ * Returns the failure of a descendant if that failure blocks this job, or has failed it. A failed
+ * child that has lost a race doesn't block the job. Such children were added before those of the
+ * step in which the job now waits, so in that case the last failed child is used.
  */
 export const failureHolding = Effect.fnUntraced(function*(store: Store, keys: QueueKeys, id: string) {
   const failure = yield* failureBelow(store, { queue: keys.name, id })
@@ -307,7 +310,9 @@ export const failureHolding = Effect.fnUntraced(function*(store: Store, keys: Qu
  */
 const childrenMs = 500
 
-/** A job can be removed without a trace, so a waiting program also looks for it now and then. */
+/**
+ * A waiting program also rereads the job at this interval, because a removal may leave no record.
+ */
 const lookMs = 10_000
 
 /** Waits for a job's end. Returns true if it has ended, and false if the caller must recheck. */

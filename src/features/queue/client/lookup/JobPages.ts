@@ -25,15 +25,14 @@ const inOrder = Effect.fnUntraced(function*(
 ) {
   const all = yield* Lookup.prefixesAt(store, keys, state)
   const first = after === undefined ? 0 : all.findIndex((prefix) => after.startsWith(prefix))
-  // `running` keys count as waiting only while the queue has no worker, which may have changed
-  // since the previous page. So a position below `running` is valid even if it has none of these
-  // prefixes.
+  // Accept a position below `running` even if `all` lacks that prefix. Those keys count as waiting
+  // only while the queue has no worker, and a worker may have joined since the previous page.
   if (first === -1 && after?.startsWith(keys.running) !== true) return yield* noPosition
   const places: Array<Lookup.Place> = []
   for (const prefix of all.slice(Math.max(0, first))) {
     for (let more = true, last = after?.startsWith(prefix) ? after : undefined; more && places.length < limit;) {
-      // Read all prefixes at one revision. A job that gets its group's turn moves to another
-      // prefix, so it could otherwise appear twice, or not at all.
+      // Read all prefixes at one revision. A job that becomes the next of its group moves to
+      // another prefix, so it could otherwise appear twice, or not at all.
       const revision = places[0]?.at
       const position = { ...(last && { after: last }), ...(revision && { revision }) }
       const found = yield* store.range({ prefix }, { ...position, limit, descending: state === "failed" })

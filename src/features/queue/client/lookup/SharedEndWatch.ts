@@ -46,13 +46,16 @@ export class SharedEndWatch {
         })
         this.#watch = { after, fiber: Effect.runForkWith(yield* Effect.context<never>())(detached(watching)) }
       }
-      // The watch has begun too late for this call.
+      // The shared watch starts at a later revision, so it may have missed this job's end.
       if (this.#watch.after > after) return false
       return yield* Effect.raceFirst(Deferred.await(ended), Effect.as(Fiber.join(this.#watch.fiber), false))
     }
   )
 
-  /** Runs `look`, which reads a job and may then wait. The watch notes ends during that read. */
+  /**
+   * Runs `look`, which reads a job and may then wait for its end. The job is registered first, so
+   * that an end which the watch sees during the read is not missed.
+   */
   around<A, E>(id: string, look: (endAfter: EndAfter) => Effect.Effect<A, E>): Effect.Effect<A, E> {
     const { keys } = this.#queue
     const key = keys.endOf(id)

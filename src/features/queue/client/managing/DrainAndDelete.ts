@@ -50,7 +50,10 @@ const removeEach = (
     total
   )
 
-/** The servers apply one command while the next is on its way. More would delay other writes. */
+/**
+ * The number of bulk commands in flight. With two, the servers apply one while the next is on its
+ * way. More would delay other writes.
+ */
 const bulksUnderWay = 2
 
 /**
@@ -91,8 +94,9 @@ export const changeFailed = (queue: Queue, how: Change): Effect.Effect<number, R
 const removeState = Effect.fnUntraced(function*(queue: Queue, state: JobState, upTo: number) {
   const { keys, store } = queue
   let removed = 0
-  // Go backwards, because removing a job that has its group's turn would give that turn to a job
-  // below one of the later prefixes.
+  // Go through the prefixes backwards, so that the jobs which wait behind others of their group go
+  // first. Otherwise, each removal of a group's first job would move the next one to a prefix that
+  // was already cleared.
   for (const prefix of (yield* Lookup.prefixesAt(store, keys, state)).toReversed()) {
     const { items } = yield* store.range({ prefix }, { limit: 1, keysOnly: true })
     if (items.length === 0) continue
@@ -114,7 +118,8 @@ const removeState = Effect.fnUntraced(function*(queue: Queue, state: JobState, u
  * finds none.
  */
 const removeJobs = Effect.fnUntraced(function*(queue: Queue, states: ReadonlyArray<JobState>, upTo: number) {
-  // Parents go first, because the removal of their last child would let them run.
+  // Remove the waiting jobs first, which include parents. Removing a parent's last child before the
+  // parent would let it run.
   for (let removed = yield* removeState(queue, "waiting", upTo);;) {
     const before = removed
     for (const state of states) removed += yield* removeState(queue, state, upTo)
@@ -148,12 +153,13 @@ export const deleteQueue = Effect.fnUntraced(function*(queue: Queue, options: De
     Arguments.options(options) ?? KnownOptions.problem(options, { force: true }, "delete") ?? flags(options, ["force"])
   )
   const stoppedAt = yield* stop(queue, options.force === true)
-  // Schedules add jobs also to a paused queue.
+  // Remove the schedules first, because they add jobs even to a paused queue.
   const schedules = yield* removeEach(store, keys.schedules, ({ key }) => [Txn.all(Txn.delete(key))])
   const upTo = schedules === 0 ? stoppedAt : yield* revisionNow(store, keys)
   const removed = yield* removeJobs(queue, ["running", "delayed", "waiting", "failed"], upTo)
   const records = yield* removeState(queue, "completed", upTo)
-  // Keys with a lease belong to workers, and so does a limit that one of them has.
+  // Delete the remaining keys, except those of workers: keys with a lease, and rate limits that a
+  // worker still uses.
   yield* removeEach(store, keys.root, ({ createRevision, key, lease, revision }) => {
     if (lease !== 0 || createRevision > upTo || key === keys.paused) return []
     const isUnused = key.startsWith(keys.limits)

@@ -21,8 +21,9 @@ import { operationsOf, type QueueClient, type RequestError, run } from "../Queue
 export type Change = "retry" | "remove"
 
 /**
- * Returns the transaction that removes a job, or lets it run again: from its
- * first attempt if it has ended, and now if it is delayed. It fails if the job has changed since.
+ * Returns the transaction that removes a job or retries it. A job that has ended starts again from
+ * its first attempt, and a delayed one runs now. The transaction fails if the job has changed since
+ * `place` was read.
  */
 export const changing = (store: KeyValueClient.Service, keys: QueueKeys, place: Lookup.Place, change: Change) => {
   const { at, entry: { createRevision, key, revision }, id, state } = place
@@ -49,7 +50,7 @@ export const changing = (store: KeyValueClient.Service, keys: QueueKeys, place: 
 }
 
 interface Conditions {
-  /** A job in another state counts as missing. */
+  /** If set, a job in any other state counts as missing. */
   readonly only?: JobState
   /** Runs before the change, and again if the job has moved meanwhile. */
   readonly before?: (place: Lookup.Place) => Effect.Effect<void, RequestError>
@@ -98,7 +99,10 @@ const pace = { batch: 18, concurrency: 8 }
 export interface Progress {
   /** The number of jobs that were changed. */
   readonly count: number
-  /** The revision at which the first call began, for the next one. `undefined` if all are done. */
+  /**
+   * The revision at which the first call began. Pass it as `upTo` to continue. `undefined` if all
+   * jobs are done.
+   */
   readonly upTo: string | undefined
   /** The error that ended this call after it had changed some jobs. */
   readonly problem?: RequestError

@@ -21,7 +21,7 @@ export class CallNames {
     this.#prefix = prefix
   }
 
-  /** Takes a name, or returns its problem. */
+  /** Reserves a name for a call. If the call can't be made, returns the reason instead. */
   take(kind: CallKind, name: string, mayPause: boolean): string | undefined {
     const problem = nameProblem("a step", name)
     if (problem !== undefined) return problem
@@ -39,7 +39,7 @@ export class CallNames {
     return undefined
   }
 
-  /** Lets the work try a step again. */
+  /** Releases the name of a failed step, so that the handler can call it again. */
   free(name: string): void {
     this.#taken.delete(name)
   }

@@ -26,7 +26,8 @@ const guardFinalizers = <A, E, R>(run: JobSteps, handler: Effect.Effect<A, E, R>
   })
 
 /**
- * Runs a workflow's handler. The history is read first, so that a slow read can't decide a race.
+ * Runs a workflow's handler. The history is read first, because a slow read during the handler
+ * could change which branch wins a race.
  */
 export const runHandler = Effect.fnUntraced(
   function*<A, E, R>(run: JobSteps, handler: Effect.Effect<A, E, R>): Effect.fn.Return<A, E, R> {

@@ -59,7 +59,10 @@ const unfollowed = (records: History.Records): ReadonlyArray<Found> => {
 const recordsOf = (queue: QueueClient, id: string) =>
   Effect.map(read(queue, id), (stored): History.Records => stored?.records ?? new Map())
 
-/** Returns the transactions' operations that reopen failures, and give their steps new attempts. */
+/**
+ * Returns the operations that reopen failures and reset their steps' attempts, in batches that each
+ * fit into a transaction.
+ */
 const reopening = (prefix: string, all: ReadonlyArray<Found>, nowMs: number) =>
   Array.chunksOf(all, operationsMax / 8).map((some) => {
     const failures = some.flatMap(({ failure, kind }) => kind === "failed" ? [failure] : []).toReversed()
@@ -71,12 +74,13 @@ const reopening = (prefix: string, all: ReadonlyArray<Found>, nowMs: number) =>
     }
   })
 
-/** Reopens failures. Returns false if the job has left its place. */
+/** Reopens failures. Returns false if the job's key has changed since it was looked up. */
 const reopen = Effect.fnUntraced(function*(queue: QueueClient, { entry, id }: Lookup.Place, all: ReadonlyArray<Found>) {
   const write = (operations: ReadonlyArray<Txn.Operation<unknown>>) =>
     queue.store.txn(Txn.if(Txn.revision(entry.key).is(entry.revision)).then(...operations))
-  // A full store may refuse the new records, and `work` can do without them. A workflow needs them,
-  // because they prove that these steps have followed earlier failures.
+  // If a full store refuses the records of the reopening, a job of `work` only deletes the
+  // failures. A workflow needs the records, because they prove that these steps began after earlier
+  // failures, which therefore must not be reopened.
   const needsRoom = all.some(isOfWorkflow)
   for (const { deletes, puts } of reopening(queue.keys.stepsOf(id), all, yield* queue.clock.nowMs)) {
     const whole = write([...deletes, ...puts])
@@ -92,7 +96,10 @@ const refuse = ({ keys }: QueueClient, id: string, step: string) =>
       + "restart the job to run all its steps again, or remove it"
   )
 
-/** Reopens the failures of a failed workflow, or returns the step that would fail it again. */
+/**
+ * Prepares the retry of a failed workflow by reopening its failures. If the failure that ended it
+ * can't be reopened, changes nothing and returns the name of that step.
+ */
 const prepare = Effect.fnUntraced(function*(queue: QueueClient, place: Lookup.Place) {
   const { keys, store } = queue
   const prefix = `${keys.stepsOf(place.id)}failed/`
@@ -108,8 +115,8 @@ const prepare = Effect.fnUntraced(function*(queue: QueueClient, place: Lookup.Pl
 })
 
 /**
- * Refuses a completed workflow. A job can complete just before its retry, which must not repeat its
- * steps.
+ * Refuses to retry a completed workflow. The job may have completed just before the operator's
+ * retry arrived, and its steps must not run again then.
  */
 const keepCompleted = Effect.fnUntraced(function*(queue: QueueClient, { id, state }: Lookup.Place) {
   const { keys } = queue

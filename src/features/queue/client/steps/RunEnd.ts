@@ -7,7 +7,8 @@ import type { JobSteps } from "./calls/JobSteps.ts"
 import type { Restore } from "./order/Failures.ts"
 
 /**
- * Waits for running steps. After a failure it waits longer, or the next attempt would overlap them.
+ * Waits for the steps that still run. After a failure it waits longer, so that they don't overlap
+ * with the next attempt.
  */
 const drain = Effect.fnUntraced(function*(run: JobSteps, isFailed: boolean) {
   const atMost = (ms: number) =>
@@ -42,8 +43,8 @@ export const endSteps = Effect.fnUntraced(
     yield* run.root.failures.afterRun?.(exit, restore) ?? Effect.void
     const isStuck = run.suspension?._tag === "Stuck"
     const runsAgain = cause !== undefined || isStuck || run.hasFailed || run.suspension === released
-    // `JobSteps.fail` has interrupted this fiber. The wait for the steps then stays
-    // uninterruptible, or it would end at once.
+    // After `JobSteps.fail`, this fiber is already interrupted. So keep the wait uninterruptible in
+    // that case, or it would end at once.
     const draining = run.hasFailed ? drain(run, true) : restore(drain(run, runsAgain))
     if (!run.isDrained.isOpen()) yield* Effect.exit(draining)
     // If steps still run, the wait may have been interrupted, because the worker stopped or lost

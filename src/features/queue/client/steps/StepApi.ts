@@ -53,7 +53,7 @@ export interface SendOptions {
 export type AsJson<A> = A extends { readonly toJSON: (key: never) => infer J } ? (J extends A ? J : AsJson<J>)
   : A extends string | number | boolean ? A
   : A extends readonly [unknown, ...Array<unknown>] ? { [K in keyof A]: AsJson<A[K]> }
-  // The compiler would expand a recursive list without an end, if it were mapped like the others.
+  // Lists get their own case, because a mapped type would expand a recursive list endlessly.
   : A extends ReadonlyArray<infer E> ? Array<AsJson<E>>
   : A extends object ? { [K in keyof A]: AsJson<A[K]> }
   : A
@@ -84,9 +84,10 @@ type FailureOf<T extends Sealable> = Effect.Error<ReturnType<T["store"]>>
  *
  * **Details**
  *
- * Only `sleep`, `waitFor` and a failed step can repeat a name. A job leaves its worker once all its
- * open calls wait. A negative or past time is due at once. The earlier event wins a race, even if
- * no worker runs at that time.
+ * Each call needs its own name. Only `sleep`, `waitFor` and a failed step can repeat one. A job
+ * frees its worker once all its unfinished calls are waiting. A wait for a negative duration or a
+ * past date ends at once. If waits race, the one whose event came first wins, even if no worker was
+ * running the job at that time.
  *
  * `job.log` drops the lines that earlier runs have written outside of steps, but a new attempt can
  * repeat some. A worker caches 32 MiB of step histories, and reads only their new records.
@@ -124,7 +125,7 @@ export interface Steps {
    * Waits for the next message with this name, leaving the worker as `sleep` does. Returns
    * `Option.none()` after `timeout`.
    *
-   * An interrupted wait leaves its message to the next one.
+   * If a wait is interrupted, the next wait with this name gets its message.
    */
   waitFor<A = unknown>(
     name: string,
@@ -133,9 +134,10 @@ export interface Steps {
   /**
    * Adds child jobs once, waits for them as `sleep` waits, and returns their results in order.
    *
-   * Children without `queue` run this handler. A failed child affects only this call, which fails
-   * with `onChildFailure: "fail"`. By default, `run` and the job's `error` report the child once
-   * the job waits for nothing else. A job that completes removes its failed and waiting children.
+   * Children without `queue` run this handler. A failed child affects only this call. With
+   * `onChildFailure: "fail"`, the call fails. By default, it keeps waiting, and `run` and the job's
+   * `error` report the child's failure once the job waits for nothing else. A job that completes
+   * removes its failed and waiting children.
    */
   readonly waitForChildren: (
     name: string,
@@ -176,8 +178,8 @@ const wrongTransaction = "with Effect, job.transaction takes the result of Datab
   + "write job.transaction(\"book\", shop, (tx) => tx.run(…)), or use job.step for another database"
 
 /**
- * Checks that `database.transaction` has returned an effect. A program may wrap its database, so
- * only this result reveals a library that is not for Effect.
+ * Checks that `database.transaction` has returned an effect, to catch a database for promises. The
+ * database object itself can't be checked, because a program may wrap it.
  */
 const transactionEffect = (result: unknown): Effect.Effect<void, Unrecoverable> => {
   if (Effect.isEffect(result)) return result as Effect.Effect<void>
@@ -192,8 +194,8 @@ const interruptsOthers = Effect.logWarning(
 )
 
 /**
- * Runs a wait, and warns if it interrupts effects outside of steps. A wait in another fiber than
- * the handler's has something running beside it.
+ * Runs a wait, and warns if suspending the job also interrupts effects outside of steps. That is
+ * assumed if the wait runs in another fiber than the handler's (`work`), as in a race.
  */
 const waiting = <A, E>(steps: JobSteps, work: unknown, wait: Effect.Effect<A, E>): Effect.Effect<A, E> =>
   Effect.onInterrupt(

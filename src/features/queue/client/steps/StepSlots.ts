@@ -19,7 +19,7 @@ interface Claim {
 export class StepSlots {
   readonly #size: number
   readonly #working = new Map<HeldJob, Claim>()
-  /** In the order of their arrival. */
+  /** The jobs that wait for a slot, in the order of their arrival. */
   readonly #waiting = new Map<HeldJob, Claim>()
   readonly #pausing = new Set<HeldJob>()
   readonly #ended = new WeakSet<HeldJob>()
@@ -35,7 +35,10 @@ export class StepSlots {
     return this.#size + this.#pausing.size
   }
 
-  /** Notes that a job only pauses, until its next step. Returns false if too many others do. */
+  /**
+   * Marks a job as pausing until its next step, so that the worker can take another job. Returns
+   * false if too many jobs are pausing already.
+   */
   pause(job: HeldJob): boolean {
     if (this.#pausing.has(job) || this.#ended.has(job)) return true
     if (this.#pausing.size >= pausingJobsMax) return false
@@ -58,13 +61,17 @@ export class StepSlots {
     )
   }
 
-  /** Forgets a run. A step that outlasts it has no slot, because it may never return. */
+  /**
+   * Frees the slot of a run that has ended. A step that is still running loses the slot too,
+   * because it may never return.
+   */
   end(job: HeldJob): void {
     const waiting = this.#waiting.get(job)
     this.#ended.add(job)
     this.#release(job)
     if (waiting !== undefined) Deferred.doneUnsafe(waiting.granted, Effect.interrupt)
-    // This job's own loop is about to end, so no other loop has to be dismissed.
+    // `capacity` may drop here, but `onChange` isn't needed: the worker's loop that ran this job is
+    // about to end, so no other loop has to be stopped.
     this.#pausing.delete(job)
   }
 

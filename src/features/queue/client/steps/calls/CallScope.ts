@@ -16,7 +16,7 @@ import type { WorkerSteps } from "../records/WorkerSteps.ts"
 
 /** The rules of `workflow` or `work` that a scope needs. */
 export interface ScopeRules {
-  /** Returns the rules by which the calls of a scope follow their history. */
+  /** Returns the rules for matching the calls of a scope against their recorded history. */
   readonly courseOf: (run: RunOfScopes, scope: CallScope) => Course
   readonly failuresOf: (run: RunOfFailures, sequencer: Sequencer, scope: string) => Failures
   /** Runs at the first call of a scope. */
@@ -60,7 +60,10 @@ export class CallScope {
     return pathOf(kind, name, occurrence)
   }
 
-  /** Stores the success of a call whose result is in the record `path`, or belongs to it. */
+  /**
+   * Records in the history that a call has succeeded. `path` is the call's own record, which holds
+   * or identifies its result.
+   */
   commitEnd(call: Call, path: string): Effect.Effect<void, StepError> {
     if (this.sequencer.endsAlone(call)) return Effect.void
     const { kind, name, occurrence } = parsePath(path)
@@ -70,7 +73,10 @@ export class CallScope {
   }
 }
 
-/** The work of one step or clean-up. Most make no calls, so their scope begins with the first. */
+/**
+ * The work of one step or clean-up. Its `scope` is created only at its first call, because most
+ * such work makes none.
+ */
 export interface StepWork {
   readonly run: Run
   /** Empty for a clean-up. */
