@@ -11,7 +11,10 @@ export class CallOrder {
     return this.#places.size === 0 ? this.#ended : undefined
   }
 
-  /** Takes the next place at once. `call` may prepare its work before it waits for `turn`. */
+  /**
+   * Queues a call. `call` starts at once, so that it can prepare its work. It must then wait for
+   * `turn`, which completes when all earlier calls have ended.
+   */
   run<A, E>(call: (turn: Effect.Effect<void>) => Effect.Effect<A, E>): Effect.Effect<A, E> {
     return Effect.acquireUseRelease(
       Effect.sync(() => {

@@ -11,10 +11,16 @@ export class Contention {
   /** The share of recent attempts without the lock that have met a conflict. */
   #share = 0
   #locked = 0
-  /** True once a transaction has succeeded without a write. The next one may do so too. */
+  /**
+   * True once one of these transactions has succeeded without a write. Later ones may only read
+   * too, so none of them takes the lock in its first attempt.
+   */
   hasReaders = false
 
-  /** Call it once for each attempt that could do without the lock. */
+  /**
+   * Returns true if an attempt should take the lock, because most recent ones had conflicts. It
+   * counts its calls to schedule probes, so call it once for each attempt that has the choice.
+   */
   needsLock(): boolean {
     return !this.hasReaders && this.#share > 0.5 && ++this.#locked % probeEvery !== 0
   }

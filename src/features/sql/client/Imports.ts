@@ -39,7 +39,10 @@ type Send = (command: UploadCommand) => Effect.Effect<string, Failure>
 const pieceBytes = 256 << 10
 const piecesUnderWay = 4
 
-/** A rolling restart can change the leader once for each server. */
+/**
+ * The most attempts to upload a file. Each new leader needs the upload again, and a rolling restart
+ * can change the leader once for each server.
+ */
 export const attemptsMax = 5
 
 /** The longest wait for the deletion of an upload, which expires anyway. */
@@ -59,7 +62,9 @@ const sending = (client: Access.Client, name: string): Send =>
     return yield* new DatabaseError({ reason: "Full", message: `not applied: ${reply.message}` })
   })
 
-/** Halves a piece until it is within the servers' limit of commands. */
+/**
+ * Sends a piece of the file. If the servers refuse it as too large, sends its two halves instead.
+ */
 const sendPiece = (send: Send, id: string, at: number, piece: Uint8Array): Effect.Effect<unknown, Failure> =>
   Effect.catchTag(send({ _tag: "Piece", id, at, piece }), "TooLarge", (error) => {
     const half = piece.length >> 1

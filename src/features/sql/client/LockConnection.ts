@@ -1,4 +1,7 @@
-/** Keeps a subscription beside the write lock, so that the leader notices a vanished client. */
+/**
+ * Keeps a subscription to the leader open while a transaction has the write lock. If the client
+ * disconnects, the subscription ends, and the leader can free the lock.
+ */
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
 import * as Stream from "effect/Stream"
@@ -7,7 +10,10 @@ import type { Access } from "./Access.ts"
 
 export class LockConnection {
   readonly #access: Access
-  /** Ends with false if the servers offer no such subscription. The idle timeout then remains. */
+  /**
+   * Runs the subscription. It ends with false if the servers don't offer one. The leader then frees
+   * a vanished client's lock only at the idle timeout.
+   */
   #fiber: Fiber.Fiber<boolean> | undefined
 
   constructor(access: Access) {

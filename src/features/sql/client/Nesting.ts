@@ -27,7 +27,7 @@ const outerKey: unique symbol = Symbol("outer")
 
 type Marked = OpenTransaction & { readonly [outerKey]?: Outer }
 
-/** Prepares a transaction for `inside`. */
+/** Attaches the state of a transaction to its `tx`, where `inside` finds it. */
 export const mark = (tx: OpenTransaction, outer: Outer): Marked => ({ ...tx, [outerKey]: outer })
 
 /** Returns the value of `Enclosing` for the callback of `tx`. */
@@ -38,7 +38,8 @@ export interface Nesting {
   /** True if an enclosing transaction has taken the lock. A new one then begins without it. */
   readonly isNested: boolean
   /**
-   * True while an enclosing transaction holds the lock. A reservation expires soon, and is ignored.
+   * True while an enclosing transaction holds the lock. A lock that it has only reserved before its
+   * first write doesn't count, because that one expires soon.
    */
   readonly isLockedOut: () => boolean
 }
@@ -58,16 +59,21 @@ export const staysLockedOut = (isLockedOut: () => boolean): Effect.Effect<boolea
   Effect.repeat(Effect.delay(Effect.sync(isLockedOut), 20), { times: 24, while: (stays): boolean => stays })
 
 /**
- * A single write fails once the outer transaction has been idle this long. It waits longer than an
- * inner transaction, because programs often don't await such a write, as for a log.
+ * A write outside of any transaction fails once the enclosing transaction has held the lock idly
+ * for this long. An inner transaction gives up sooner. A single write gets more time, because
+ * programs often don't await it, for example when it adds a row to a log table.
  */
 const idleMsMax = 3000
 
-/** Refuses single writes that an idle outer transaction locks out. Keeps the order of writes. */
+/**
+ * Wraps `write`, so that it waits while an enclosing transaction holds the lock. The write fails if
+ * that transaction stays idle, because it is then probably awaiting the write. Writes keep their
+ * order.
+ */
 export const guard = (access: Access, write: Write): Write => {
   const order = new CallOrder()
-  // When the outer transaction was last active. Only the first waiting write polls, so all share
-  // it.
+  // The time at which the outer transaction was last seen active. All waiting writes share this
+  // variable, because only the first of them polls.
   let activeMs = -Infinity
   const wait = Effect.fnUntraced(function*(holder: Outer | undefined, turn: Effect.Effect<void>) {
     const clock = yield* Clock.Clock

@@ -26,7 +26,8 @@ import { attemptsMax } from "./Writes.ts"
 
 export interface Options {
   /**
-   * The first `State.holdMs`. With `lockHoldMs`, the first request to the writer takes the lock.
+   * The initial time for which other writes wait for this transaction's next statement. With 0,
+   * none wait. With `lockHoldMs`, the first request to the leader's writer takes the lock.
    */
   readonly holdMs: number
   /** Called with the first statement. If it returns a `holdMs`, that statement takes the lock. */
@@ -44,11 +45,17 @@ export interface Options {
   readonly acceptsTentative?: boolean
   /** Gives the statements the longer time limit of a migration. */
   readonly isLong?: boolean
-  /** A transaction that holds its turn stops keeping statements for a replay beyond this size. */
+  /**
+   * Once the statements exceed this size, a transaction that makes other writes wait no longer
+   * keeps them, and so can't send them again.
+   */
   readonly keptBytes?: number
 }
 
-/** The request of the program: its next statements, or the commit. */
+/**
+ * The last part of what is sent, after any repeated statements: the program's new statements, or
+ * the commit.
+ */
 type End =
   | { readonly _tag: "Statements"; readonly statements: ReadonlyArray<Statement> }
   | { readonly _tag: "Commit"; readonly store: Uint8Array | undefined }
@@ -60,7 +67,7 @@ interface Request {
   readonly store?: Uint8Array | undefined
   /** The number of statements in this request and before it. */
   readonly sent: number
-  /** True if it has the `End`. */
+  /** True if this request includes the `End`, so that no further request is needed. */
   readonly isLast: boolean
 }
 
@@ -132,7 +139,10 @@ export class OpenTransaction {
     return isRepeatable(this.#state.phase) && this.transcript.isDeterministic
   }
 
-  /** A statement that has failed may have ended the transaction, which only its commit reports. */
+  /**
+   * True if the transaction must end with a commit request. Even one without writes may need it: a
+   * failed statement may have ended the transaction, and only the commit reports that.
+   */
   get needsCommit(): boolean {
     const { isUnconfirmed, isWrite, phase } = this.#state
     if (phase._tag === "Reading") return false
@@ -192,7 +202,8 @@ export class OpenTransaction {
             return this.#exchange({ ...request, kind: "Partial" })
           }
           const isLost = error._tag === "OutcomeUnknown" || error._tag === "SessionExpired"
-          // Only a commit can have an effect, so the loss of another request costs just the turn.
+          // The request's outcome is unknown. Unless it is a commit, it can't have changed the
+          // database, so it is safe to give up the turn and send the statements again.
           return isLost && kind !== "Commit" ? Effect.as(this.release, undefined) : Effect.fail(error)
         }
       }
@@ -328,7 +339,10 @@ export class OpenTransaction {
     return this.#toWriter({ _tag: "Commit", store })
   }
 
-  /** Waits until the log has all rows that the steps have seen, or returns `Conflict`. */
+  /**
+   * Waits until all rows that the statements have seen are committed to the log. Returns `Conflict`
+   * if they won't be.
+   */
   confirm(): Effect.Effect<Outcome, SqlFailure> {
     return this.#toWriter(noStatements)
   }
@@ -363,7 +377,10 @@ export class OpenTransaction {
     return Effect.void
   })
 
-  /** Lets others take a lock that is tied to the connection. If none does, nothing is lost. */
+  /**
+   * Closes the subscription that keeps the lock, so that the leader may give the lock to another
+   * transaction. If no other one takes it, this transaction goes on as before.
+   */
   yieldLock(): void {
     this.#connection?.close()
   }

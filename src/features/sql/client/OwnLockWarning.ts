@@ -10,11 +10,14 @@ const warning = (name: string): string =>
   "Within a transaction, write only with its tx. End each begin() with commit() or rollback(). " +
   "Otherwise the write waits for transactionIdleMs (--transaction-idle-ms)"
 
-/** Warns once. Only `begin` subscribes to its lock, so the subscription shows when it has one. */
+/**
+ * Wraps `access`, so that it logs the warning at most once. The wrapper knows that a `begin` has
+ * the lock while a `Lock` subscription is open, because only `begin` makes one.
+ */
 export const add = (access: Access, name: string): Access => {
   let hasWarned = false
   let locks = 0
-  /** The requests of the lock's owner that have ended, and the requests that are under way. */
+  /** Counts the finished requests of the transaction that has the lock. */
   let ended = 0
   const running = { owner: 0, others: 0 }
   const observe = Effect.gen(function*() {

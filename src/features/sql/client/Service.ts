@@ -200,7 +200,10 @@ export interface Database extends Statements<Reading> {
    *   too.
    */
   readonly watch: <R = Row>(table: string, options?: WatchOptions) => Stream.Stream<Change<R>, WatchError>
-  /** Starts a watch now. Its stream has all later writes of this client, whenever it runs. */
+  /**
+   * Like `watch`, but starts at once. The stream has all later writes of this client, even if you
+   * run it only after them.
+   */
   readonly startWatch: <R = Row>(
     table: string,
     options?: WatchOptions

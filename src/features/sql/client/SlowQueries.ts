@@ -18,8 +18,8 @@ const pauseMsMax = 100
 const missesMax = 32
 
 /**
- * A statement begins again if its server has stopped, or no longer leads. A rolling restart can
- * cause that once for each server.
+ * The most times that a read is started. It starts again if its server has stopped, or no longer
+ * leads. A rolling restart can cause that once for each server.
  */
 const beginningsMax = 10
 

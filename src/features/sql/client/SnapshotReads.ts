@@ -20,11 +20,15 @@ type Reads = Omit<Extract<Query, { readonly _tag: "Reads" }>, "_tag">
 type Reading<A> = Effect.Effect<A | undefined, SqlFailure>
 
 /**
- * Readers need one call to a process for each statement, so beyond this the writer is much faster.
+ * A request with more statements goes to the writer, which is then much faster. A reader needs one
+ * call to another process for each statement.
  */
 const statementsMax = 1000
 
-/** Returns true for a statement that is worth sending to a reader. SQLite reports if it writes. */
+/**
+ * Returns true if a statement looks like a read, and so is worth sending to a reader. If it writes
+ * after all, SQLite reports that.
+ */
 const isQuery = ({ sql }: Statement): boolean => /^(?:select|with|values)$/.test(keywordOf(sql))
 
 /** Returns true for a read that may differ in a second run, or that needs its own connection. */
@@ -38,14 +42,20 @@ const unknownRevision = -1
 
 const conflict: Outcome = { _tag: "Conflict" }
 
-/** `Again` means that the leader has no snapshot for them. A refusal leaves the snapshot open. */
+/**
+ * Sends statements to a reader. The outcome `Again` means that the leader has no snapshot for them.
+ * If the request is refused, the snapshot stays open.
+ */
 const ask = (access: Access, reads: Reads): Reading<Extract<Outcome, { readonly _tag: "Read" | "Again" }>> =>
   reads.statements.length > statementsMax ? Effect.undefined : access.ask({ _tag: "Reads", ...reads }).pipe(
     Effect.map((outcome) => outcome._tag === "Read" || outcome._tag === "Again" ? outcome : undefined),
     Effect.catchTag(["Malformed", "TooLarge"], () => Effect.undefined)
   )
 
-/** The writer allows some statements that a shared reader refuses. */
+/**
+ * Returns true if the writer needn't be asked. `Refused` isn't final, because the writer allows
+ * some statements that a shared reader refuses.
+ */
 const isFinal = (outcome: Outcome | undefined): boolean =>
   outcome?._tag === "Done" || (outcome?._tag === "Failed" && outcome.reason !== "Refused")
 
@@ -127,7 +137,7 @@ export class SnapshotReads {
     }
   )
 
-  /** Ends the snapshot, without waiting for its server. */
+  /** Ends the snapshot and runs `next`, without waiting for the snapshot's server to answer. */
   closeBefore<A, E>(next: Effect.Effect<A, E>): Effect.Effect<A, E> {
     const snapshot = this.#snapshot
     if (snapshot === undefined) return next

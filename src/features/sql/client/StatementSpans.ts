@@ -19,7 +19,10 @@ interface Call {
 const charactersMax = 4096
 const textsMax = 20
 
-/** Programs without types can pass anything, and get their error within the span. */
+/**
+ * Describes a statement for its span. `sql` may be anything in a program without types. This must
+ * not throw then, so that the statement's own error is reported within the span.
+ */
 const ofStatement = (sql: unknown): Call => {
   const text = typeof sql === "string" ? withoutLiterals(sql.slice(0, charactersMax)).trim() : ""
   return { operation: keywordOf(text).toUpperCase() || "SQL", text }

@@ -13,7 +13,10 @@ import type { Changed, Result, Statements, Values } from "./Service.ts"
 
 const placeholders = new TextCache<Placeholders>()
 
-/** Accepts every string. Half of a surrogate pair is encoded as U+FFFD, as in `node:sqlite`. */
+/**
+ * Returns the reason why a value can't be given to SQLite, or `undefined` if it can. Every string
+ * is accepted: half of a surrogate pair is encoded as U+FFFD, as in `node:sqlite`.
+ */
 export const valueProblem = (given: unknown, verb: "pass" | "return" = "pass"): string | undefined => {
   if (typeof given === "string") return undefined
   if (typeof given === "number") return Number.isNaN(given) ? "is NaN" : undefined
@@ -42,14 +45,18 @@ const checked = (sql: string, given: ReadonlyArray<unknown>, names?: ReadonlyArr
     if (problem !== undefined) {
       return `the value ${names?.[values.length] ?? `at position ${values.length + 1}`} ${problem}`
     }
-    // The program may reuse a buffer before a transaction sends its statements again.
+    // Copy the bytes, because the program may reuse its buffer before a transaction sends its
+    // statements again.
     if (one instanceof Uint8Array) values.push(new Uint8Array(one))
     else values.push(typeof one === "boolean" ? Number(one) : one as Value)
   }
   return names === undefined ? { sql, values } : { sql, values, names }
 }
 
-/** Returns a statement as messages have it, or the problem with it. */
+/**
+ * Converts a statement to the form that is sent to the servers. If it is invalid, returns a text
+ * that says why.
+ */
 export const toStatement = (sql: string, given: Values = []): Messages.Statement | string => {
   if (typeof sql !== "string") {
     return `the statement must be a string, but is ${shown(sql)}; write a call such as all("select ?", [7])`
@@ -80,7 +87,10 @@ export const toResult = (result: Messages.StatementResult, revision: number): Re
   ...(result.wholeReals && { wholeReals: result.wholeReals })
 })
 
-/** Keeps the getter with which a transaction notices that `lastInsertRowid` is used. */
+/**
+ * Returns the `Changed` fields of a result. `lastInsertRowid` may be a getter, with which a
+ * transaction notices that the program uses the value, so it is copied without being read.
+ */
 const toChanged = (result: Result): Changed => {
   const { changes, revision } = result
   if (revision > 0) return { changes, lastInsertRowid: result.lastInsertRowid, revision }

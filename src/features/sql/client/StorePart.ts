@@ -29,7 +29,8 @@ const falseCondition = (): DatabaseError =>
 /** Returns the error for the reply with which the store has refused its part. */
 export const storeRefusal = (reply: Uint8Array): Effect.Effect<never, SqlFailure> => {
   if (Reply.isDenied(reply)) return Effect.fail(new Unauthorized({ attempts: [], part: foreignLeasePart }))
-  // Each part is readable (`toStorePart`), so only their number can keep a server from decoding.
+  // `toStorePart` has checked that each part can be decoded. So if the server can't decode the
+  // command, it must have too many parts.
   if (reply[0] === Reply.unreadable[0]) return Effect.fail(malformed(tooManyParts))
   return Reply.read(reply, codecs.result).pipe(
     Effect.flatMap((result) => expecting(result, ["Done"])),
@@ -52,7 +53,10 @@ export class StorePart {
     return this.#operations.length
   }
 
-  /** Takes back the operations since `mark`. Conditions stay, as the program relies on them. */
+  /**
+   * Removes the operations that were added since `mark`. Conditions stay, because the program may
+   * have acted on the assumption that they hold.
+   */
   rollbackTo(mark: number): void {
     this.#operations.splice(mark)
   }

@@ -7,7 +7,10 @@ import * as Effect from "effect/Effect"
 import { CallOrder } from "./CallOrder.ts"
 import type { SqlFailure } from "./DatabaseError.ts"
 
-/** The errors with which a request ends at its deadline, whichever statements it has. */
+/**
+ * The tags of errors that mean that the cluster didn't answer before the deadline. They don't
+ * depend on a request's statements, so the queued requests would get them too.
+ */
 const outages: ReadonlySet<string> = new Set([
   "NoLeader",
   "DeadlineExceeded",

@@ -21,7 +21,10 @@ export type Phase =
   | { readonly _tag: "Optimistic"; readonly turn: Version; readonly ran: number }
   /** Other writes wait, so a request has only the statements after the first `ran`. */
   | { readonly _tag: "Holding"; readonly turn: Version; readonly ran: number; readonly isRepeatable: boolean }
-  /** It holds no turn and lacks statements for a replay, so every further request is a conflict. */
+  /**
+   * The leader no longer keeps the transaction open, and the client hasn't kept all statements for
+   * a replay. So every further request is a conflict.
+   */
   | { readonly _tag: "Ended"; readonly turn?: Version | undefined }
 
 export interface State {
@@ -50,7 +53,10 @@ export type Event =
   | { readonly _tag: "LeftReaders" }
   /** The servers have refused that statement without running it, and the turn is released. */
   | { readonly _tag: "Refused"; readonly reads: SnapshotReads }
-  /** A replay has become costly, or would have other results. */
+  /**
+   * The transaction should make other writes wait from now on, because a replay has become costly,
+   * or would have other results.
+   */
   | { readonly _tag: "NeedsTurn" }
   | { readonly _tag: "NeedsLock" }
   /** `sent` counts the statements of this request and all before them. */
@@ -122,7 +128,8 @@ export const step = (state: State, event: Event): State => {
         ? { ...state, phase: { ...phase, isRepeatable: false } }
         : { ...state, phase: { _tag: "Ended", turn: phase.turn } }
     case "Committing":
-      // A commit that may have taken effect must not lead to a conflict, and so to another attempt.
+      // Once a commit is sent, it may take effect. Clear the flag, so that no later attempt to
+      // confirm the results can report a conflict, which would run the transaction a second time.
       return { ...state, isUnconfirmed: false }
     case "Released":
       return withoutTurn(state)

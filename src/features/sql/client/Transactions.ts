@@ -60,7 +60,9 @@ class Attempt {
   #isRolledBack = false
   #committed: Exit.Exit<void, SqlFailure> | undefined
   #isOver = false
-  /** `begin` has no errors, so the first statement reports why it has got no lock. */
+  /**
+   * The error of a failed request for the lock. `begin` can't fail, so the first statement does.
+   */
   #lockFailure: SqlFailure | undefined
   hasConflict = false
   hasFailedToConfirm = false
@@ -96,13 +98,18 @@ class Attempt {
 
   #confirm(): Effect.Effect<void, SqlFailure> {
     return Effect.map(this.#steps.confirm(), (outcome) => {
-      // Only a failure of the statement itself proves that the earlier steps have run.
+      // A `Failed` outcome confirms the earlier statements only if it is an error that a program
+      // can catch. Any other failure may have stopped the request before they ran.
       this.hasFailedToConfirm = outcome._tag === "Conflict" || (outcome._tag === "Failed" && !isCatchable(outcome))
       this.hasConflict ||= this.hasFailedToConfirm
     })
   }
 
-  /** A function that ends without a commit may have decided so from tentative results. */
+  /**
+   * Waits until the tentative results that the transaction's function has seen are in the log. This
+   * is needed even without a commit, because the function may have based its return value or its
+   * error on them.
+   */
   confirm(): Effect.Effect<void, SqlFailure> {
     const isNeeded = (): boolean => this.#steps.isUnconfirmed && !this.hasConflict
     if (!isNeeded()) return Effect.void
@@ -129,7 +136,11 @@ class Attempt {
     return Effect.andThen(this.#steps.release, Effect.fail(this.#toConflict()))
   }
 
-  /** After SQLite's own rollback, each later request repeats the statement that has caused it. */
+  /**
+   * Converts a failure to an error. After a statement such as `insert or rollback` has failed, each
+   * later request replays it and fails again. The message then says that an earlier statement is to
+   * blame.
+   */
   #toError(failure: Failure): DatabaseError {
     if (!this.#isRolledBack || failure.reason !== "Constraint") return fromFailure(failure)
     const message = `an earlier statement has rolled back this transaction: ${failure.message}`
@@ -200,7 +211,10 @@ class Attempt {
     )
   }
 
-  /** These statements have no result, so they travel with the next one. */
+  /**
+   * Records a savepoint statement without sending it. It has no result to wait for, so it is sent
+   * together with the next statement.
+   */
   #append(control: SavepointStatement): void {
     this.#steps.transcript.add({ sql: `${control.kind} ${control.name}`, values: [] }, {})
     this.#follow(control)
@@ -275,10 +289,13 @@ const toTransaction = (attempt: Attempt): Service.OpenTransaction => ({
   rollback: attempt.rollback
 })
 
-/** Others wait so long for the next statement of a function's second attempt. */
+/** In a transaction's second attempt, other writes wait this long for each next statement. */
 const secondHoldMs = 500
 
-/** A function that can't keep a snapshot in so many attempts would starve without the lock. */
+/**
+ * After this many attempts have met a conflict while only reading, the next one takes the lock.
+ * Otherwise the transaction might never finish.
+ */
 const readingAttemptsMax = 5
 
 /** After a leader at feature level 4 refuses tentative results, this many attempts ask for none. */
@@ -328,7 +345,8 @@ export const make = (access: Access, name: string): Pick<Service.Database, "tran
     // After a failed confirmation, accept no more tentative results. Otherwise a function whose
     // replay always differs would end with a conflict that hides its own error.
     let hasFailedToConfirm = false
-    // A function that meets a conflict before its first write may never need the lock.
+    // The number of attempts that begin without the lock. It grows with each conflict that comes
+    // before the first write, because a function that only reads may never need the lock.
     let attemptsWithoutLock = 1
     for (let count = 1; count <= transactionAttemptsMax; count++) {
       // A function that is slow between its statements gets more time with each attempt.
@@ -347,7 +365,8 @@ export const make = (access: Access, name: string): Pick<Service.Database, "tran
       const steps = new OpenTransaction(access, yield* access.circumstances, options)
       const attempt = new Attempt(steps, () => conflict(1))
       const ran = Effect.exit(Effect.suspend(() => body(toTransaction(attempt))))
-      // After an abort, a function with promises goes on, and its next call has to fail.
+      // Always end the attempt, even if this fiber is interrupted. A function that uses promises
+      // keeps running after an abort, and its next statement must fail.
       const exit = yield* Effect.ensuring(Effect.tap(ran, () => attempt.confirm()), attempt.rollback)
       if (steps.isTentativeRefused) plainAttempts = plainAttemptsMax
       hasFailedToConfirm ||= attempt.hasFailedToConfirm

@@ -34,7 +34,10 @@ const mayDiffer = ({ seen, statement }: Step): boolean => seen.digest !== undefi
  */
 const storesRandom = ({ statement: { sql } }: Step): boolean => changesRows(sql) && /\brandom(?:blob)?\s*\(/i.test(sql)
 
-/** Returns true for a step before the first write that later steps need, such as a savepoint. */
+/**
+ * Returns true for a step that has neither rows nor an error. Before the first write, such a step
+ * sets something up, such as a savepoint. So it must be replayed even if the reads aren't.
+ */
 export const isSetting = ({ seen }: Step): boolean => seen.digest === undefined && seen.code === undefined
 
 /** Returns true if a reader's second run of a step has the result of the first. */
@@ -82,8 +85,9 @@ export class Transcript {
   }
 
   /**
-   * Returns the end of the steps that one request carries from `from` on, with at least one after
-   * the first `ran`. With `isLast`, it has all the rest, and room for `endBytes` more.
+   * Chooses the steps for one request: those from `from` up to, but not including, `to`. The leader
+   * has already run the first `ran` steps, so the request has at least one more, if there is one.
+   * `isLast` is true if it has all remaining steps, and room for `endBytes` more.
    */
   piece(from: number, ran: number, endBytes: number): { readonly to: number; readonly isLast: boolean } {
     let to = from

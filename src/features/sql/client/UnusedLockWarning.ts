@@ -12,10 +12,15 @@ const warning = (name: string, ms: number): string =>
   "setAccessMode(\"read only\") in Kysely, SqlClient.BeginTransaction as \"BEGIN READ ONLY\" in Effect. " +
   "With Titan's own client, use transaction instead of begin"
 
-/** Times a transaction from now until its end, when it calls `hasUnusedLock`. */
+/**
+ * Wraps a transaction to measure the time until its commit or rollback. At that point, it warns if
+ * the time was long and `hasUnusedLock` returns true.
+ */
 export type Observe = (tx: OpenTransaction, hasUnusedLock: () => boolean) => Effect.Effect<OpenTransaction>
 
-/** Warns once for all transactions that the result observes. */
+/**
+ * Returns an `Observe` for a database. It warns at most once, however many transactions it wraps.
+ */
 export const make = (name: string): Observe => {
   let hasWarned = false
   return (tx, hasUnusedLock) =>

@@ -79,13 +79,16 @@ interface Piece extends Run {
   readonly columns: ReadonlyArray<string>
   /** True if no further piece has this revision. */
   isLast: boolean
-  /** True if it is the last piece of a transaction that shares its revision. */
+  /** True if this piece ends a transaction, in a revision that has several transactions. */
   isEnd: boolean
   /** The number of earlier transactions in this revision that have changed the table. */
   readonly ended: number
 }
 
-/** Splits a position. Within a revision, it begins with the count of delivered transactions. */
+/**
+ * Splits a position into an optional prefix `count:` and the rest. A position in the middle of a
+ * revision has the prefix, which counts the delivered transactions of that revision.
+ */
 const withinRevision = /^(?:(\d{1,4}):)?([^]*)$/
 
 interface Beginning {
@@ -105,7 +108,10 @@ class Cursor {
   /** The first revision that is not delivered. */
   from: number
   clusterId: string | undefined
-  /** Holds a revision until it is complete, because another server may order its rows otherwise. */
+  /**
+   * The pieces of a revision that hasn't arrived completely. They aren't delivered yet, because
+   * after a reconnect another server may send the revision's rows in another order.
+   */
   #held: Array<Piece> = []
   readonly #beginning: Beginning
 
@@ -237,7 +243,10 @@ const ask = (
     return Effect.succeed({ row: outcome.results[0]?.rows[0] ?? [], next: outcome.revision + 1 })
   })
 
-/** Returns the watches of a database, and an access whose writes wait for them to start. */
+/**
+ * Returns the watch functions of a database, and a wrapped `access`. Its writes wait for watches
+ * that are still starting, so that those watches don't miss them.
+ */
 export const make = (access: Access) => {
   const starts = new StartBarrier()
   const present = Effect.map(ask(access, { _tag: "Revision" }), ({ next }) => next)

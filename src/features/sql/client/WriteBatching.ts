@@ -98,7 +98,11 @@ export class WriteBatching {
     return Effect.forEach(all, (members) => this.#sendTogether(members), { discard: true })
   })
 
-  /** Joins and starts the flush in one step, because a fiber can pause between two steps. */
+  /**
+   * Adds a write to the waiting group. The first write also schedules the flush, in the same
+   * synchronous step. If these were two effects, the fiber could pause between them, and leave the
+   * group waiting without a flush.
+   */
   #join(work: Uint8Array, mayShare: boolean, context: Context.Context<never>): Answer {
     return Effect.callback((resume) => {
       if (this.#waiting.size === 0 && !mayShare) return resume(Effect.undefined)

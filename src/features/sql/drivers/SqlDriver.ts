@@ -59,7 +59,8 @@ const rowsOf = (result: Database.Result, isSafe: boolean): ReadonlyArray<Databas
 const rawOf = (result: Database.Result, isSafe: boolean): unknown =>
   result.columns.length > 0 ? rowsOf(result, isSafe) : {
     changes: isSafe ? BigInt(result.changes) : result.changes,
-    // A transaction depends on the rowid only if the program reads it.
+    // This is a getter, because once the program reads the rowid, a replay of the transaction must
+    // produce the same one, or it has a conflict.
     get lastInsertRowid() {
       return isSafe ? BigInt(result.lastInsertRowid) : result.lastInsertRowid
     }
@@ -129,7 +130,8 @@ const withTransactionOf = (
   const withTransaction = SqlClient.makeWithTransaction<SqlClient.TransactionConnection, InTransaction>({
     transactionService: transactionService as never,
     spanAttributes,
-    // Wait for the lock here, because only this step can be interrupted. Its scope rolls back.
+    // Wait for the lock here and not in `begin`, because only this step can be interrupted. When
+    // its scope closes, the finalizer rolls back unless the transaction has committed.
     acquireConnection: Effect.fnUntraced(function*(restore) {
       const titan = yield* restore(beginAs(database, modeOf(yield* SqlClient.BeginTransaction)))
       yield* Effect.addFinalizer(() => titan.rollback)

@@ -8,7 +8,10 @@ interface Fields {
   readonly operation: string
 }
 
-/** SQLite has one code for mistakes in a text and for failures such as an integer overflow. */
+/**
+ * Matches SQLite's messages for mistakes in the SQL text. Its error code can't identify them,
+ * because failures such as an integer overflow have the same code.
+ */
 const ofText = /syntax error|incomplete input|unrecognized token|no such /
 
 const ofDatabase = (error: DatabaseError, fields: Fields): SqlError.SqlErrorReason => {

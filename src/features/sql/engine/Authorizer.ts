@@ -10,12 +10,18 @@ export const recorderName = `${ownPrefix}_recorder`
 
 export const ownNames = `names that begin with ${ownPrefix} belong to Titan`
 
-/** A table with such a name would hide one that Titan reads. */
+/**
+ * The message for a refused table name. A table named `pragma_…` would hide one of SQLite's tables
+ * that Titan reads.
+ */
 export const pragmaNames = "names that begin with pragma_ belong to SQLite"
 
 const ownName = new RegExp(String.raw`(?<![\w$])${ownPrefix}`, "i")
 
-/** SQLite also takes a text in single quotes as a name, so those count. */
+/**
+ * Returns true if a text has a word that begins with `ownPrefix`. Words in string literals count
+ * too, because SQLite also accepts a text in single quotes as a name.
+ */
 export const mentionsOwn = (sql: string): boolean => ownName.test(sql)
 
 export const isOwn = (name: string | null): boolean =>
@@ -212,7 +218,8 @@ export class Authorizer {
       seen.savepoint = [first ?? "", (second ?? "").replaceAll(/[A-Z]/g, (letter) => letter.toLowerCase())]
     }
     if (action === constants.SQLITE_DROP_TABLE) seen.droppedTable = first ?? ""
-    // A virtual table compiles writes of its own when a statement first uses it.
+    // Don't count the writes that are seen while a pragma compiles. They may come from a virtual
+    // table, which compiles writes of its own when a statement first uses it.
     seen.mayWrite ||= !reading.has(action) && !this.isPragma
     seen.isRecursive ||= action === constants.SQLITE_RECURSIVE
     const isWritten = action === constants.SQLITE_INSERT || action === constants.SQLITE_UPDATE

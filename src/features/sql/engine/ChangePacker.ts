@@ -9,7 +9,7 @@ import { Output } from "../../../layers/wire/MessageBytes.ts"
 import type { Part } from "../pages/ChangedPages.ts"
 import { distanceMax, RecentBytes } from "../pages/RecentBytes.ts"
 
-/** The shortest reference, and the number of bytes in a hash. */
+/** The shortest repetition that is replaced by a reference. Each hash covers this many bytes. */
 const matchBytes = 12
 
 /**
@@ -41,7 +41,7 @@ export class ChangePacker {
   readonly #recent = new RecentBytes()
   /** The latest position of each hash, modulo 2³². Positions count from the packer's first byte. */
   readonly #positions = new Uint32Array(1 << hashBits)
-  /** The next position for the table. */
+  /** The next position to hash into `#positions`. */
   #indexed = 0
 
   pack(part: Part): Part {

@@ -25,7 +25,7 @@ interface Span {
   end: number
 }
 
-/** A span takes no further row from this size. */
+/** Once a span has this size, the next row begins a new span. */
 const spanBytes = 64 << 10
 
 /** A longer span would not fit into a row of the history. */
@@ -39,10 +39,13 @@ const argumentsMax = 2_000_000
 
 /** A function takes at most 1,000 arguments, so wide rows need further calls. */
 const valuesMax = 900
-/** The kind of these further calls. */
+/** The kind code of a call that carries further values of a wide row. */
 const continued = kinds.length
 
-/** Tables may share a bit, and then get a gap together. */
+/**
+ * Returns a table's bit in the number that shows lost changes (see the header). Tables may share a
+ * bit. If one of them loses changes, all of them then count as incomplete.
+ */
 const bitOf = (id: number): bigint => 1n << BigInt(id % 50)
 
 const triggerOf = (id: number, { columns, table }: Shape, kind: number): string => {
@@ -67,7 +70,10 @@ const failing = /\bfail\b/i
 export class ChangeRecorder {
   readonly #connection: Connection
   readonly #replacements: ReplacedRows
-  /** Triggers name their shapes by position. A rollback can bring back earlier triggers. */
+  /**
+   * The shapes (table and columns) that triggers refer to, by their index here. Old shapes are
+   * kept, because a rollback can bring back the triggers that use them.
+   */
   readonly #shapes: Array<Shape> = []
   /** The positions of the shapes, by the definitions of their tables. */
   readonly #ids = new Map<string, number>()
@@ -77,7 +83,7 @@ export class ChangeRecorder {
   #hasRoom = true
   #hasSeveral = false
   #mayKeepRows = false
-  /** True if the number in the table may differ from 0. */
+  /** True if the number in the temporary table (see the header) may differ from 0. */
   #isNoted = false
   #spans: Array<Span> = []
   #arguments = 0
@@ -173,7 +179,10 @@ export class ChangeRecorder {
     }
   }
 
-  /** Called before each transaction. Without `hasSeveral`, it ends if its only statement fails. */
+  /**
+   * Starts a new record. Call it before each transaction. `hasSeveral` is false if the transaction
+   * has only one statement. A failure then ends it, so no rows of a failed statement can stay.
+   */
   begin(hasSeveral: boolean): void {
     this.#hasSeveral = hasSeveral
     this.#savepoints = []
@@ -191,7 +200,10 @@ export class ChangeRecorder {
     for (const table of this.#replacements.prepare(prepared)) this.#gaps.add(table)
   }
 
-  /** `fail` is the only way to end a statement with an error and keep its rows. */
+  /**
+   * Returns true if the statement or the schema may use the conflict action `fail`. Only with that
+   * action can a statement end with an error and still keep the rows that it has changed.
+   */
   #mayFail({ compiled }: Prepared): boolean {
     const definitions = "select sql from sqlite_schema union all select sql from temp.sqlite_schema"
     const inSchema = (): boolean => this.#connection.own(definitions).all().some(({ sql }) => failing.test(String(sql)))

@@ -104,7 +104,10 @@ const weigh = (compiled: StatementSync, sql: string): void =>
     weight: Buffer.allocUnsafeSlow(4096 + Math.min(16 * sql.length, 2 * statementBytes.max))
   })
 
-/** A cached statement may keep values up to this total length. */
+/**
+ * SQLite keeps a copy of a statement's bound values after the run. The copy is freed if the values
+ * are longer than this in total, so that cached statements don't hold much memory.
+ */
 const keptLengthMax = 4096
 
 const lengthOf = (values: ReadonlyArray<Value>): number => {
@@ -142,7 +145,11 @@ export class Connection {
     }
   }
 
-  /** Refuses rows that servers of level 4 can't read, or that would delay the server's thread. */
+  /**
+   * Lowers the limit for a row to `answerBytesMax`. The writer needs this while some servers are at
+   * feature level 4, which can't read longer rows. A reader in the server's own thread needs it,
+   * because longer rows would block that thread.
+   */
   refuseLongRows(): void {
     this.#rowBytesMax = answerBytesMax
     this.database.limits.length = answerBytesMax
@@ -208,7 +215,8 @@ export class Connection {
       ThreadTimeLimit.check()
       return result
     } finally {
-      // An iterator clears the values at once, and runs nothing before its first step.
+      // Free the values by opening an iterator and closing it. That clears them at once, and
+      // doesn't run the statement.
       if (lengthOf(statement.values) > keptLengthMax) compiled.iterate().return?.()
     }
   }
@@ -217,14 +225,16 @@ export class Connection {
   prepareFirst(sql: string): readonly [Prepared, string] {
     const text = fromStatement(sql)
     if (text === "") throw new Refusal("Statement", "the statement is empty")
-    // SQLite and Node copy all the text that they get, which is much for a script.
+    // Pass only the first statement. SQLite and Node copy all the text that they get, which would
+    // be slow for each statement of a long script.
     const first = firstOf(text)
     const keyword = keywordOf(text)
     if (first.includes("\0")) throw new Refusal("Statement", "the statement contains the character U+0000")
     this.beforeCompile?.()
     this.authorizer.seen = new Sightings()
     const original = this.authorized(() => this.database.prepare(first), keyword === "pragma")
-    // SQLite may compile more while the statement runs.
+    // Take what the authorizer has seen, and give it a new record. SQLite may compile more while
+    // the statement runs, and that must not change this statement's facts.
     const { seen } = this.authorizer
     this.authorizer.seen = new Sightings()
     const source = original.sourceSQL
@@ -274,7 +284,8 @@ export class Connection {
   programOf({ compiled }: Prepared): ReadonlyArray<Instruction> {
     const { changes, lastInsertRowid } = this.counters()
     const program = this.authorized(() => this.database.prepare(`explain ${compiled.sourceSQL}`).all())
-    // Explaining a write clears `changes()`, but not every server explains it. So set it again.
+    // Explaining a write clears `changes()`. Restore the value, because it must be the same on all
+    // servers, and not every server explains the statement.
     if (changes !== this.counters().changes) this.setCounters(changes, lastInsertRowid)
     return program as never
   }

@@ -42,7 +42,10 @@ export abstract class Execution {
   /** Checks a statement, and calls `perform`. */
   protected abstract step(prepared: Prepared, perform: () => StatementResult): StatementResult
 
-  /** Throws errors that are no fault of the statement. */
+  /**
+   * Converts an error to the failure of the statement at `position`. Throws the error again if the
+   * statement isn't at fault, as for a full disk.
+   */
   protected abstract failure(error: unknown, position: number): Failure
 
   protected abstract isWrite(prepared: Prepared): boolean
@@ -51,7 +54,10 @@ export abstract class Execution {
     return prepare()
   }
 
-  /** Runs a statement. A transaction can take it back if a limit stops it. */
+  /**
+   * Calls `run`, which runs the statement. This is a hook: `Transaction` overrides it to undo a
+   * statement that is stopped halfway, for example because a value or the result is too large.
+   */
   protected undoable<A>(_prepared: Prepared, _statement: Statement, run: () => A): A {
     return run()
   }

@@ -31,12 +31,15 @@ const reasonsByCode: Readonly<Record<number, Failure["reason"]>> = {
   25: "Statement"
 }
 
-/** A statement can leave the index of a full-text table inconsistent on every server. */
+/**
+ * SQLite's code for a corrupt virtual table. It counts as the statement's fault and not as damage
+ * of the file, because SQL can make a full-text index inconsistent, equally on every server.
+ */
 const corruptVirtualTable = 267
 const inconsistent =
   "the index of a virtual table doesn't match its rows; for fts5, run insert into NAME (NAME) values ('rebuild')"
 
-/** SQLite has this code for a full disk, but also for a table without a further rowid. */
+/** SQLite's code for a full disk. It also has this code for a table that has run out of rowids. */
 export const fullCode = 13
 
 export const exhausted =

@@ -38,7 +38,10 @@ const unquoted = (name: string): string => {
 /** Returns all words of a definition that may be names, in folded form. */
 export const namesIn = (sql: string): ReadonlySet<string> => new Set(folded(sql).match(nameOrComment)?.map(unquoted))
 
-/** Returns the table whose text a full-text table indexes without storing it, or "" for none. */
+/**
+ * Returns the `content` option of a full-text table: the table whose text it indexes without
+ * storing it. The result is "" for `content=''`, and `undefined` if there is no such option.
+ */
 export const contentOf = (table: Pick<Definition, "sql">): string | undefined => {
   if (!isFullText(table)) return undefined
   const code = table.sql.replace(nameOrComment, (found) => /^[-/]/.test(found) ? " " : found)

@@ -31,7 +31,10 @@ const keys = `select name, "table" as parent from main.sqlite_schema, pragma_for
 
 const counts = "select parent, count(*) as rows from pragma_foreign_key_check(?, 'main') group by parent"
 
-/** Checks each table that has a selected foreign key. `selects` gets folded names. */
+/**
+ * Counts the violations in each table that has a foreign key for which `selects` returns true.
+ * `selects` gets the names of the table and of its parent in lower case (`folded`).
+ */
 export const findViolations = (
   connection: Connection,
   selects: (table: string, parent: string) => boolean = () => true
@@ -74,7 +77,8 @@ export const refuseAdded = (before: Violations, after: Violations): void => {
   const unclaimed = [...before.counted]
   for (const one of after.counted) {
     const { parent, rows, table } = one
-    // SQLite could not count the violations of a table with a mismatch.
+    // Also skip a table that had a "foreign key mismatch" before. SQLite couldn't count its
+    // violations then, so there is no number to compare with.
     if (rows <= (known.get(keyOf(one)) ?? 0) || before.mismatches.has(folded(table))) continue
     const at = unclaimed.findIndex((old) => old.rows === rows && mayBe(old.table, table) && mayBe(old.parent, parent))
     if (at < 0) throw missingRow(table, parent)

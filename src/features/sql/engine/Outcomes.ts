@@ -27,7 +27,10 @@ export const toOutcome = (executed: Executed, { keepsResults, statements }: Work
   return kept.length === 0 ? { _tag: "Failed", ...failure } : { _tag: "Stopped", ...failure, results: kept }
 }
 
-/** The log gets the outcome of a failed commit too, so its results have the same limit. */
+/**
+ * Keeps an outcome small enough for the log. A `Stopped` outcome has the results of the statements
+ * before the failure. If they exceed `resultBytesMax`, it becomes a plain failure.
+ */
 export const forLog = (outcome: Outcome): Outcome =>
   outcome._tag === "Stopped" && replies.encode(outcome).length > resultBytesMax
     ? { _tag: "Failed", ...toFailure(tooMuch(`${resultBytesMax} bytes`), outcome.position) }

@@ -21,7 +21,10 @@ const windowFrames = 16
 
 const knownMax = 1024
 
-/** Stands for the frame of a page that SQLite has added without writing it. Copies have zeros. */
+/**
+ * The frame number for a page that SQLite has added to the database without writing it to the WAL.
+ * The servers' copies get a page of zeros for it.
+ */
 const hole = 2 ** 32 - 1
 
 interface Known {
@@ -90,7 +93,10 @@ export class PageDiff {
     return this.#window.readUInt32BE(this.#find(frame) + 4)
   }
 
-  /** A rollback can leave frames behind the last commit, but none that ends a transaction. */
+  /**
+   * Returns the last committed frame. With `hasSeveral` false, that is the first new frame that
+   * ends a transaction. A rollback can leave frames in the WAL, but none of those ends one.
+   */
   #lastFrame(hasSeveral: boolean): number {
     this.#load(this.#frames + 1)
     if (hasSeveral) return this.#committed()
@@ -100,7 +106,10 @@ export class PageDiff {
     return this.#windowCount < windowFrames ? this.#frames : this.#committed()
   }
 
-  /** Returns a page of zeros. It uses old ones again, so that no transaction needs much memory. */
+  /**
+   * Returns a page of zeros. When the cache of pages is full, it empties the cache and reuses the
+   * buffers, so that even a large transaction needs little memory.
+   */
   #blank(): Buffer {
     if (this.#known.size >= knownMax) {
       for (const { page } of this.#known.values()) this.#spare.push(page)

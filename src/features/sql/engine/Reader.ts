@@ -73,7 +73,8 @@ export class Reader {
     if (isInServer) this.#connection.refuseLongRows()
     this.#seeding = seeding
     this.#seeded = seeding && new SeededFunctions(this.#connection.database, true)
-    // SQLite's temporary folder is a setting of the whole process, which may be the user's program.
+    // Keep temporary data in memory instead of choosing a folder for it. That folder is a setting
+    // of the whole process, and would also affect the user's program if it runs in this one.
     if (isInServer) this.#connection.database.exec("pragma temp_store = memory")
   }
 
@@ -120,14 +121,16 @@ export class Reader {
         return [{ _tag: "IsWrite" }, false]
       }
       const { isBrief, isRange = false, isSingle, isWrite, readsFile = false } = connection.costOf(prepared)
-      // `drop … if exists` may find nothing now, but it could when the writer repeats it.
+      // In a transaction, treat a statement such as `drop … if exists` as a write. It may find
+      // nothing to drop now, but could find something when the writer replays the transaction.
       const mayWriteLater = connection.authorizer.isInTransaction && readsFile && prepared.columns.length === 0
       if (isWrite || mayWriteLater) return [{ _tag: "IsWrite" }, false]
       if (prepared.readsCounter && prepared.keyword !== "explain" && this.#counters === undefined) {
         throw new Refusal("Refused", onlyInTransaction("last_insert_rowid() or changes()"))
       }
       this.hasReadFile ||= readsFile
-      // Node needs less than half the time without an iterator.
+      // If there is at most one row, ask only for the first. Node then needs no iterator, and takes
+      // less than half the time.
       const asked = isSingle === true && isCurrent ? { ...statement, isFirst: true } : statement
       const budget = this.#isInServer && !isBrief ? { ...briefRange } : { bytes: connection.bytesMax }
       const bytesMax = budget.bytes

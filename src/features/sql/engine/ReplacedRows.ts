@@ -11,7 +11,7 @@ import type { Connection, Prepared } from "./Connection.ts"
 interface Plan {
   /** The value that `recursive_triggers` needs, or `undefined` if it makes no difference. */
   readonly isOn: boolean | undefined
-  /** The tables in which the statement may replace rows unseen. */
+  /** The tables in which the statement may replace rows without the recorder seeing the deletes. */
   readonly gaps: ReadonlyArray<string>
 }
 
@@ -63,7 +63,10 @@ export class ReplacedRows {
     this.#isOn = isOn
   }
 
-  /** Returns the writes of a statement in the order of its program, and the triggers in it. */
+  /**
+   * Compiles a statement with the pragma on. Returns the writes that it may make, in the order in
+   * which SQLite compiles them, and the triggers that it may run.
+   */
   #compile(sql: string, triggers: ReadonlyArray<Definition>): readonly [Array<Write>, Array<Definition>] {
     const { database, authorizer } = this.#connection
     const writes: Array<Write> = []
@@ -77,7 +80,8 @@ export class ReplacedRows {
     try {
       database.prepare(sql)
     } catch {
-      // The pragma has added a trigger that can't run.
+      // With the pragma on, the statement includes a trigger that doesn't compile. The list of
+      // triggers is then incomplete, so assume that all may run.
       return [writes, [...triggers]]
     } finally {
       authorizer.observe = undefined
@@ -117,7 +121,10 @@ export class ReplacedRows {
     return mayRecurse || runsMore ? { isOn: false, gaps: targets } : { isOn: true, gaps: [] }
   }
 
-  /** Sets the pragma for a statement. Returns the tables in which it may replace rows unseen. */
+  /**
+   * Sets the pragma for a statement. Returns the tables in which the statement may replace rows
+   * without the recorder seeing the deletes.
+   */
   prepare(prepared: Prepared): ReadonlyArray<string> {
     let plan = this.#plans.get(prepared)
     if (plan === undefined) this.#plans.set(prepared, plan = this.#plan(prepared.compiled.sourceSQL))

@@ -19,14 +19,20 @@ const clockWords = { current_date: "date", current_time: "time", current_timesta
 
 const clockArguments: ReadonlySet<string> = new Set(["now", "subsec", "subsecond"])
 
-/** SQLite reads a blob as text here, up to a zero byte. */
+/**
+ * Returns an argument of a time function as text in lower case. Like SQLite, it reads a blob as
+ * text, and stops at a zero byte.
+ */
 const wordOf = (value: SQLOutputValue | undefined): string =>
   typeof value === "string" || value instanceof Uint8Array
     ? (typeof value === "string" ? value : Buffer.from(value).toString("latin1")).split("\0", 1)[0]?.toLowerCase() ?? ""
     : ""
 
 export class SeededFunctions {
-  /** Has SQLite's own functions, which get the time as text. */
+  /**
+   * A connection that still has SQLite's own time functions. The replacements call those, with the
+   * request's time as text in place of `'now'`.
+   */
   readonly #plain = new DatabaseSync(":memory:")
   readonly #calls = new Map<string, StatementSync>()
   #work: Pick<Work, "timeMs" | "seed"> = { timeMs: 0, seed: new Uint8Array() }

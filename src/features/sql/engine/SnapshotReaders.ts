@@ -25,7 +25,10 @@ export class SnapshotReaders {
     }
   }
 
-  /** Returns `undefined` if the snapshot has ended, perhaps with an earlier process. */
+  /**
+   * Runs a read in a snapshot. Returns `undefined` if the snapshot has ended, or if it belonged to
+   * a process that this one has replaced.
+   */
   read(id: number, statement: Statement, revision: number): Uint8Array | undefined {
     const open = this.#open.get(id)
     if (open?.reader.hasSnapshot !== true) return undefined

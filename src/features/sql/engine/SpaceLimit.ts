@@ -42,13 +42,13 @@ const slackBytes = 64 << 10
 const spareBytes = 2 << 20
 
 /**
- * With less room than this, SQLite's cache is made small, because the changed pages in it can't be
- * counted.
+ * With less room than this, SQLite's cache is made small. The checks of space count the changed
+ * pages in the WAL, and miss those that are still only in the cache.
  */
 const tightBytes = 128 << 20
 const tightCachePages = 128
 
-/** The writer's WAL, the log and the server's WAL each get a changed page. */
+/** Each changed page is written three times: to the writer's WAL, the log and the server's WAL. */
 const copies = 3
 
 /** With this much room, a quick transaction needs no check, because it can't use it all. */
@@ -59,11 +59,17 @@ const overrunBytes = 64 << 20
 
 const growing = /\b(?:insert|update|create|analyze|replace\s+into)\b/i
 
-/** Returns false for statements that only read, delete or drop. A migration may add a little. */
+/**
+ * Returns true if the statements may add data. Those that only read, delete or drop don't.
+ * Migrations never count as adding, so that they may still grow the database a little.
+ */
 const isAdding = ({ isMigration, statements }: Work): boolean =>
   isMigration !== true && statements.some(({ sql }) => growing.test(codeOf(sql)))
 
-/** Has no message. The client writes it, because it knows the name of the database. */
+/**
+ * The refusal for a database that has reached its size limit. The client writes the message for the
+ * user, because it knows the name of the database.
+ */
 const overLimit = (): Refusal => new Refusal("Full", phrases.overLimit)
 
 export class SpaceLimit {
@@ -144,7 +150,10 @@ export class SpaceLimit {
     this.#checkDisk({ fileBytes, usedBytes }, Math.max(growth, before.uncommittedBytes), isGrowing)
   }
 
-  /** The temporary file of `vacuum` is gone before the log gets the pages. */
+  /**
+   * Throws if the disk has no room for `vacuum`. Its temporary file needs no room of its own,
+   * because that file is deleted before the log gets the pages.
+   */
   checkVacuum(): void {
     const { usedBytes } = this.#differences
     this.#checkDisk({ fileBytes: usedBytes, usedBytes }, usedBytes, false)
@@ -173,17 +182,23 @@ export class SpaceLimit {
     return new Refusal("Full", diskFull)
   }
 
-  /** Returns the recorded rows of the checked transaction, or gaps if they don't fit beside it. */
+  /**
+   * Returns the recorded rows of the transaction that `check` has accepted. If the disk has no room
+   * for them as well, returns an empty record for each table, which marks its changes as lost.
+   */
   fitting(recorded: ReadonlyArray<Recorded>): ReadonlyArray<Recorded> {
     if (this.#leftBytes === Infinity) return recorded
     const bytes = recorded.reduce((sum, { rows }) => sum + rows.length, 0)
-    // The log, the file of the history and the next snapshot each get them.
+    // The rows are stored three times: in the log, the file of the history and the next snapshot.
     if (bytes <= slackBytes || copies * bytes <= this.#leftBytes) return recorded
     const tables = new Set(recorded.map(({ shape }) => shape.table))
     return [...tables].map((table) => ({ shape: { table, columns: [] }, rows: noRows }))
   }
 
-  /** Explains SQLite's error "database or disk is full", after which temporary files are gone. */
+  /**
+   * Returns the refusal for SQLite's error "database or disk is full". It has to infer the cause,
+   * because SQLite has already deleted the temporary files that may have filled the disk.
+   */
   readonly explainFull = (): Refusal => {
     const isOverrun = this.#differences.uncommittedBytes >= overrunBytes / 4
     if (isOverrun && !this.#isDiskTighter && this.measure() >= ampleBytes) return overLimit()

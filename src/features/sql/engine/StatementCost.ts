@@ -67,7 +67,8 @@ const ownLoops = (program: Program, sequenceRoot: number): Array<[number, number
     if ((opcode === "Yield" && p2 !== 0) || opcode === "RowSetRead") loops.push([addr, Math.max(addr, p2 - 1)])
     if (!loopEnds.has(opcode)) continue
     const isOpening = (one: Instruction): boolean => one.p1 === p1 && opens.test(one.opcode)
-    // The last instructions of a program run first.
+    // Find the instruction that opens the loop's cursor. It may come after the loop, because a
+    // program begins with a jump to its last instructions.
     const opened = program.findLast((one) => one.addr < addr && isOpening(one)) ?? program.findLast(isOpening)
     if (opened?.opcode === "OpenEphemeral" || opened?.opcode === "SorterOpen") loops.push([p2, addr])
     else if (opened?.opcode !== "OpenRead" || opened.p2 !== sequenceRoot) return undefined
@@ -104,7 +105,8 @@ const isRange = (program: Program): boolean => {
 
 const limitOf = (program: Program): number | undefined => {
   const counter = program[program.findIndex(({ opcode }) => opcode === "ResultRow") + 1]
-  // SQLite checks the type of every limit that is no constant.
+  // `MustBeInt` shows that the limit may not be a constant, because SQLite adds this type check for
+  // every limit that isn't one.
   if (counter?.opcode !== "DecrJumpZero" || program.some(({ opcode }) => opcode === "MustBeInt")) return undefined
   return program.find(({ opcode, p1, p2 }) => opcode === "Integer" && p2 === counter.p1 && p1 > 0)?.p1
 }
@@ -118,7 +120,10 @@ export const scannedBy = (program: Program): Array<number> => {
     .map(({ p2 }) => p2)
 }
 
-/** `sequenceRoot` is the first page of the table for `autoincrement`, which has a row per table. */
+/**
+ * Classifies a statement by its program. `sequenceRoot` is the first page of `sqlite_sequence`. A
+ * loop over that table counts as short, because it has only one row for each table.
+ */
 export const costOf = (program: Program, isRecursive: boolean, sequenceRoot: number): Cost => {
   const isWrite = program.some(({ opcode, p2 }) => opcode === "Transaction" && p2 !== 0)
   const brief = !isWrite && !isRecursive && isBrief(program, sequenceRoot)

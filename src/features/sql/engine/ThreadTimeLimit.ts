@@ -37,7 +37,10 @@ export const check = (): void => {
 
 const checkName = `${ownPrefix}_has_time`
 
-/** Reading the time takes longer than a simple step of a recursion. */
+/**
+ * A recursion checks the time only once in this many steps, because reading the clock takes longer
+ * than a simple step.
+ */
 const stepsPerCheck = 64
 
 const withCheck = new WeakSet<DatabaseSync>()

@@ -29,7 +29,10 @@ export interface Parts {
   readonly room: SpaceLimit
 }
 
-/** The authorizer doesn't see the new name of a table. */
+/**
+ * Refuses to rename a table to a reserved name. The authorizer can't, because SQLite doesn't tell
+ * it the new name.
+ */
 const checkNewName = ({ compiled: { sourceSQL } }: Prepared): void => {
   const name = /\brename\s+to\s+([^]*)/i.exec(sourceSQL)?.[1] ?? ""
   if (!/\brename\s+to\b/i.test(codeOf(sourceSQL))) return
@@ -63,7 +66,10 @@ const endsRowImport = (statements: Work["statements"]): boolean => {
   return last?.sql === "select 1" && last.isScript !== true && last.seen === undefined
 }
 
-/** The authorizer doesn't see the functions in the default of a column. */
+/**
+ * Returns true if the default of a column may call `changes()` or `last_insert_rowid()`. It
+ * searches the schema's text, because the authorizer doesn't see the functions in a default.
+ */
 const mayCountInDefault = (connection: Connection): boolean =>
   connection.perSchema("counters in defaults", () => {
     const definitions = "select sql from sqlite_schema union all select sql from temp.sqlite_schema"
@@ -137,9 +143,9 @@ export class Transaction extends Execution {
   }
 
   /**
-   * Runs a statement so that it can be undone if a limit stops it. SQLite changes all rows before
-   * it returns the first, and may keep the earlier rows when a value is too large. Only a savepoint
-   * takes them back.
+   * Runs a statement in a savepoint, so that it can be undone if a size limit or a refusal stops
+   * it. Its changes could otherwise remain: SQLite changes all rows before it returns the first,
+   * and may keep the earlier rows when a value is too large.
    */
   protected override undoable<A>(prepared: Prepared, statement: Statement, run: () => A): A {
     this.isUndone = false
@@ -277,7 +283,10 @@ export class Transaction extends Execution {
     if (this.#sharesCommit) this.connection.own("release member").run()
   }
 
-  /** A commit that fails leaves the temporary tables, because the transaction may go on. */
+  /**
+   * Drops the temporary tables and commits. If the commit fails, it restores these tables, because
+   * the transaction may go on.
+   */
   #commitAlone(): void {
     const { connection } = this
     if (!this.#usesTemporary) return void connection.own("commit").run()

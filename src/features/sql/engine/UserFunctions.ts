@@ -17,7 +17,10 @@ export interface Additions {
   readonly call: (name: string, values: ReadonlyArray<Value>) => Returned
 }
 
-/** Node binds every number as a real one, which a text column would store as "7.0". */
+/**
+ * Converts whole numbers to `bigint`, so that SQLite gets integers. Node binds every `number` as a
+ * real, which a text column would store as "7.0".
+ */
 export const toBound = (value: Value): SQLInputValue => Number.isSafeInteger(value) ? BigInt(value as number) : value
 
 /** Titan's own statements call these built-in functions without arguments, and no others. */
@@ -71,7 +74,10 @@ export interface WithOptions {
   readonly options: { readonly path: string; readonly additions?: Additions | undefined }
 }
 
-/** Replaces `call` in an opening, because a message to another process can't have a function. */
+/**
+ * Returns the options for opening a connection, with another `call`. A message to another process
+ * can't contain a function, so the sender removes `call` and the receiver adds its own.
+ */
 export const withCall = <O extends WithOptions>(opening: O, call: Additions["call"] | undefined): O => {
   const { additions } = opening.options
   return { ...opening, options: { ...opening.options, additions: additions && { ...additions, call } } }

@@ -39,9 +39,9 @@ import type { Additions, WithOptions } from "./UserFunctions.ts"
 import { findDifference } from "./WriterProof.ts"
 
 const task = struct({ work: bytes }, {
-  /** Continues the open transaction, after so many statements of `work`. */
+  /** Continues the open transaction. The first `skip` statements of `work` have already run. */
   skip: count,
-  /** Leaves the transaction open, and names this turn in the reply. */
+  /** Leaves the transaction open. The reply carries `turn`, the leader's id for it. */
   open: struct({ turn: version, revision: count, isHeld: flag }, {
     outlastsRefusal: flag,
     /** Commits, and leaves the transaction open only if a constraint fails that. */
@@ -124,7 +124,8 @@ export class Writer {
   readonly #parts: Parts
   readonly #differences: PageDiff
   /**
-   * A file with the position of the running task. After a timeout, it tells the server which one.
+   * The descriptor of a file that holds the index of the running task within its call. After a
+   * timeout, the server reads it to learn which task took too long.
    */
   readonly #progress: number
   readonly #firstBytes: number
@@ -134,7 +135,8 @@ export class Writer {
   constructor(options: Options, additions?: Additions) {
     this.#options = options
     const { bytesMax, freePages, isRecorded, isSeeded, path, size } = options
-    // The readers have locks on the same file, and this connection needs none.
+    // Open the file without file locks. This connection needs none, and the readers hold locks on
+    // the same file.
     const url = Object.assign(pathToFileURL(path), {
       search: `vfs=${process.platform === "win32" ? "win32" : "unix"}-none`
     })
@@ -248,7 +250,10 @@ export class Writer {
     return { outcome: forLog(toOutcome(executed, work, skip)), changes }
   }
 
-  /** The recorder ends after the commit, because the transaction goes on if that fails. */
+  /**
+   * Commits, but keeps the transaction open if a constraint fails the commit. So the record of
+   * changed rows is ended only after the commit has succeeded.
+   */
   #tryCommit(transaction: Transaction, work: Work, open: NonNullable<Task["open"]>): Answer {
     const { connection, recorder, room } = this.#parts
     const executed = this.#execute(transaction, work, 0, () => transaction.commit(work))
@@ -315,7 +320,8 @@ export class Writer {
     if (work === undefined) return { _tag: "Unchanged", reply: unreadable }
     const isLast = open === undefined && !isRehearsal
     if (skip === undefined && isLast && isVacuum(work) && task.hasStorePart !== true) return this.#vacuum()
-    // An owner that turns foreign keys off sends all its statements again, and keeps its lock.
+    // If the client turns its open transaction into a migration, it sends all its statements again.
+    // Start over without foreign keys then. The client keeps its lock.
     const restarts = work.isMigration === true && this.#open?.isMigration === false
     const transaction = skip === undefined || restarts ? this.#begin(work, isLast) : this.#open
     if (transaction === undefined) return unchanged({ _tag: "Again" })
@@ -328,7 +334,10 @@ export class Writer {
     return changes === undefined ? { _tag: "Read", reply } : this.#committed(changes, reply)
   }
 
-  /** Runs the first tasks, at least one. It stops after a task that holds the turn. */
+  /**
+   * Runs as many of the tasks as fit into one call, and at least one. It stops after a task that
+   * leaves its transaction open and makes other writes wait.
+   */
   run(encoded: Uint8Array): Uint8Array {
     const all = [] as Array<Answer>
     const endMs = performance.now() + callMs

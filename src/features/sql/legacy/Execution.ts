@@ -12,10 +12,16 @@ import { checkDefinition, checkReads, checkRowids, checkSchema, configuresIndex,
 export class CommandExecution extends Execution {
   readonly #recorder: ChangeRecorder
   readonly #functions: SeededFunctions
-  /** True if no statement writes to a disk, so that none can find it full. */
+  /**
+   * True if the statements keep all their changes in memory until the transaction ends. SQLite's
+   * error "database or disk is full" can then not come from the disk.
+   */
   readonly #isInMemory: boolean
   #hasVirtualWrites = false
-  /** SQLite's message for a statement that it could not compile, and that should have run. */
+  /**
+   * SQLite's message if it couldn't compile a statement for which the client had seen no error.
+   * This server's SQLite may then be too old for the command.
+   */
   uncompiled: string | undefined
 
   constructor(connection: Connection, functions: SeededFunctions, recorder: ChangeRecorder, isInMemory: boolean) {
@@ -64,7 +70,7 @@ export class CommandExecution extends Execution {
     try {
       result = perform()
     } catch (error) {
-      // `or fail` keeps the rows before the error.
+      // Check the rows of a failed statement too, because `or fail` keeps those before the error.
       if (this.failure(error, 0).reason === "Constraint" && connection.database.isTransaction) this.#checkRows(prepared)
       throw error
     }

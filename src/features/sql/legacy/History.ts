@@ -30,7 +30,7 @@ export const chunksAfter = (connection: Connection, key: bigint, bytesMin: numbe
   for (const row of select.iterate(key)) {
     const chunk = row["chunk"] as Uint8Array
     found.push({ key: row["key"] as bigint, previous: row["previous"] as bigint, sections: chunks.decode(chunk) })
-    // Each row takes time, however small it is.
+    // Add a fixed cost to the size, because reading a row takes time, however small it is.
     if ((bytes += 8 * rowBytes + chunk.length) >= bytesMin) break
   }
   return [found, bytes]

@@ -52,7 +52,10 @@ export const checkRowids = (connection: Connection, { written }: Prepared): void
   }
 }
 
-/** The authorizer sees neither the columns of `using`, nor the copying of a whole table. */
+/**
+ * Refuses a statement whose bytecode reads one of Titan's own tables. The authorizer misses such a
+ * read if it comes from the columns of `using`, or from copying a whole table.
+ */
 export const checkReads = (connection: Connection, prepared: Prepared): void => {
   const tables = connection.own("select rootpage from sqlite_schema where instr(tbl_name, ?) = 1").all(ownPrefix)
   const roots = new Set(tables.map(({ rootpage }) => rootpage))
@@ -61,14 +64,19 @@ export const checkReads = (connection: Connection, prepared: Prepared): void => 
   }
 }
 
-/** SQLite checks such keys when a transaction ends, and several commands share one. */
+/**
+ * The message that refuses deferred foreign keys. SQLite checks them only when its transaction
+ * ends, and here one transaction of SQLite has several commands.
+ */
 const deferred = "foreign keys that are deferrable initially deferred are not supported; remove these words"
 
 const isDeferred = (sql: string): boolean =>
   [...codeOf(sql).matchAll(/\b(not\s+)?deferrable\s+initially\s+deferred/gi)].some(([, not]) => not === undefined)
 
 /**
- * The authorizer sees neither the new name of a table, nor the tables that a definition refers to.
+ * Refuses a `create` or `alter` with a deferred foreign key or a reserved name. It checks the text,
+ * because the authorizer sees neither the new name of a table, nor the tables that a definition
+ * refers to.
  */
 export const checkDefinition = ({ compiled, keyword }: Prepared): void => {
   if (keyword !== "create" && keyword !== "alter") return
@@ -77,7 +85,10 @@ export const checkDefinition = ({ compiled, keyword }: Prepared): void => {
   if (keyword === "alter" && /(?<![\w$])pragma_/i.test(compiled.sourceSQL)) throw new Refusal("Refused", pragmaNames)
 }
 
-/** SQLite asks the authorizer about the functions in defaults only from version 3.54. */
+/**
+ * Refuses column defaults that call forbidden functions, by compiling each under the authorizer.
+ * SQLite itself asks the authorizer about these functions only from version 3.54.
+ */
 const checkDefaults = (connection: Connection, { compiled }: Prepared): void => {
   const sql = compiled.sourceSQL
   if (!/\bdefault\s*\(/i.test(codeOf(sql))) return
@@ -89,7 +100,8 @@ const checkDefaults = (connection: Connection, { compiled }: Prepared): void => 
     try {
       if (codeOf(`${value}`).includes("(")) connection.authorized(() => connection.database.prepare(`select ${value}`))
     } catch (error) {
-      // A transaction can go on after other failures, but this statement has had its effect.
+      // Report this as `Refused`, which ends the transaction. A program may catch other failures
+      // and go on, but this statement has already changed the schema.
       throw new Refusal("Refused", toFailure(error, 0).message)
     }
   }
@@ -97,7 +109,11 @@ const checkDefaults = (connection: Connection, { compiled }: Prepared): void => 
 
 const shadows = "select lower(name) from pragma_table_list where type = 'shadow'"
 
-/** An index there damages a full-text table, and a foreign key makes SQLite crash. */
+/**
+ * Finds the shadow tables, in which virtual tables store their data, that have an index or are the
+ * parent of a foreign key. Such an index damages a full-text table, and such a foreign key makes
+ * SQLite crash.
+ */
 const onShadows = `
   select tbl_name as name from sqlite_schema where type = 'index' and sql is not null and lower(tbl_name) in (${shadows})
   union all select k."table" from sqlite_schema s, pragma_foreign_key_list(s.name, 'main') k

@@ -34,6 +34,9 @@ export const setInMemory = (connection: Connection, isOn: boolean): void => {
   }
 }
 
-/** Creates the counters' table again, because `pragma table_list` shows the order of creation. */
+/**
+ * Creates the counters' table again, so that it is the newest temporary table. Statements can see
+ * the order of creation in `pragma table_list`, and must get the same result on all servers.
+ */
 export const listCountersLast = ({ database }: Connection): void =>
   database.exec(`drop table temp.${countersTable}; create temp table ${countersTable} (id integer primary key)`)

@@ -200,7 +200,7 @@ export class Writer {
     this.#isFrozen = true
     const { checkpointed, log } = this.checkpoint()
     if (log < 0) throw new Error("another program is using the file")
-    // A long read has kept the checkpoint from copying everything.
+    // The write-ahead log counts only if a long read has kept the checkpoint from copying it all.
     const logBytes = log === checkpointed ? 0 : 32 + log * (24 + this.#pragma("page_size"))
     return [statSync(this.#path).size, logBytes]
   }
@@ -250,9 +250,9 @@ export class Writer {
   }
 
   /**
-   * Switches to memory if a statement may have caused the error "database or disk is full", and
-   * throws in all other cases. The caller then tries again: if a statement has the same error in
-   * memory, it has it on every server.
+   * If a statement may have caused the error "database or disk is full", makes SQLite keep all
+   * changes in memory. Throws in all other cases. The caller then tries again. If the error returns
+   * without any use of the disk, the statement is at fault, and fails on every server.
    */
   #suspectStatement(error: unknown): void {
     this.#checkSync(error)
@@ -271,7 +271,8 @@ export class Writer {
     this.#run(`savepoint ${savepoint}`)
     const ran = this.#execute(work)
     const executed = ran._tag === "Ran" && ran.failure !== undefined ? { _tag: "Failed" as const, ...ran.failure } : ran
-    // The rehearsal has compiled the same texts with the same schema.
+    // The rehearsal compiled the same statements with the same schema, but with a newer SQLite. So
+    // if one doesn't compile here, this server's SQLite is too old.
     if (this.#uncompiled !== undefined && proof.sqlite > sqlite) throw tooOld(index, this.#uncompiled)
     const stored = executed._tag === "Ran" && storeCommandOf(committed.command) !== undefined ? yield index : undefined
     const outcome: Outcome = executed._tag !== "Ran"
@@ -319,7 +320,8 @@ export class Writer {
           revision: index,
           schema: hasNewSchema && command ? nextSchema(head.schema, command.work) : head.schema
         }
-        // A later rollback must not make these commands run yet again.
+        // End the group after a command that has rolled back before. The earlier commands have now
+        // run twice, and a rollback by a later command would make them run a third time.
         if (failed.has(index)) break
       }
       this.#history.flush(head.revision)

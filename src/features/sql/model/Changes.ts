@@ -38,8 +38,9 @@ export type WatchEvent = TypeOf<typeof event>
 export const events = codecOf(format, event)
 
 /**
- * Returns the key of the chunk that completes a revision. The keys just below it belong to earlier
- * chunks of the same revision. The first one of them also has earlier revisions.
+ * Returns the key of the last chunk of a revision in the history. A large revision has several
+ * chunks, and its earlier ones get the keys just below this one. Its first chunk can also have
+ * changes of earlier revisions.
  */
 export const keyOf = (revision: number): bigint => (BigInt(revision + 1) << 12n) - 1n
 
@@ -88,16 +89,24 @@ export interface Chunk {
 const pieceBytes = 128 << 10
 
 /**
- * The most bytes of one change with its names, and of all. Longer ones would not fit the history.
+ * The size limits of one recorded change, including the names of its table and columns, and of all
+ * changes of a transaction. Larger ones would not fit into the history.
  */
 const sectionBytesMax = answerBytesMax - 2 * pieceBytes
 const totalBytesMax = 2 * historyBytesMax
 
-/** A character of a name takes up to three bytes. */
+/**
+ * Returns the size of a change, including the names of its table and columns. Pass 3 as
+ * `bytesPerCharacter` for an upper bound, because a character takes up to three bytes.
+ */
 const namedSize = ({ rows, shape }: Recorded, bytesPerCharacter = 1): number =>
   rows.length + bytesPerCharacter * shape.columns.reduce((sum, name) => sum + name.length, shape.table.length)
 
-/** Each change of the table repeats its names, so long names can outgrow the limits of the rows. */
+/**
+ * Replaces the changes by one gap for each table if they are too large for the history. That can
+ * happen although the rows are within their limits, because each change repeats the names of its
+ * table and columns.
+ */
 const withinLimits = (recorded: ReadonlyArray<Recorded>): ReadonlyArray<Recorded> => {
   const total = recorded.reduce((sum, one) => sum + namedSize(one), 0)
   if (total < pieceBytes) return recorded

@@ -11,7 +11,10 @@ const rowBytes = (row: ReadonlyArray<Value>): Uint8Array => {
   return out.done()
 }
 
-/** Without `order by`, versions of SQLite may return rows in different orders. */
+/**
+ * Returns a hash of a statement's rows. Without `order by`, the hash ignores their order, because
+ * versions of SQLite may return them in different orders.
+ */
 export const digestOf = (sql: string, rows: ReadonlyArray<ReadonlyArray<Value>>): Uint8Array => {
   const encoded = rows.map(rowBytes)
   if (rows.length > 1 && !/\border\s+by\b/i.test(codeOf(sql))) encoded.sort(Buffer.compare)

@@ -32,7 +32,7 @@ export const migrationMsMax = 600_000
 /** The time limit of a call of the writer that has no statement of a user, in milliseconds. */
 export const briefCallMsMax = 10_000
 
-/** A request fails if the writer or the log has failed so often while it ran. */
+/** A request is given up after the writer or the log has failed this many times while it ran. */
 export const failuresMax = 3
 
 const namePattern = /^[a-z0-9][a-z0-9_-]{0,59}$/
@@ -72,7 +72,10 @@ export const longHoldMs = 1000
 /** A client without a connection keeps the write lock for so many idle milliseconds. */
 export const reconnectMs = 1000
 
-/** This `holdMs` asks for the write lock. A leader of level 4 grants its longest turn instead. */
+/**
+ * The `holdMs` with which a request asks for the write lock. A leader at feature level 4 makes
+ * other writes wait for its maximum time instead.
+ */
 export const lockHoldMs = 2 ** 31 - 1
 
 /**
@@ -92,7 +95,10 @@ export const snapshotLimits = { count: 256, ageMs: 600_000, walBytes: 1 << 30 } 
 /** A process for reads or checkpoints ends after so many idle milliseconds, to free memory. */
 export const processIdleMs = 60_000
 
-/** The longest wait of clients for migrations. The server doesn't know their deadlines. */
+/**
+ * The longest time that a server holds a client's statement until the migrations are applied. It is
+ * fixed, because the server doesn't know the client's deadline.
+ */
 export const migrationWaitMs = 5000
 
 /**

@@ -85,8 +85,8 @@ const workOfLevel3: Format<Work> = struct({
 }, workOptions)
 
 /**
- * Describes the database in which a write was rehearsed (see `Rehearse`). Up to feature level 3,
- * the write relies on it.
+ * Describes the database in which a write was rehearsed (see `Rehearse`). Up to feature level 3, a
+ * write conflicts unless the database still matches this description when it is applied.
  */
 const proof = struct({
   /** A number that changes with the schema. */
@@ -94,7 +94,10 @@ const proof = struct({
   /** The version of SQLite, such as 3053004. */
   sqlite: count
 }, {
-  /** The statements are recursive, so they are known to end only at this revision. */
+  /**
+   * Present for recursive statements, which might never end with other rows. The rehearsal shows
+   * only that they end at this revision, so the write conflicts at any other.
+   */
   revision: count
 })
 export type Proof = TypeOf<typeof proof>
@@ -118,15 +121,21 @@ const run = struct({ work: bytes }, {
   skip: count,
   /** A revision that the database has had since the transaction began. */
   revision: count,
-  /** The statements get the time of a migration. */
+  /** The statements get the longer time limit of a migration. */
   isLong: flag,
   /** The client understands `Reply.running`. */
   isPolled: flag,
   /** `work` has several independent transactions (`groups`), and the reply is `Several`. */
   isGroup: flag,
-  /** `Open` may show rows that the log lacks, because a later request confirms them. */
+  /**
+   * The reply `Open` may show rows that the log hasn't committed yet. The client must confirm them
+   * with a later request.
+   */
   isTentative: flag,
-  /** If a constraint fails this commit of the lock's owner, the reply is `Open`. */
+  /**
+   * For a commit by the owner of the write lock. If a constraint makes it fail, the transaction
+   * stays open, and the reply is `Open`.
+   */
   staysOpen: flag
 })
 export type Run = TypeOf<typeof run>
@@ -153,8 +162,10 @@ const query = union({
   /** Asks for the revision, without waiting for a process. */
   Revision: struct({}),
   /**
-   * Reads from one state, which is `snapshot` or the latest. The first `repeated` statements have
-   * run before. `keeps` asks for a snapshot for later reads. The reply is `Read` or `Again`.
+   * Runs reads on one state, which is `snapshot` or the latest. The first `repeated` statements
+   * have run before. `keeps` says whether the server keeps a snapshot for later reads. With
+   * `IfTaken`, it does so only if it needs one for these reads anyway. The reply is `Read` or
+   * `Again`.
    */
   Reads: struct({ statements: list(statement), repeated: count, keeps: literals("Never", "IfTaken", "Always") }, {
     snapshot: text
@@ -208,7 +219,10 @@ const failureFields = { reason: literals(...reasons), code: count, message: fixe
 const failure = struct(failureFields)
 export type Failure = TypeOf<typeof failure>
 
-/** Returns true if a transaction can go on after this failure, and would have it again. */
+/**
+ * Returns true if a program can catch this failure and go on with its transaction. A replay of the
+ * statement would fail in the same way.
+ */
 export const isCatchable = ({ reason }: Failure): boolean => reason === "Constraint" || reason === "Statement"
 
 const results = list(result)
@@ -234,7 +248,10 @@ const outcome = union({
   Slow: struct({ ticket: text }),
   /** The ticket is from another server, or has ended. */
   NoTicket: struct({}),
-  /** The transaction is open. With `isHeld`, others wait. `skipped` statements follow a failure. */
+  /**
+   * The transaction is open. With `isHeld`, other writes wait for it. After a `failure`, `skipped`
+   * is the number of later statements that didn't run.
+   */
   Open: struct({ turn: version, revision: count, results, isWrite: flag, isHeld: flag }, { failure, skipped: count }),
   /** The leader has taken the statements back without a failure. The client sends all again. */
   Again: struct({}),

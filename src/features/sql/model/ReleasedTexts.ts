@@ -1,7 +1,7 @@
 /** Recognizes the reasons of database errors that released servers send only as text. */
 import { phrases as ofEngine } from "../../../services/errors/ReleasedTexts.ts"
 
-/** Never change one, because released clients search for them. */
+/** Parts of error messages. Never change one, because released clients search for them. */
 export const phrases = {
   noDatabase: "has no database",
   unusableFile: "this server cannot use its database",

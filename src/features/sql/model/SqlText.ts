@@ -31,7 +31,8 @@ export const firstOf = (sql: string): string => {
   for (let found; (found = semicolon.exec(sql)) !== null;) {
     if (found[0] !== ";") continue
     const first = sql.slice(0, semicolon.lastIndex)
-    // The body of a trigger has semicolons.
+    // If the statement may create a trigger, return all the text, because a trigger's body has
+    // semicolons of its own.
     return /\btrigger\b/i.test(first) && /\btrigger\b/i.test(codeOf(first)) ? sql : first
   }
   return sql
@@ -98,7 +99,10 @@ export const placeholdersOf = (sql: string): Placeholders => {
 /** Returns a name as SQL writes it. */
 export const quoted = (name: string): string => `"${name.replaceAll("\"", "\"\"")}"`
 
-/** Returns a condition for `name`. It avoids `glob`, which a program's function can replace. */
+/**
+ * Returns a SQL condition that is true if the column `name` doesn't begin with `prefix`. It avoids
+ * `glob`, because a program can replace that function with its own.
+ */
 export const nameLacksPrefix = (prefix: string): string => `name not between '${prefix}' and '${prefix}\u{10ffff}'`
 
 const token = new RegExp(

@@ -22,7 +22,7 @@ const isOpenComment = (token: string): boolean => token.startsWith("/*") && !tok
 
 const trigger = /^(?:explain (?:query plan )?)?create (?:temp |temporary )?trigger /i
 
-/** The most words up to `trigger`. */
+/** The most words that the pattern `trigger` needs: `explain query plan create temp trigger`. */
 const headWords = 6
 
 /** Finds each statement when it is needed, because a long text would hold up the event loop. */

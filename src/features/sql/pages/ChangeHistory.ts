@@ -23,10 +23,13 @@ const blockBytes = 32 << 10
 /** The ring has spare room for two of the largest blocks, so that no kept block is overwritten. */
 const ringBytes = historyBytesMax + (16 << 20)
 
-/** Each chunk takes time to read, however small it is. */
+/**
+ * The bytes that are added to the size of each chunk when a read is limited, because a chunk takes
+ * time to read, however small it is.
+ */
 const chunkCost = 256
 
-/** The changes of a larger transaction stay as they are, so that it delays no heartbeat. */
+/** A larger transaction's changes aren't compressed, because that could delay a heartbeat. */
 const compressibleBytesMax = 1 << 20
 
 const fastCompression = { params: { [constants.BROTLI_PARAM_QUALITY]: 1 } }
@@ -41,13 +44,16 @@ export interface Span {
 
 export interface Block extends Span {
   readonly length: number
-  /** Returns `undefined` if the ring has moved on, or the file is damaged. */
+  /** Returns `undefined` if newer blocks have overwritten this one, or the file is damaged. */
   readonly read: () => Uint8Array | undefined
 }
 
 const inMemory = (span: Span, bytes: Uint8Array): Block => ({ ...span, length: bytes.length, read: () => bytes })
 
-/** A snapshot stores whole pages, which matters for blocks as short as compressed ones. */
+/**
+ * Returns the room that a block takes in a snapshot. Snapshots store whole pages, so the length of
+ * a compressed block is rounded up. Other blocks are too long for that to matter.
+ */
 const diskBytesOf = ({ length, plainLength }: Block): number =>
   plainLength === undefined ? length : pageBytes * Math.ceil(length / pageBytes)
 
@@ -200,7 +206,8 @@ export class ChangeHistory {
         const key = keyOf(revision) - BigInt(input.number())
         const piece = input.bytes()
         if (key > after) {
-          // Watches keep the chunk, and a view would keep its whole block.
+          // Copy the bytes. Watches keep the chunk, and a view would keep its whole block in
+          // memory.
           found.push({ key, previous, sections: numbered(chunks.decode(new Uint8Array(piece)), revision) })
           if ((size += chunkCost + piece.length) >= bytesMin) return [found, size]
         }

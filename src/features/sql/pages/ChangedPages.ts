@@ -67,7 +67,7 @@ export const partPages = 256
 const headBytes = 9
 const pageWords = pageBytes / 4
 
-/** A loop copies so many words faster than a call of Node. */
+/** Up to this many words, a loop copies faster than a call into Node's native code. */
 const shortWords = 32
 
 /** Collects the pages of one part. Pages must begin at a multiple of four bytes in their memory. */

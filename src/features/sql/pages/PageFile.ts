@@ -109,7 +109,10 @@ export class PageFile {
     }
   }
 
-  /** Reads the state of the WAL, which a checkpoint may have emptied. All frames must be shown. */
+  /**
+   * Reads the state of the WAL, which a checkpoint may have emptied. Call it only when readers can
+   * see all frames (`isWalShown`).
+   */
   reload(): void {
     const wal = this.#wal
     const known = this.moved.length
@@ -250,7 +253,8 @@ export class PageFile {
     const dirty = this.#dirty
     const wal = this.#wal
     const first = this.#dirty.get(1)
-    // A reader that finds the index half written would rebuild it, unless somebody has this lock.
+    // Take SQLite's write lock. Otherwise a reader that finds the WAL's index half written would
+    // rebuild it.
     this.#anchor.exec("begin immediate")
     try {
       if (first !== undefined) {

@@ -47,10 +47,13 @@ export class PageLedger {
   /** The number of pages. */
   size = 1
   freePages = 0
-  /** By the numbers of the pages. */
+  /** The checksum of each page, indexed by the page's number. */
   checksums = new Uint32List(Uint32Array.of(0, checksumOf(firstPage())))
   stamp: Stamp = { ...beginning, sum: this.checksums.get(1) }
-  /** False after an old log of statements, until all servers have the leader's pages. */
+  /**
+   * True if all servers have the same pages. After a log of statements (up to feature level 3),
+   * their files can differ, so this is false until the leader has sent its pages to all.
+   */
   isShared = true
   staged: Staged | undefined
   recent = new RecentBytes()

@@ -20,7 +20,10 @@ const isSet = (bits: Uint32List, page: number): boolean => (bits.get((page - 1) 
 
 export interface SliceName {
   readonly name: object
-  /** Its previous name, and the positions of its changed pages, if its length is the same. */
+  /**
+   * The slice's name in the previous capture, and the positions of the pages that have changed
+   * since. Absent if the number of its pages has changed.
+   */
   readonly earlier?: { readonly name: object; readonly changed: ReadonlyArray<number> }
 }
 
@@ -36,20 +39,26 @@ export class PageVersions {
   /** A bit for each page that has changed since the last capture. */
   #changed = new Uint32List()
   #names: ReadonlyArray<{ readonly pages: number }> = []
-  /** The pages of a transaction only grow in number, so its full slices never change. */
+  /**
+   * The names of the slices of an unfinished transaction. Such a transaction only appends pages, so
+   * a full slice never changes, and keeps its name.
+   */
   readonly #stagedNames = new WeakMap<object, Array<object>>()
   /** The number of pages at the last capture, and in the latest snapshot. */
   #capturedSize = 0
   #savedSize = 0
-  /** The pages of the last capture that have changed since. */
+  /** The number of pages of the last capture that have changed since. */
   #replaced = 0
-  /** The same for captures that have not become a snapshot. */
+  /** The sum of `#replaced` for earlier captures that have not become a snapshot. */
   #replacedEarlier = 0
   #wasDue = false
-  /** The counts from before `onSaved` of the last capture. */
+  /** The counts from before the last capture's `onSaved`, to restore them if its snapshot fails. */
   #beforeSaved: { readonly size: number; readonly replaced: number } | undefined
 
-  /** The replaced pages that make a snapshot due. Each takes disk space until the next snapshot. */
+  /**
+   * The number of replaced pages at which a snapshot is due. The old content of each takes disk
+   * space until the next snapshot.
+   */
   get #replacedMax(): number {
     return Math.max(Math.ceil(this.#savedSize / 8), replacedPagesMin)
   }
@@ -60,7 +69,10 @@ export class PageVersions {
     return this.#wasDue = true
   }
 
-  /** Returns how many of `size` pages the next snapshot shares, if it comes when it is due. */
+  /**
+   * Estimates how many of `size` pages the next snapshot will share with the latest one. It assumes
+   * that the next snapshot is taken when it becomes due.
+   */
   sharedPages(size: number): number {
     const replaced = Math.max(this.#replaced + this.#replacedEarlier, this.#replacedMax)
     return Math.max(0, Math.min(this.#savedSize, size) - replaced)
@@ -75,7 +87,10 @@ export class PageVersions {
     this.#beforeSaved = undefined
   }
 
-  /** A snapshot can fail after the storage has got all pages of this database. */
+  /**
+   * Undoes `onSaved`, because a snapshot can still fail after the storage has got all pages of this
+   * database.
+   */
   onSnapshotFailed(): void {
     this.#savedSize = this.#beforeSaved?.size ?? this.#savedSize
     this.#replacedEarlier = this.#beforeSaved?.replaced ?? this.#replacedEarlier
@@ -115,7 +130,8 @@ export class PageVersions {
         if (before === undefined || before === name || before.pages !== name?.pages) return name && { name }
         const isChanged = (position: number): boolean => isSet(changed, slice * slicePages + position + 1)
         const positions = Array.from({ length: name.pages }, (_, i) => i).filter(isChanged)
-        // The last slice also gets a new name if pages were added and cut off again.
+        // A slice can have a new name without a changed page. That happens to the last slice if
+        // pages were added and then cut off again.
         return positions.length === 0 ? { name } : { name, earlier: { name: before, changed: positions } }
       },
       staged: (slice) => staged !== undefined && slice < fullSlices ? this.#nameOfStaged(staged, slice) : undefined,

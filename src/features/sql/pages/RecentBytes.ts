@@ -17,7 +17,7 @@ import { orUndefined } from "../model/Messages.ts"
 /** The longest distance of a reference. It is part of the format. */
 export const distanceMax = 2 << 20
 
-/** The bytes move to the front of their memory after so many new ones. */
+/** The room for new bytes in `memory`. When it is used up, the kept bytes move to the front. */
 const spareBytes = 1 << 20
 
 export class RecentBytes {
@@ -79,7 +79,8 @@ export class RecentBytes {
   }
 
   /**
-   * Adds a packed piece and returns it. Returns no bytes if it refers to other bytes than these.
+   * Unpacks a piece, adds it to the recent bytes, and returns it. Returns an empty array if that
+   * fails, as when the piece was packed against recent bytes that differ from these.
    */
   unpack(packed: Uint8Array): Uint8Array {
     return orUndefined(() => this.#unpack(packed)) ?? new Uint8Array()

@@ -51,7 +51,10 @@ const sum = (words: Int32Array, [first, second]: Sum): Sum => {
 
 const aligned = (length: number): Buffer => Buffer.from(new ArrayBuffer(length))
 
-/** All WALs share it, because new buffers for each part cause many full garbage collections. */
+/**
+ * A buffer for frames. All WALs share it, because a new buffer for each part of a transaction would
+ * cause many full garbage collections.
+ */
 const sharedFrames = Buffer.allocUnsafeSlow(partPages * frameBytes)
 
 /** Returns memory for so many frames, which is valid until the next call. */
@@ -79,7 +82,10 @@ const sumFrame = (words: Int32Array, at: number, before: Sum): Sum => {
 const hasSum = (bytes: Buffer, at: number, [first, second]: Sum): boolean =>
   bytes.readInt32BE(at) === first && bytes.readInt32BE(at + 4) === second
 
-/** Passes on the frames that SQLite would recover. Returns the reason if they are not all. */
+/**
+ * Calls `onFrame` for each frame that SQLite would recover after a crash. If that leaves out some
+ * frames of the file, returns the reason.
+ */
 export const scanFrames = (file: number, onFrame: (frame: number, page: number) => void): string | undefined => {
   const head = aligned(walHeadBytes)
   if (readSync(file, head, 0, walHeadBytes, 0) === 0) return undefined
@@ -214,7 +220,8 @@ export class Wal {
   }
 
   /**
-   * Writes the index again. It has no checksums, and tells a checkpoint where each frame belongs.
+   * Writes the index again, to repair any damage. The index tells a checkpoint which page each
+   * frame belongs to, and has no checksums that would reveal a wrong entry.
    */
   renewIndex(): void {
     if (this.published === 0) return
@@ -232,7 +239,8 @@ export class Wal {
     words.set([this.frames, size, ...this.#sum], word.frames)
     head.set(this.#salt, 4 * word.salt)
     words.set(sum(words.subarray(0, word.sum), [0, 0]), word.sum)
-    // Readers compare both copies, and read them in the other order.
+    // The index has two copies of its header. Write the second one first: readers read them in the
+    // opposite order and compare them, and so notice a write that is under way.
     writeAll(this.#index, head, indexHeadBytes)
     writeAll(this.#index, head, 0)
     this.published = this.frames

@@ -1,4 +1,7 @@
-/** Finds the full-text indexes that stay while an import replaces the tables with their text. */
+/**
+ * Finds the full-text indexes that an import makes outdated. Such an index isn't in the imported
+ * file, but takes its text from a table that the import replaces.
+ */
 import { contentOf, type Definition, folded, namesIn } from "../FileSchema.ts"
 
 /** Returns the indexes among `kept` that read one of the folded `names`, perhaps through views. */
@@ -15,7 +18,10 @@ export const indexesOver = (names: ReadonlySet<string>, kept: ReadonlyArray<Defi
 const maintains = ({ sql, type }: Definition, index: Definition): boolean =>
   type === "trigger" && namesIn(sql).has(folded(index.name))
 
-/** Returns the dropped triggers that have maintained `indexes`, unless the file has its own. */
+/**
+ * Returns the dropped triggers that kept `indexes` up to date, so that the import can restore them.
+ * Skips an index for which the imported file has triggers of its own.
+ */
 export const lostTriggers = (
   indexes: ReadonlyArray<Definition>,
   dropped: ReadonlyArray<Definition>,

@@ -87,7 +87,8 @@ const keyCheckOf = (table: string): string => `pragma main.foreign_key_check(${q
 const isOutdated = ({ sql }: Definition, problem: string): boolean => {
   if (isMismatch(problem)) return true
   const missing = /^(?:no such (?:table|column): (?:\w+\.)?|table .+ has no column named )([^"]+)$/.exec(problem)?.[1]
-  // SQLite reports a missing table-valued function as a table.
+  // SQLite also says "no such table" for a missing table-valued function. So check that the
+  // definition doesn't call the missing name.
   const calls = sql.matchAll(/\b(?:(?:into|references)\s+\w+|(\w+)\s*\()/gi)
   return missing !== undefined && Array.from(calls).every(([, name]) => name !== missing)
 }
@@ -165,12 +166,13 @@ class Importer {
   }
 
   /**
-   * Drops the tables and views that the file also has. Returns the other definitions that worked.
+   * Drops the tables and views that the file also has. Returns the remaining definitions that
+   * worked before the drop, so that the caller can check that they still do.
    */
   #dropTaken(present: ReadonlyArray<Definition>, mayOverwrite: boolean): ReadonlyArray<Definition> {
     const names = this.#names
     const taken = present.filter((one) => isRelation(one) && names.has(folded(one.name)))
-      // A virtual table takes its own tables along.
+      // Drop virtual tables first, because that also drops the tables that store their data.
       .toSorted((a, b) => Number(moduleOf(a) === undefined) - Number(moduleOf(b) === undefined))
     const [first] = taken
     if (first === undefined) return []
@@ -187,7 +189,8 @@ class Importer {
    * tables, so this works for every module, and for an index without content.
    */
   #addVirtual(tables: ReadonlyArray<Definition>): void {
-    // SQLite ignores a second statement in a definition, but a later dump would have it.
+    // Refuse a definition with a second statement. SQLite would ignore it here, but a later dump
+    // would include it, and loading that dump would run it.
     const forged = tables.find(({ sql }) => /;\s*\S/.test(withoutTexts(sql)))
     if (forged !== undefined) throw unusable(`table ${forged.name}: its definition has several statements`)
     // Create a view in place of each table, so that SQLite checks the name and gives the schema a
@@ -270,7 +273,7 @@ class Importer {
     return triggers
   }
 
-  /** Checks the tables that stay, and refer to those of the file. */
+  /** Finds the violations of foreign keys that lead from a table that stays to an imported one. */
   #keptViolations(): Violations {
     return findViolations(this.#connection, (table, parent) => !this.#names.has(table) && this.#names.has(parent))
   }
@@ -291,7 +294,10 @@ class Importer {
     return warnings.slice(0, warningsMax)
   }
 
-  /** Counts the rows of a virtual table in the table that has one for each of them. */
+  /**
+   * Returns the number of rows of a table. For a virtual table, it takes the count of the table
+   * `NAME_content` or `NAME_rowid`, which has one row for each row of the virtual table.
+   */
   #rowsOf({ name }: Definition): number {
     return ["", "_content", "_rowid"].map((end) => this.#rows.get(name + end)).find((rows) => rows !== undefined) ?? 0
   }

@@ -14,7 +14,8 @@ const hiddenRowid = (database: DatabaseSync, table: string): string | undefined 
   // A primary key without an index is an alias of the rowid. All other primary keys have one.
   const hasAlias = columns.some(({ pk }) => pk !== 0) &&
     !has("select 1 from pragma_index_list(?, 'main') where origin = 'pk'")
-  // Only a table without a rowid is an index itself.
+  // The second test detects a `without rowid` table. `pragma index_info` accepts the name of such a
+  // table, but returns no rows for other tables.
   if (hasAlias || has("select 1 from pragma_index_info(?, 'main')")) return undefined
   return ["rowid", "_rowid_", "oid"].find((free) => columns.every(({ name }) => String(name).toLowerCase() !== free))
 }
@@ -24,7 +25,10 @@ const storedColumns = (database: DatabaseSync, table: string): ReadonlyArray<str
   return [...rowid === undefined ? [] : [rowid], ...columnsOf(database, table)]
 }
 
-/** Returns true if SQLite copies whole records for this statement. */
+/**
+ * Returns true if SQLite runs this `insert … select` as a transfer, which copies whole records
+ * without decoding them.
+ */
 const isTransfer = (database: DatabaseSync, sql: string): boolean => {
   try {
     return database.prepare(`explain ${sql}`).all().some(({ opcode }) => opcode === "RowData")
@@ -61,7 +65,7 @@ export const copyAttached = (database: DatabaseSync, table: string): number => {
   )
 }
 
-/** Does the same for a file in UTF-16, which SQLite can't attach. */
+/** Fills an empty table from a file in UTF-16, which SQLite can't attach to the database. */
 export const copyConverted = (database: DatabaseSync, table: string, source: DatabaseSync): number => {
   const columns = storedColumns(database, table)
   const select = source.prepare(`select ${columns.join()} from ${quoted(table)} not indexed`)
