@@ -7,7 +7,10 @@ import type { NodeId } from "../../domain/NodeId.ts"
 import { phrases } from "../../services/errors/ReleasedTexts.ts"
 import * as RestoredId from "../wire/RestoredId.ts"
 
-/** `URL` is the address of a server of the cluster to keep. */
+/**
+ * Tells the operator how to give up one of two clusters. `URL` stands for the address of a server
+ * of the cluster to keep.
+ */
 const advice =
   "stop the servers of the other one, delete their data directories, and start each with --join URL and only its own URL in --peer; "
   + "in a program, start them with empty storage and add them with reconfigure"
@@ -28,7 +31,7 @@ export const sameId = (
     `anything from the other${phrases.sameClusterId}${whose}. Decide which one to keep: ${advice}`
 }
 
-/** Advice for a new server that a cluster counts as a member, although their ids differ. */
+/** Advice for a new server that a cluster lists as a member, although their cluster ids differ. */
 export const wrongListAdvice = (id: NodeId): string =>
   `If ${id} is new, start it again with the cluster name and the list of peers with which the others began, spelled the same`
 
@@ -42,8 +45,8 @@ interface Side {
 }
 
 /**
- * Returns the advice for servers of two clusters with different ids that have both begun. Servers
- * that were restored separately are in different clusters if their times, files or flags differ.
+ * Returns the advice for two servers whose clusters have both begun, under different ids. This also
+ * happens if the servers were restored from a backup with different times, files or flags.
  */
 export const otherId = (one: Side, other: Side): string => {
   const time = RestoredId.timeIn(one.clusterId)

@@ -97,8 +97,9 @@ export class ContactStatus {
   }
 
   /**
-   * Records that `peer` has read `theirMs` on its wall clock at some time between `askedMs` and
-   * `answeredMs` on this server's. Only a difference that the round trip can't explain counts.
+   * Estimates how far `peer`'s wall clock is ahead of this server's. The peer read `theirMs` at
+   * some moment between `askedMs` and `answeredMs` on this server's clock. So only the amount by
+   * which `theirMs` lies outside that interval counts as a difference.
    */
   compareClocks(peer: NodeId, { answeredMs, askedMs, theirMs }: ClockReading): void {
     const known = this.#known.get(peer)

@@ -38,8 +38,8 @@ export interface PeerLimits extends WindowLimits {
   /** The size of a batch. A single larger message is sent alone. */
   readonly batchBytesMax: number
   /**
-   * Larger messages with entries are sent in fragments, and others are dropped with a warning. Far
-   * below `WebSocketRoute.frameBytesMax`.
+   * The size limit for one message. A larger `AppendEntries` is sent in fragments, and any other
+   * larger message is dropped with a warning. Keep it far below `WebSocketRoute.frameBytesMax`.
    */
   readonly messageBytesMax: number
 }
@@ -77,9 +77,9 @@ export const defaults: PeerLimits = {
 
 /**
  * Returns the limits for a node with these settings. An election needs several round trips within
- * an election timeout. So a peer that takes longer than that to answer is useless, and a faster one
- * must not be given up. Opening a connection takes up to four round trips: TCP, TLS, the upgrade
- * and `Hello`.
+ * an election timeout. So a peer that takes longer than an election timeout to answer is useless,
+ * but the connection to a faster one must stay open. Opening a connection takes up to four round
+ * trips: TCP, TLS, the upgrade and `Hello`.
  */
 export const limitsFor = ({ electionTimeoutMsMax }: Settings): PeerLimits => ({
   ...defaults,
@@ -108,5 +108,8 @@ export const silentMsMax = 30_000
  */
 export const strangersMax = 16
 
-/** A majority begins a new cluster without voters that have not answered for this time. */
+/**
+ * The default time, in milliseconds, after which a majority begins a new cluster without the voters
+ * that have not answered.
+ */
 export const absentVoterMsDefault = 15_000

@@ -72,9 +72,9 @@ const handlers = (callers: InboundPeers.InboundPeers, door: Door | undefined) =>
 const lost = (defect: unknown) => WebSocketRoute.logDefect("messages were lost because of a defect", Cause.die(defect))
 
 /**
- * Handles a batch that needs no acknowledgement. A refusal has no receiver here; the next batch
- * that asks for an acknowledgement gets it. A defect of the receiver loses the batch, as the
- * network might, but keeps the connection.
+ * Handles a batch that needs no acknowledgement. There is no reply to carry a refusal, so the
+ * sender learns of it with its next batch that asks for an acknowledgement. If the handler has a
+ * defect, the batch is lost, as it might be in the network, but the connection stays open.
  */
 const notified = (callers: InboundPeers.InboundPeers): WebSocketRoute.Notified => (codecFor) => {
   const decode = Schema.decodeUnknownExit(codecFor(PeerRpc.Deliver.payloadSchema))
@@ -93,8 +93,9 @@ const notified = (callers: InboundPeers.InboundPeers): WebSocketRoute.Notified =
 }
 
 /**
- * Wraps `callers` so that an accepted caller counts as identified from then on. Runs where a
- * connection is served.
+ * Wraps `callers` so that a connection counts as identified once its `Hello` is accepted, which
+ * frees it from the limits in `UnidentifiedPeers.ts`. `greet` must run in the context that serves
+ * the connection.
  */
 const markingIdentified = (
   callers: InboundPeers.InboundPeers,

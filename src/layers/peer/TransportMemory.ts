@@ -105,8 +105,9 @@ export interface NetworkOptions extends Partial<Faults> {
   /** Called for every copy of every message when its fate is known, before the delivery. */
   readonly tap?: (passage: Passage) => void
   /**
-   * Runs `arrive` after `delayMs`. By default a fiber of the sender waits for that time. A network
-   * with its own time outlives its senders, and continues while they are paused.
+   * Runs `arrive` after `delayMs`. By default, a fiber of the sender sleeps for that time. Pass
+   * your own function to give the network its own timers, so that messages still arrive while their
+   * sender is paused or after it has stopped.
    */
   readonly after?: (delayMs: number, arrive: () => void) => void
 }
@@ -155,7 +156,10 @@ export interface Network {
 
 interface UnderWay extends Omit<Passage, "fate"> {
   readonly dueMs: number
-  /** Number of times the connection had broken when the message was sent. */
+  /**
+   * The number of times that the connection had broken before this message was sent. If it breaks
+   * again, the message is lost.
+   */
   readonly breaks: number
 }
 
@@ -250,7 +254,7 @@ const makeLinks = (): Links => ({
   groupOf: new Map()
 })
 
-/** The controls of a test over links. */
+/** Returns the functions with which a test cuts, slows and restores links. */
 const linkControls = (links: Links): Pick<Network, "cut" | "slow" | "isolate" | "partition" | "heal"> => ({
   cut: (from, to) => void links.cuts.add(linkKey(from, to)),
   slow: (from, to, byMs) => void links.slowMs.set(linkKey(from, to), byMs),

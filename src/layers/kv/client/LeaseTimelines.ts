@@ -1,6 +1,7 @@
 /**
- * Sends leases together with the timeline in which they were granted. A restored cluster can grant
- * another lease with the same id, and the client must neither renew that one nor give it keys.
+ * Sends each request for a lease together with the timeline in which the lease was granted. (A new
+ * timeline begins when a cluster is restored or recovered.) A restored cluster can grant another
+ * lease with the same id, and the client must neither renew that one nor attach keys to it.
  */
 import * as Effect from "effect/Effect"
 import type { BasicCommand, BasicQuery, StoreAnswer, StoreCommand, StoreQuery, StoreResult } from "../v2/Messages.ts"
@@ -26,8 +27,9 @@ export interface LeaseTimelines<E1, E2> {
 }
 
 /**
- * Returns true if the servers don't know timelines. A cluster with an earlier version, or a new one
- * that waits for its last server, can have replaced the one that the client knew.
+ * Returns true if a request failed because the servers don't support timelines. This can happen
+ * even to a client that has seen a timeline: its cluster may have been replaced by one with an
+ * earlier version, or by a new one that still waits for its last server.
  */
 export const isTooNew = (error: { readonly _tag: string; readonly reason?: unknown }): boolean =>
   error._tag === "Malformed" && (error.reason === "TooNew" || error.reason === "Unreadable")
@@ -72,14 +74,17 @@ const writeFor = <E extends { readonly _tag: string }>(
   const ended: StoreResult = { _tag: "LeaseNotFound", lease }
   return propose({ _tag: "InTimeline", timeline, command }).pipe(
     Effect.map((result) => result._tag === "Timeline" ? ended : result),
-    // If the servers don't know timelines, another cluster has replaced the lease's, so the lease
-    // has ended. That holds only for `Write`: servers with timelines may still refuse
-    // `WriteAsEtcd`.
+    // Servers that don't support timelines can't be the cluster that granted the lease, so the
+    // lease has ended. Only a refused `Write` proves this, because servers with timelines may still
+    // refuse `WriteAsEtcd` as too new.
     Effect.catchIf((error) => command._tag === "Write" && isTooNew(error), () => Effect.succeed(ended))
   )
 }
 
-/** `present` returns the id of the present timeline, if there is one. */
+/**
+ * Wraps `propose` and `read` so that requests for leases carry their timeline. `present` returns
+ * the id of the cluster's present timeline, if there is one.
+ */
 export const make = <E1 extends { readonly _tag: string }, E2>(
   propose: (command: StoreCommand) => Effect.Effect<StoreResult, E1>,
   read: (query: StoreQuery) => Effect.Effect<StoreAnswer, E2>,
@@ -152,7 +157,7 @@ export const make = <E1 extends { readonly _tag: string }, E2>(
   }
 }
 
-/** Returns the leases of each timeline. */
+/** Groups leases by the timeline in which they were granted. */
 const byTimeline = (leases: ReadonlyArray<number>, timelines: ReadonlyMap<number, string>) => {
   const groups = new Map<string | undefined, Array<number>>()
   for (const lease of leases) {
@@ -171,7 +176,7 @@ const forgetEnded = (answer: StoreAnswer, timelines: Map<number, string>): void 
 
 const ended = (lease: number) => ({ lease, ttlMs: 0 })
 
-/** Returns the answer to `query` from those to its parts. */
+/** Combines the answers for each timeline into one answer to the original keep-alive. */
 const merged = ({ leases }: KeepAlive, answers: ReadonlyArray<StoreAnswer>): StoreAnswer => {
   const other = answers.find(({ _tag }) => _tag !== "KeptAlive")
   if (other !== undefined) return other

@@ -34,7 +34,7 @@ export const make = Effect.fnUntraced(function*(
       return values
     }
   }
-  /** Returns the revision that the copy has. */
+  /** Reads all keys into the copy, and returns the revision at which they were read. */
   const read = Effect.gen(function*() {
     const { revision } = yield* store.describe
     const items = yield* Stream.runCollect(store.scan(keys, { revision }))
@@ -51,7 +51,8 @@ export const make = Effect.fnUntraced(function*(
         }
         if (changes.length > 0) live.version++
       }))
-  // History can be compacted between the two requests of a read.
+  // `read` first asks for the revision and then scans at it. Retry if that revision is compacted in
+  // between.
   const first = yield* Effect.retry(read, { while: (error) => error._tag === "Compacted", times: 5 })
   yield* follow(first).pipe(
     Effect.catch((error) =>

@@ -81,13 +81,19 @@ const deletionProblem = (keys: KeyRange): string | undefined =>
     ? "the prefix is empty, which would delete all keys; if that is what you want, pass { prefix: \"\" }"
     : StoreArguments.range(keys)
 
-/** The compiler finds this mistake only in TypeScript programs. */
+/**
+ * Checks that the argument is a complete transaction, because JavaScript programs have no compiler
+ * to do it.
+ */
 const txnProblem = (given: unknown): string | undefined =>
   typeof given === "object" && given !== null && Result.isResult(Reflect.get(given, "operation"))
     ? undefined
     : "a transaction needs operations, such as Txn.if(Txn.isMissing(\"a\")).then(Txn.put(\"a\", \"1\")), or Txn.all(…) without conditions"
 
-/** Servers allow no more operations than this, and can't decode much deeper transactions. */
+/**
+ * The deepest nesting of transactions that the client sends. A deeper one has more operations than
+ * servers allow, and they could not even decode a much deeper one.
+ */
 const nestingMax = operationsMax
 
 const isTxn = ({ _tag }: { readonly _tag: string }): boolean => _tag === "Txn"

@@ -27,8 +27,8 @@ class Readable implements ReadableValue {
   }
 }
 
-// Strict comparisons, such as `deepStrictEqual`, compare constructors. A value equals a plain
-// object with the same fields.
+// Strict comparisons, such as `deepStrictEqual`, compare constructors. Without a constructor of its
+// own, a `Readable` equals a plain object with the same fields.
 Reflect.deleteProperty(Readable.prototype, "constructor")
 
 /** Adds the methods to an object with a value. They are not copied when the object is spread. */

@@ -140,7 +140,7 @@ export type TypedChange<T> =
 
 /**
  * The part of the key-value store whose values have one type. `In` is the type of values that are
- * written, if it is another one.
+ * written, if that differs from the type `T` that is read.
  *
  * @category models
  * @since 0.2.0

@@ -9,7 +9,10 @@ import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import { monotonicMs } from "../../../services/time/MonotonicClock.ts"
 
-/** The limit of all waits in a row, unless one has a longer limit. It allows for an election. */
+/**
+ * The time that all waits in a row share, unless one asks for a longer limit. It is long enough for
+ * an election.
+ */
 const totalMs = 2000
 
 /**

@@ -82,7 +82,10 @@ const optionProblem = (given: object, name: string, type: Option["type"]): strin
 /** The default for options, which needs no check. */
 export const noOptions: Readonly<Record<never, never>> = Object.freeze({})
 
-/** Returns a check of options. `what` is the subject of its messages, such as "a range". */
+/**
+ * Builds a function that checks an options object against `table`. `what` names the operation in
+ * its messages, such as "a range".
+ */
 export const checkOf = <O extends object>(
   table: Readonly<Record<keyof O & string, Pick<Option, "type">>>,
   what: string

@@ -115,8 +115,9 @@ export interface Comparison<in T> {
 }
 
 /**
- * Accepts only results of this module. An awaited `Txn.if(…)` gets functions as operations, because
- * it has a method `then`.
+ * Checks that each argument is an operation made by this module. This also catches
+ * `await Txn.if(…)`: `await` treats the object as a promise, and calls its `then` with two
+ * functions.
  */
 const checkOperations = (
   operations: ReadonlyArray<Operation<unknown>>
@@ -228,7 +229,10 @@ export const all = <const Ops extends ReadonlyArray<Operation<unknown>>>(
   ...operations: Ops
 ): Txn<Results<Ops>, readonly []> => txn([], operations, [])
 
-/** In operations and conditions, text names one key. Elsewhere it is a prefix. */
+/**
+ * Converts the keys of an operation or a condition. Here a string names one key, whereas in `range`
+ * or `watch` it is a prefix.
+ */
 const keysOrKey = (keys: Key | KeyRange): Operations.Keys =>
   typeof keys === "string" || keys instanceof Uint8Array ? { from: encodeKey(keys) } : toKeys(keys)
 
@@ -434,7 +438,7 @@ export interface PutOptions {
 
 const checkPut = Arguments.checkOf<PutOptions>(Options.put, "a put in a transaction")
 
-/** Returns a put without a value, as servers get it. */
+/** Returns the fields of a put in the form that servers get, except for the value. */
 const toPut = (key: Key, { lease, ...options }: PutOptions) => ({
   ...options,
   ...(lease === undefined ? {} : { lease: typeof lease === "number" ? lease : lease.id }),

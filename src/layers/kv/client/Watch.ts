@@ -99,8 +99,9 @@ export interface WatchOptions {
   /** Delivers only puts, or only deletes. */
   readonly only?: "put" | "delete"
   /**
-   * Saves traffic: only keys that begin with one of these prefixes, at most 8, have their values.
-   * The others have empty ones, unless the server is of an earlier version.
+   * Limits which values the server sends, to save traffic. Only keys that begin with one of these
+   * prefixes (at most 8) arrive with their values. Other keys arrive with empty values, unless the
+   * server is of an earlier version, which sends all values.
    */
   readonly valuesOf?: ReadonlyArray<string>
   /**
@@ -124,7 +125,10 @@ const names: ReadonlySet<string> = new Set(
   ["from", "after", "previous", "only", "valuesOf", "atLeader"] satisfies Array<keyof WatchOptions>
 )
 
-/** Refuses names such as `revision`, because a watch that ignores them would leave out changes. */
+/**
+ * Refuses unknown options, such as `revision` instead of `from`. If the watch ignored that option,
+ * the caller would miss changes without noticing.
+ */
 const unknownOption = (options: WatchOptions): string | undefined => {
   const unknown = Object.keys(options).find((name) => !names.has(name))
   return unknown === undefined ? undefined : `a watch has no option ${unknown}; it has ${[...names].join(", ")}`
@@ -222,7 +226,9 @@ class Cursor {
     return { revision, position: this.#position(), changes: [] }
   }
 
-  /** Returns the position behind the last complete revision. */
+  /**
+   * Returns the position from which a watch resumes after the last completely delivered revision.
+   */
   #position(): string {
     const reached = (this.#next ?? 1) - 1
     return positionAfter(reached, this.#clusterId)
@@ -265,7 +271,10 @@ class Start {
   #hasAnswered = false
   canWait = true
 
-  /** Called when a server has accepted the watch, although it may not serve it yet. */
+  /**
+   * Called when a server has accepted the watch, although it may not serve it yet. This shows that
+   * the cluster supports watches, so the next failure is no reason to give up.
+   */
   accepted(): void {
     this.#hasAnswered = false
   }
@@ -290,7 +299,10 @@ class Start {
   }
 }
 
-/** Servers of earlier versions refuse `valuesOf`, so they are asked again for all values. */
+/**
+ * Opens the watch at a server. Servers of earlier versions refuse `valuesOf`, so after a refusal
+ * this tries again without that option.
+ */
 const subscribe = (
   client: RaftClient.RaftClient["Service"],
   request: WatchRequest,

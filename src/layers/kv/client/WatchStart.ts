@@ -44,7 +44,11 @@ export const begin = (store: Service): Effect.Effect<Effect.Effect<number | unde
     return Effect.map(starts.begin(nextRevision(store)), Effect.eventually)
   })
 
-/** Opens a stream once its start is known. Invalid arguments fail even while that takes long. */
+/**
+ * Waits for the first revision (`start`), and then opens the stream from there. If the wait takes
+ * longer than `patienceMs`, this also runs the stream without a revision and discards its elements,
+ * so that invalid arguments are reported without further delay.
+ */
 export const openAt = <A, E, E2>(
   start: Effect.Effect<number | undefined, E2>,
   open: (from: number | undefined) => Stream.Stream<A, E>
@@ -53,7 +57,10 @@ export const openAt = <A, E, E2>(
   return Stream.unwrap(Effect.map(Effect.raceFirst(start, Effect.andThen(refused, Effect.never)), open))
 }
 
-/** Returns true if the options of a watch leave its start open. Invalid options do not. */
+/**
+ * Returns true if the options of a watch give neither `from` nor `after`, so that its first
+ * revision is still to be chosen. Returns false if the options are not an object.
+ */
 export const isOpen = (options: WatchOptions | undefined = {}): boolean =>
   typeof options === "object" && options !== null && options.from === undefined && options.after === undefined
 

@@ -10,8 +10,9 @@ interface Entry {
 }
 
 /**
- * One table with a million leases stops the process for 70 ms when it is enlarged. Many small ones
- * don't. Their number is prime, because clients may choose multiples of a round number as ids.
+ * The number of maps over which the leases are spread. A single map with a million leases would
+ * block the process for 70 ms when it grows. The number is prime so that the leases spread evenly
+ * even if clients choose multiples of a round number as ids.
  */
 const shards = 61
 

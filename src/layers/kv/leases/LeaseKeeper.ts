@@ -4,9 +4,9 @@
  *
  * ## Why a client's deadline passes before the cluster ends its lease
  *
- * The client counts `TTL × (1 − drift)` from the time of its *first attempt*. For every successful
- * answer, some leader proposes `RevokeLease` at the earliest after it has counted a full TTL, and
- * has begun to count after that attempt:
+ * The client counts `TTL × (1 − drift)` from the time of its *first attempt*. If the answer is a
+ * success, no leader proposes `RevokeLease` until it has counted a full TTL from some moment after
+ * that attempt. There are three cases:
  *
  * 1. *The leader that answers* counts from the arrival of the request, or from the time at which it
  *    applies `GrantLease`. Once it has proposed `RevokeLease`, it no longer renews the lease.
@@ -38,8 +38,9 @@ export interface LeaseKeeper extends LeaseClock {
 }
 
 /**
- * `revocation` returns the encoded command that ends a lease. It names the revision at which the
- * lease was granted, because a client may end the lease first and grant another one with its id.
+ * Makes the keeper. `revocation` returns the encoded command that ends a lease. That command names
+ * the revision at which the lease was granted, so that it can't end a later lease with the same id,
+ * which a client may have granted after revoking the first.
  */
 export const make = (
   leases: GrantTable,
@@ -79,7 +80,7 @@ export const make = (
     // still has its keys and another leader may keep it. So answer `NotLeading`, after which every
     // client asks again. Waiting here would hold up the other reads of the batch.
     if (renewed.length < asked.length) return { _tag: "NotLeading" }
-    // A clock that is set to a time before 1970 must not stop the server.
+    // Never report a negative time, so that a wall clock set to before 1970 can't stop the server.
     const time = clock === undefined ? {} : { timeMs: Math.max(0, clock.currentTimeMillisUnsafe()) }
     return { _tag: "KeptAlive", leases: renewed, driftPercent: term.driftPercent, ...time }
   }

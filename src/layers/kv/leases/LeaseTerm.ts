@@ -16,8 +16,8 @@ import type { Grant, GrantTable } from "../store/Replica.ts"
 import { LeaseDeadlines } from "./LeaseDeadlines.ts"
 
 /**
- * The maximum number of revocations in flight. Clients that have many more puts in flight lose
- * little throughput to them, even if thousands of leases end together.
+ * The maximum number of revocations in flight. It is small so that, even if thousands of leases end
+ * together, clients with many more puts in flight lose little throughput.
  */
 const revocationsMax = 16
 
@@ -31,7 +31,7 @@ const retryMs = 200
 const pausedMs = 100
 const graceMs = 500
 
-/** The number of leases in a slice, which takes about two milliseconds. */
+/** The number of leases that are read between two yields. Reading them takes about 2 ms. */
 const sliceLeases = 1000
 
 export class LeaseTerm {
@@ -39,9 +39,9 @@ export class LeaseTerm {
   readonly #revocation: (lease: number, grantRevision: LogIndex) => Uint8Array
   readonly #leader: Leader
   /**
-   * The deadlines of the leases that this term has read or has been told of. The replicated state
-   * can be ahead of them, because it may already have the results of a command that is not
-   * complete.
+   * The deadlines of the leases that were read at the start of the term, or were granted or renewed
+   * since. This table can lag behind `#leases`, which may already contain the effects of a command
+   * that is still being applied.
    */
   #deadlines = new LeaseDeadlines()
   /** Leases whose revocation was proposed. They can't be renewed any more. */
@@ -51,16 +51,17 @@ export class LeaseTerm {
   /** Iterates over the leases that existed at `#beganMs`; `undefined` once all are read. */
   #unread: Iterator<readonly [lease: number, grant: Grant]> | undefined
   /**
-   * Leases that were granted, renewed or ended since `#beganMs`. `#unread` has their older state.
+   * Leases that were granted, renewed or ended since `#beganMs`. `#unread` still yields their older
+   * state, which must be ignored.
    */
   #changed = new Set<number>()
   /** Open while there are leases to read. */
   readonly #isReading = Latch.makeUnsafe()
-  /** Open while the time of a lease is over. */
+  /** Open while some lease has expired and is waiting to be revoked. */
   readonly #isDue = Latch.makeUnsafe()
   readonly #timer: Timer.Timer
   #armedMs = Infinity
-  /** No lease ends before this time, because the process was paused. */
+  /** No lease ends before this time. It is set after a pause of the process (see `graceMs`). */
   #graceUntilMs = -Infinity
   /** Ends the term. */
   readonly close: () => void
@@ -92,13 +93,15 @@ export class LeaseTerm {
 
   #set(lease: number, grant: Grant, deadlineMs: number): void {
     this.#deadlines.set(lease, grant, deadlineMs)
-    // An extended deadline needs no new timer: it fires too early, and is set again.
+    // If a deadline is only extended, the timer needs no reset: it fires early, and is then set
+    // again.
     if (this.#deadlines.first?.lease === lease) this.#arm(deadlineMs)
   }
 
   /**
-   * Restarts the time of a lease whose keep-alive arrived at `arrivedMs`. Returns 0 if it has
-   * ended, and `undefined` until its proposed end is applied.
+   * Restarts the time of a lease whose keep-alive arrived at `arrivedMs`, and returns its time to
+   * live. Returns 0 if the lease has ended, and `undefined` if its revocation is proposed but not
+   * yet applied.
    */
   renew(lease: number, arrivedMs: number): number | undefined {
     const known = this.#find(lease)
@@ -111,7 +114,10 @@ export class LeaseTerm {
     return grant.ttlMs
   }
 
-  /** See `TestHooks.SuspendLease`. */
+  /**
+   * Stops the countdown of a lease for a test, and returns a function that resumes it. See
+   * `TestHooks.SuspendLease`.
+   */
   suspend(lease: number): (() => void) | undefined {
     const known = this.#find(lease)
     if (known === undefined) return undefined

@@ -35,11 +35,14 @@ const areas = new Set(
 /** All coordination together may exceed the store's limit by this share. */
 export const sharedShare = 1 / 16
 
-/** Each feature has room of its own, so that a flood of rate limits doesn't stop locks. */
+/**
+ * The share of the store's limit that each coordination feature may always use, so that a flood of
+ * rate limits, for example, doesn't stop locks.
+ */
 const ownShare = 1 / 64
 const ownBytesMin = 256 << 10
 
-/** Returns the size of all coordination. */
+/** Returns the bytes that all leases and all keys of coordination features take. */
 export const bytesIn = (state: State): number =>
   [...areas].reduce((sum, area) => sum + state.areas.of(area), state.grants.size * grantBytes)
 

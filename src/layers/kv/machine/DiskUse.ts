@@ -5,7 +5,10 @@ import type { Leader } from "../../../services/StateMachine.ts"
 import type { LocalStore } from "../store/LocalStore.ts"
 import { codecs } from "../v2/Messages.ts"
 
-/** The longest wait for a compaction, which can't commit while the log has no room. */
+/**
+ * The longest wait for a compaction. A limit is needed because the compaction is itself a command,
+ * and can't commit while the log has no room.
+ */
 const compactionMsMax = 1000
 
 export class StoreOnDisk implements DiskUser {
@@ -20,7 +23,7 @@ export class StoreOnDisk implements DiskUser {
     this.#store = store
   }
 
-  /** Runs the other work of the leader. */
+  /** Runs `work`, and remembers `leader` meanwhile, so that `release` can propose compactions. */
   whileLeading(leader: Leader, work: Effect.Effect<never>): Effect.Effect<never> {
     return Effect.suspend(() => {
       this.#leader = leader

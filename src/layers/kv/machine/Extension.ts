@@ -27,9 +27,9 @@ export interface Extension<C extends object = object> extends ExtensionRights, E
   execute(state: State, command: C, index: number): StoreResult
   /** Returns true if a command needs room in the store. */
   grows(command: C): boolean
-  /** Answers the query `FindJob` with a key. */
+  /** Returns the key that says where a job waits or runs, to answer the query `FindJob`. */
   readonly findJob: (state: State, queue: string, id: string) => ByteKey | undefined
-  /** Shortens the value for the query `JobEnd`. */
+  /** Removes the payload from the record of an ended job, to answer the query `JobEnd`. */
   readonly withoutPayload: (value: Uint8Array) => Uint8Array
   readonly start: (store: LocalStore) => LocalExtension
 }

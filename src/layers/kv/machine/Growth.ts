@@ -33,7 +33,10 @@ export const growthOf = ({ after, before }: Change): number => after - before
 export const flatten = (changes: Changes): ReadonlyArray<Change> =>
   changes.flatMap((one) => "branches" in one ? one.branches.flatMap(flatten) : one)
 
-/** Returns the sum of `bytesOf` in the worst case, and at least 0. */
+/**
+ * Sums `bytesOf` over the changes. Of a transaction's branches, only the one with the largest sum
+ * counts. The result is at least 0.
+ */
 export const most = (changes: Changes, bytesOf: (change: Change) => number): number => {
   const ofOne = (one: Change | Branches): number =>
     "branches" in one ? Math.max(...one.branches.map((branch) => most(branch, bytesOf))) : bytesOf(one)
@@ -76,7 +79,8 @@ const oldPut = (bytes: Uint8Array): ReadonlyArray<Operation> => {
 const changesOfCommand = (state: State, extension: ExtensionGrowth, command: StoreCommand | undefined): Changes => {
   if (command?._tag !== "Write" && command?._tag !== "WriteAsEtcd") return []
   const { operation } = command
-  // Only one branch runs, so each may count the room of the same key.
+  // Only one branch runs, so each gets its own `seen` set, and both may count the same key's
+  // present size as freed.
   return operation._tag === "Txn"
     ? [{ branches: [operation.then, operation.else].map((branch) => changesOf(state, extension, branch)) }]
     : changesOf(state, extension, [operation])
@@ -87,13 +91,13 @@ const isNewMark = ({ after, before, key }: Change): boolean => after > before &&
 export interface Growth {
   readonly changes: Changes
   readonly isLease?: boolean
-  /** True if the command ends attempts. */
+  /** True if the command reports the work of a worker, such as the results of its jobs. */
   readonly isWork?: boolean
   /** The name of the limited token, if the command grants it a lease. */
   readonly leaseOwner?: string | undefined
   /**
-   * The name of the limited token, if the command adds a mark to a lease. A mark is a key that
-   * forbids a late request for a lock.
+   * The name of the limited token, if the command adds a mark to a lease. A mark is a key that a
+   * client writes when it stops waiting for a lock, so that its delayed request for the lock fails.
    */
   readonly markOwner?: string | undefined
 }
@@ -104,7 +108,10 @@ export interface ExtensionGrowth {
   readonly growthOfPut: (state: State, key: ByteKey, valueBytes: number) => ReadonlyArray<Change>
 }
 
-/** Returns the growth by a command in the present state. It leaves out deletes of ranges. */
+/**
+ * Estimates how a command would change the sizes of keys in the present state. Deletes of ranges
+ * are not counted.
+ */
 export const estimate = (state: State, given: Uint8Array, extension: ExtensionGrowth): Growth => {
   if (!isNew(given)) return { changes: changesOf(state, extension, oldPut(given)) }
   const { bytes, scope } = unwrap(given)

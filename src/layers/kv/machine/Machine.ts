@@ -111,7 +111,8 @@ function* applyNew(
     const command = store.state.level < firstLevel.transactions ? undefined : decoded(codecs.command, bytes)
     const inner = command?._tag === "InTimeline" ? command.command : command
     const needed = inner?._tag === "WriteAsEtcd" ? firstLevel.etcdTransactions : 0
-    // Servers that support only a lower level can't decode this command, and all must answer alike.
+    // Below the level that the command needs, some servers may be unable to decode it. All servers
+    // must give the same result, so this one calls it unreadable too.
     if (command === undefined || store.state.level < needed) {
       results.push(Reply.unreadable)
       continue
@@ -122,7 +123,8 @@ function* applyNew(
       results.push(Reply.denied)
       continue
     }
-    // Watches must see the changes of this batch before they are deleted.
+    // Publish the earlier changes of this batch now, so that watches see them before the compaction
+    // deletes them.
     if (inner?._tag === "Compact") store.publish()
     const result = yield* command._tag === "Write" && isPart(committed, store.state.level)
       ? write(store.state, "Part", command.operation, index)
@@ -133,7 +135,10 @@ function* applyNew(
   return results
 }
 
-/** The ways to apply a command. */
+/**
+ * The ways to apply a command: "put" is the fast path for puts (`ShortRequests.ts`), "text" is for
+ * the other commands of Titan 0.1.0, and "new" is for those of the coordination store.
+ */
 type Kind = "put" | "text" | "new"
 
 const kindOf = (command: Uint8Array): Kind => isPut(command) ? "put" : isNew(command) ? "new" : "text"
@@ -155,8 +160,8 @@ const splitRuns = (commands: ReadonlyArray<Committed>): ReadonlyArray<Run> => {
 }
 
 /**
- * Returns the eager form of `apply` (`services/scheduling/Eager.ts`). `old` applies commands with
- * text.
+ * Returns the machine's `apply`, in the eager form that runs at once when it is called
+ * (`services/scheduling/Eager.ts`). `old` applies the commands of Titan 0.1.0, whose keys are text.
  */
 const applying = (store: LocalStore, extension: Extension, old: Pick<StateMachine["Service"], "apply">) => {
   const applyRun = ({ commands, kind }: Run): Effect.Effect<ReadonlyArray<Uint8Array>> => {
@@ -242,7 +247,8 @@ const inHeap = (
   drop: store.dropKeys,
   demandOf: (command, bytesMax) => usage.demandInHeap(command, grows, bytesMax),
   parts: usage.parts,
-  // Keeps only half of the allowed history, so that compactions are rare.
+  // When the history is too large, shrink it to half of the allowed size, so that compactions are
+  // rare.
   release: (historyBytes) => store.state.history.bytes <= historyBytes ? Effect.void : onDisk.release(historyBytes / 2)
 })
 

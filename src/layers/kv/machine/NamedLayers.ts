@@ -24,7 +24,10 @@ export type Machines = Readonly<
   Record<string, { readonly layer: Layer.Layer<StateMachine> } | PlainMachine.PlainMachine | Layer.Layer<StateMachine>>
 >
 
-/** The layers of the store, so that a test cluster can give them the limit on values. */
+/**
+ * The layers that build the key-value store. A test cluster uses this set to recognize the store,
+ * and then applies the store's limit on the size of values.
+ */
 export const storeLayers = new WeakSet<Layer.Layer<StateMachine>>()
 
 /** Returns the reason why `machines` is no valid option, if there is one. */
@@ -58,7 +61,9 @@ const buildOne = Effect.fnUntraced(function*(name: string, given: Machines[strin
   return yield* Effect.die(new SettingsError({ message: `machines.${name}: ${message}` }))
 })
 
-/** Builds the machines, each for one server only. */
+/**
+ * Builds the machines of one server. Each layer is built afresh, so servers never share a machine.
+ */
 export const build = Effect.fnUntraced(function*(machines: Machines) {
   const message = problem(machines)
   if (message !== undefined) return yield* Effect.die(new SettingsError({ message }))

@@ -19,14 +19,15 @@ import { type Changes, estimate, type ExtensionGrowth, flatten, growthOf, most }
 import * as Reserves from "./Reserves.ts"
 
 /**
- * The most leases and marks that one limited token may have. A mark is a key that forbids a late
- * request for a lock. Neither counts toward a quota, but both fill the store.
+ * The most leases and marks that one limited token may have. (A mark is a key that a client writes
+ * when it stops waiting for a lock, so that its delayed request for the lock fails.) They need this
+ * limit because they fill the store, but count toward no quota.
  */
 export const leasesMax = 50_000
 
 const tooManyLeases = (): DiskFull => new DiskFull({ isStoreFull: true, quota: leasesQuota })
 
-/** The room for some keys. */
+/** A limit on the bytes of the keys that `has` selects. */
 class Account implements CountedPart {
   readonly has: CountedPart["has"]
   readonly bytesMax: number
@@ -43,7 +44,10 @@ interface Limited {
   readonly name: string
   readonly all: Account
   readonly workers: Account
-  /** The size at which the last command was refused. */
+  /**
+   * The bytes in use when a command was last refused, or `Infinity` if the quota is not reported as
+   * reached.
+   */
   refusedAt: number
 }
 
@@ -88,7 +92,7 @@ export class Quotas {
    * number of such commands. No other command may count on that room.
    */
   readonly #spent = new Map<ByteKey, number>()
-  /** The number of leases that waiting commands grant, by the name of the token. */
+  /** The number of leases that commands in flight will grant, by the name of the token. */
   readonly #granting = new Map<string, number>()
   /** The parts whose bytes the state must count. */
   readonly counted: ReadonlyArray<CountedPart>
@@ -99,7 +103,10 @@ export class Quotas {
     this.counted = this.#all.flatMap(({ all, workers }) => [all, workers])
   }
 
-  /** See `NodeHooks.reserveRoom`. */
+  /**
+   * Reserves room within the quotas for a command that the leader is about to accept. Returns an
+   * error if the command doesn't fit. See `NodeHooks.reserveRoom`.
+   */
   reserve(state: State, command: Uint8Array): Reservation {
     const { changes, isWork, leaseOwner, markOwner } = estimate(state, command, this.#extension)
     if (leaseOwner !== undefined) return this.#reserveLease(state, leaseOwner)
@@ -108,8 +115,8 @@ export class Quotas {
     const touched = this.#all.filter(({ all }) => each.some(({ after, key }) => after > 0 && all.has(key)))
     if (touched.length === 0) return undefined
     const full = touched.find((quota) => !fits(state, quota, changes, false))
-    // This job result could never fit, even into an empty quota. After `DiskFull`, the worker would
-    // keep it forever. After `TooLarge`, it lets the job fail.
+    // This job result could never fit, even into an empty quota. Answer `TooLarge`, so that the
+    // worker lets the job fail. After `DiskFull`, it would hold the result and retry forever.
     if (full !== undefined && isWork === true && !fitsAlone(full, changes)) {
       return new TooLarge({ sizeBytes: command.length, limitBytes: full.all.bytesMax })
     }
@@ -140,7 +147,11 @@ export class Quotas {
     return () => add(this.#granting, owner, -1)
   }
 
-  /** Reserves whole values, because an earlier command may delete those that they replace. */
+  /**
+   * Reserves room for a command, and returns a function that releases it. It reserves the whole
+   * size of each new value, not just the growth, because a command in flight may first delete the
+   * value that this one replaces.
+   */
   #hold(touched: ReadonlyArray<Limited>, changes: Changes): () => void {
     const held = touched.flatMap(({ all, workers }) => [all, workers])
       .map((account) => ({ account, bytes: most(changes, ({ after, key }) => account.has(key) ? after : 0) }))

@@ -15,8 +15,9 @@ import type { State } from "../store/State.ts"
 import * as StoredValue from "../store/StoredValue.ts"
 
 /**
- * Renumbers the leases, and returns the new ids of those that have one. An id that a client has
- * chosen is replaced too, if it could be the index of a renumbered entry.
+ * Renumbers the leases, and returns a map from old to new id for those whose id has changed. An id
+ * is normally the index of the entry that granted the lease. An id that a client has chosen is
+ * replaced too, if it lies in the range of the renumbered indices.
  */
 function* renumberLeases({ grants, pace }: State, renumbering: Renumbering): Steps<ReadonlyMap<number, number>> {
   const ids = new Map<number, number>()

@@ -34,7 +34,10 @@ type Of<T extends StoreCommand["_tag"]> = Extract<StoreCommand, { readonly _tag:
 
 const problemOf = { Write: operationProblem, WriteAsEtcd: etcdProblem, Part: partProblem }
 
-/** Runs an operation under one of three sets of rules. `Part` is for transactions of databases. */
+/**
+ * Validates and runs an operation. `rules` selects the store's own rules (`Write`), those of etcd
+ * (`WriteAsEtcd`), or those for the store's part of a SQL transaction (`Part`).
+ */
 export function* write(
   state: State,
   rules: keyof typeof problemOf,
@@ -61,7 +64,7 @@ const grant = (
     return invalid("another token may have had this lease id; let the server choose one")
   }
   let id = lease ?? index
-  // A client may have chosen this number.
+  // The default id is the entry's index. Skip ids that clients have already chosen themselves.
   while (grants.get(id) !== undefined) id++
   grants.grant(id, { ttlMs, revision: index, owner })
   return { _tag: "Granted", revision, lease: id, ttlMs, grantRevision: index }
@@ -130,7 +133,10 @@ export const growsStore = (command: StoreCommand): boolean =>
     ? growsStore(command.command)
     : command._tag === "GrantLease" || ("operation" in command && mayGrow(command.operation))
 
-/** Returns `view()`. If it is large, the node applies commands while the caller reads it. */
+/**
+ * Returns `view()`. A large view is handled like a long query's copy of the state, so that the node
+ * can apply commands while the caller reads it.
+ */
 function* viewed<T extends { readonly count: number }>(view: () => T): Steps<T> {
   const present = view()
   return present.count > shortQueryKeysMax ? yield* copied(view, present.count <= briefQueryKeysMax) : present

@@ -37,7 +37,10 @@ const isPromotion = (each: ReadonlyArray<Change>, growth: number): boolean =>
   each.every((change) => growthOf(change) <= 0 || waiting.test(change.key))
   && growth <= promotionBytesMax * each.filter((change) => growthOf(change) < 0 && delayed.test(change.key)).length
 
-/** Short results and errors can fill any reserve, so the keys of workers have their own room. */
+/**
+ * The room that only the keys of workers may use. It lets workers join a queue even after many
+ * short results and errors have filled all other reserves.
+ */
 export const workerBytesMax = 256 << 10
 
 export interface Room {

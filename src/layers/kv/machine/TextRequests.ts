@@ -78,7 +78,10 @@ const following = ({ hasLongCharacters, keys }: Listed, { after, prefix }: List)
 /** The work for a key that is not text, in units of `Pace`. */
 const otherKeyUnits = 4
 
-/** Returns `undefined` if more than `keysMax` keys are not text. */
+/**
+ * Answers a list query. Gives up and returns `undefined` if it has to skip more than `keysMax` keys
+ * that are not valid UTF-8.
+ */
 function* listed(state: Listed, query: List, keysMax: number): Steps<Protocol.Answer | undefined> {
   const itemsMax = Math.min(Math.max(query.limit, 1), Protocol.listLimitMax)
   const prefix = ByteKeys.ofText(query.prefix)
@@ -90,7 +93,7 @@ function* listed(state: Listed, query: List, keysMax: number): Steps<Protocol.An
     if (!key.startsWith(prefix)) break
     const text = state.hasOnlyAscii ? key : ByteKeys.toText(key)
     if (text === undefined) {
-      // These answers have no form for other keys.
+      // The answer can hold only text keys, so skip this one.
       if (!others.take(1)) return undefined
       if (state.pace.isDue(otherKeyUnits)) yield
       continue
@@ -103,7 +106,10 @@ function* listed(state: Listed, query: List, keysMax: number): Steps<Protocol.An
   return { _tag: "Listed", items, revision: state.revision, more }
 }
 
-/** Lists keys. If it passes many that are not text, the node applies commands meanwhile. */
+/**
+ * Lists keys. If that means skipping many keys that are not text, it starts again on a copy of the
+ * state, so that the node can apply commands meanwhile.
+ */
 export function* list(state: State, query: List, visible?: KeySet): Steps<Protocol.Answer> {
   const short = yield* listed(toListed(state, restrict(state, visible)), query, shortQueryKeysMax)
   if (short !== undefined) return short

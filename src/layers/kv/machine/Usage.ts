@@ -12,7 +12,10 @@ import * as CoordinationRoom from "./CoordinationRoom.ts"
 import { estimate, type ExtensionGrowth, flatten } from "./Growth.ts"
 import * as Reserves from "./Reserves.ts"
 
-/** Any lease may belong to a worker, so it counts like a worker's key. */
+/**
+ * Stands in for a new lease when the reserves are checked. Any lease may belong to a worker, so it
+ * may use the room that is reserved for the keys of workers.
+ */
 const asWorkerKey = { key: `${allQueues}/workers/`, before: 0, after: grantBytes }
 
 /** The share of a large store that the keys of workers may always use. */
@@ -22,7 +25,10 @@ export class Usage {
   readonly #store: Pick<LocalStore, "historyBytesMax" | "state">
   readonly #bytesMax: number
   readonly #extension: ExtensionGrowth
-  /** The size at which the last command was refused. */
+  /**
+   * The size of the store when a command was last refused. `limits` resets it to `Infinity` once
+   * the store is smaller.
+   */
   #refusedAt = Infinity
 
   constructor(store: Pick<LocalStore, "historyBytesMax" | "state">, bytesMax: number, extension: ExtensionGrowth) {
@@ -46,8 +52,9 @@ export class Usage {
   }
 
   /**
-   * Classifies a command for a full disk, by the rules of a store that has just reached its limit:
-   * the command needs no room, may use the reserves, or is ordinary growth.
+   * Decides how a command is treated when the disk is full: it needs no room ("None"), may use the
+   * reserves ("Reserve"), or is ordinary growth ("Growth"). The rules are those for a store that
+   * has just reached its own limit.
    */
   demandOf(command: Uint8Array, grows: (command: Uint8Array) => boolean): Demand {
     if (!grows(command)) return "None"
@@ -73,7 +80,7 @@ export class Usage {
     return CoordinationRoom.needOf(state, estimate(state, command, this.#extension), bytesMax)
   }
 
-  /** Returns the largest parts of the store, as quotas spell them. */
+  /** Returns the largest parts of the store, under the names that an operator uses in quotas. */
   readonly parts = (): ReadonlyArray<LimitPart> =>
     this.#store.state.areas.largest(3).map(([area, bytes]) => {
       const prefix = ByteKeys.toText(area) ?? area

@@ -135,7 +135,8 @@ export const operationProblem = (operation: Operation): string | undefined =>
   operation._tag === "Txn" ? txnProblem(operation) : shapeProblem(operation)
 
 /**
- * etcd limits each level of a transaction, so that a nested one can have thousands of operations.
+ * The most conditions and operations in a transaction of etcd, including nested ones. etcd applies
+ * its limit to each level of nesting separately, so the total can be in the thousands.
  */
 const etcdOperationsMax = operationsMax ** 2
 
@@ -147,7 +148,7 @@ export const etcdProblem = (operation: Operation): string | undefined =>
 
 /** Returns the reason why the store's part of a database's transaction is invalid. */
 export const partProblem = (operation: Operation): string | undefined =>
-  // The transaction that holds the parts doesn't count.
+  // Subtract 1 for the outer transaction, which only wraps the parts.
   countBytes([operation]) - 1 > partOperationsMax ? tooManyParts : shapeProblem(operation)
 
 /** Returns true if a nested condition covers a key that an earlier operation may change. */
@@ -172,8 +173,8 @@ const rangesOf = (operation: Operation): ReadonlyArray<Range> => {
 }
 
 /**
- * Returns true if the store's own rules would refuse a transaction of etcd, or could choose another
- * branch.
+ * Returns true if a transaction from a client of etcd must run under etcd's rules, because the
+ * store's own rules would refuse it, or could choose another branch.
  */
 export const needsEtcdRules = (txn: Txn): boolean =>
   isTooLong(txn) || typeof listChanges(txn) === "string" || seesChange(txn.then, []) || seesChange(txn.else, [])

@@ -58,8 +58,8 @@ const describe = ({ from, to }: Range): string => {
 const ofText = (key: string): Range => ({ from: ByteKeys.ofText(key), to: `${ByteKeys.ofText(key)}\0` })
 
 /**
- * Matches a *mark*: a key that forbids a late request for a lock. It belongs to the lease in its
- * name.
+ * Matches a *mark*: a key that a client writes when it stops waiting for a lock, so that its
+ * delayed request for the lock fails. The first number in its name is the lease that it belongs to.
  */
 const abandoned = new RegExp(`^${allMarks}([1-9]\\d{0,15})-[0-9a-z]{1,12}-\\d{1,16}$`)
 
@@ -76,7 +76,10 @@ class Check {
   /** True if the request must be wrapped in a scope, because the store has to check the rest. */
   isScoped = false
   readonly leases = new Set<number>()
-  /** A command may put only one mark, because quotas count it like one more lease. */
+  /**
+   * True once the command has put a mark. It may put only one, because the limit on a token's
+   * leases and marks allows for just one more per command.
+   */
   hasMark = false
 
   constructor({ rights }: Rights.Caller, needed: Role) {
@@ -103,7 +106,10 @@ class Check {
     else this.isScoped = true
   }
 
-  /** The type makes the compiler ask for a decision about each new request. */
+  /**
+   * Refuses an unknown request. The parameter is `never`, so a new kind of request doesn't compile
+   * until it has a check of its own.
+   */
   refuseOther(_request: never): void {
     this.refuse()
   }
@@ -118,7 +124,10 @@ class Check {
     this.isScoped = true
   }
 
-  /** Checks the keys of an operation in a command, which may belong to a lease. */
+  /**
+   * Checks the keys of an operation. If a command names a single mark, the token needs the right to
+   * use the mark's lease, instead of a right to the key.
+   */
   keys(needed: KeyRole, keys: Keys): void {
     const range = toRange(keys)
     const lease = keys.to === undefined && this.#needed !== "read" ? leaseOfKey(range.from) : undefined
@@ -172,7 +181,8 @@ const checkCommand = (check: Check, command: StoreCommand): void => {
       return check.lease(command.lease)
     case "InTimeline":
       return checkCommand(check, command.command)
-    // The history and the timeline belong to all teams.
+    // These commands affect the history and the timeline of all teams, so no limited token may send
+    // them.
     case "Compact":
     case "BeginTimeline":
       return check.refuse()
@@ -241,7 +251,10 @@ const checkRequest = (check: Check, extension: ExtensionRights, kind: RequestKin
   }
 }
 
-/** Returns the request as the store must get it, or the refusal. */
+/**
+ * Checks a request. Returns the refusal, or the bytes to pass to the store: the request itself, or
+ * the request wrapped in a scope if the store has more to check.
+ */
 export const permit = (
   extension: ExtensionRights,
   kind: RequestKind,

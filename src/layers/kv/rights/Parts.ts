@@ -31,8 +31,9 @@ const ownPrefixes = ({ isPrefix, kind, name }: Part): ReadonlyArray<string> =>
     : places[kind].map((place) => `${place}${escape(name)}${isPrefix ? "" : "/"}`)
 
 /**
- * Programs take turns when they update the same key in these places
- * (`expiring-state/AtomicUpdates.ts`).
+ * The prefixes under which programs take turns to update the same key
+ * (`expiring-state/AtomicUpdates.ts`). They use extra keys for that, so a part under one of these
+ * prefixes also includes its keys under `turns`.
  */
 const updated = [...places["rate-limit"], ...places.breaker, ...places.values]
 
@@ -52,7 +53,10 @@ export const prefixesOf = (part: Part): ReadonlyArray<ByteKey> =>
 export const writablePrefixesOf = (part: Part): ReadonlyArray<ByteKey> =>
   prefixesOf(part).filter((prefix) => part.kind !== "queue" || !prefix.startsWith(prefixOf("flows")))
 
-/** Returns the named thing to which a key belongs, as a right spells it. */
+/**
+ * Returns the name of the object, such as a queue or a lock, to which a key belongs. The name is
+ * written as in the rights of a token.
+ */
 export const thingOf = (key: string): string | undefined => {
   for (const kind of namedKinds) {
     const place = places[kind].find((one) => key.startsWith(one))

@@ -26,7 +26,7 @@ const parse = (text: string): Quota | Problem => {
     : { part, bytesMax }
 }
 
-/** Parses the quotas of a server. A problem begins with the text that has it. */
+/** Parses the quotas of a server. If one is invalid, the message begins by quoting it. */
 export const parseAll = (texts: ReadonlyArray<string>): ReadonlyArray<Quota> | Problem => {
   const quotas = new Map<string, Quota>()
   for (const text of texts) {

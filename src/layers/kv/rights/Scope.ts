@@ -35,7 +35,8 @@ export class Scope {
 
   /**
    * Returns true if the request names a lease that exists and that the token may not use. A request
-   * for another timeline means another lease. It has no effect, and its answer says why.
+   * for another timeline is never denied: its lease id refers to a different lease, and the store
+   * won't execute it anyway, but answers with the present timeline.
    */
   isDenied({ grants, timeline }: State, request?: StoreCommand | StoreQuery): boolean {
     if (request?._tag === "InTimeline" && request.timeline !== timeline?.id) return false
@@ -47,8 +48,8 @@ export class Scope {
 const validOwner = /^[ -~]{1,255}$/
 
 /**
- * Returns the request within a scoped one, and its scope. Other requests stay as they are. So do
- * damaged ones, which no decoder of the store reads.
+ * Splits a scoped request into the inner request and its scope. Returns any other bytes unchanged,
+ * without a scope. That includes a damaged scoped request, which the store then fails to decode.
  */
 export const unwrap = (bytes: Uint8Array): { readonly bytes: Uint8Array; readonly scope: Scope | undefined } => {
   const scoped = isScoped(bytes) ? decoded(scopedRequest, bytes) : undefined

@@ -1,4 +1,7 @@
-/** Counts the bytes of each feature and each queue in the store. No command depends on them. */
+/**
+ * Counts the bytes of each feature and each queue in the store. The counts never affect the result
+ * of applying a command.
+ */
 import { allAreas, allQueues } from "../ReservedPrefixes.ts"
 import type { ByteKey } from "./ChangeLog.ts"
 

@@ -19,7 +19,10 @@ export const toText = (key: ByteKey): string | undefined => {
   return isUtf8(bytes) ? bytes.toString("utf8") : undefined
 }
 
-/** Longer keys are converted by a `Buffer`, whose creation costs more than this many characters. */
+/**
+ * Keys longer than this are converted through a `Buffer`. For shorter ones, creating the `Buffer`
+ * would take longer than converting them directly.
+ */
 const shortBytesMax = 64
 
 export const ofBytes = (bytes: Uint8Array): ByteKey => {

@@ -36,7 +36,10 @@ export interface ChangeLog {
    * are open already.
    */
   readonly readable: { readonly firstPosition: number; readonly lostRevision: LogIndex }
-  /** Keeps these compacted changes readable while `isNeeded`. Otherwise they are freed at once. */
+  /**
+   * Keeps just-compacted changes readable (see `readable`) as long as `isNeeded` returns true.
+   * Otherwise a compaction frees them at once.
+   */
   readonly keepCompactedWhile?: (isNeeded: () => boolean) => void
   /** One past the position of the last change. */
   readonly endPosition: number

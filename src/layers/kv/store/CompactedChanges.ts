@@ -15,12 +15,12 @@ interface Part {
   readonly view: View
   /** The position after the last deleted change. */
   readonly endPosition: number
-  /** The revision of the compaction before. */
+  /** The revision of the previous compaction. This part has only the changes after it. */
   readonly lostRevision: LogIndex
   readonly bytes: number
 }
 
-/** The most parts. Each of them may keep a chunk of the history in memory. */
+/** The most parts that are kept. Each may keep a whole chunk of the history in memory. */
 const partsMax = 64
 
 export class CompactedChanges {

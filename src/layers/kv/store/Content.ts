@@ -18,10 +18,10 @@
  * timeline = revision u48 · previousRevision u48 · timeMs u48 · id (16 characters) · clusterId, UTF-8
  * ```
  *
- * The second length covers the rest of the record. Servers write format 1 until all of them can
- * read format 2 (feature level 1), and then format 2 until all can read format 3 (level 2). Format
- * 1 orders records by the UTF-16 code units of their keys, and the others by their bytes. Equal
- * stores have equal bytes. The timeline has the length 0 if it has not begun.
+ * In a record, the `length u32` covers everything after it. Servers write format 1 until all of
+ * them can read format 2 (feature level 1), and then format 2 until all can read format 3 (level
+ * 2). Format 1 orders records by the UTF-16 code units of their keys, and the others by their
+ * bytes. Equal stores have equal bytes. The timeline has the length 0 if it has not begun.
  *
  * Format 4 (level 3) adds the keys that the compacted revision has deleted. Their number is written
  * plus 1, because 0 means that they are unknown. Format 5 replaces it while a lease has an owner.
@@ -200,7 +200,10 @@ export const write = (state: State): Stream.Stream<Uint8Array> =>
       return done === true ? undefined : [value, pieces] as const
     }))
 
-/** The overhead of one record, as the number of bytes that take as long to read. */
+/**
+ * The fixed cost of reading one record, for deciding when to yield. Reading this many bytes takes
+ * the same time.
+ */
 const recordCostBytes = 100
 
 const unreadable = (problem: string): Error =>
@@ -364,8 +367,9 @@ class Reader {
   }
 
   /**
-   * Returns the position of a record of any kind, and the end of its key. `headBytes` precede the
-   * length of the key.
+   * Finds the next record of any kind in the incoming bytes. Returns its position, its key and the
+   * bounds of the bytes after the second length, or `undefined` if it has not arrived completely.
+   * `headBytes` is the number of bytes before the length of the key.
    */
   #locate(headBytes: number) {
     const incoming = this.#incoming
@@ -441,7 +445,10 @@ class Reader {
   }
 }
 
-/** Passes the content to `receiver`. Dies if `write` did not write it. */
+/**
+ * Reads a snapshot, and passes its content to `receiver`. Dies if the bytes are not in a format
+ * that `write` produces.
+ */
 export const read = <E>(content: Stream.Stream<Uint8Array, E>, receiver: Receiver): Effect.Effect<Header, E> =>
   Effect.suspend(() => {
     const reader = new Reader(receiver)

@@ -29,8 +29,8 @@ export class Grants {
   /** The leases that were granted or ended since the last call of `takeChanged`. */
   #changed = new Set<number>()
   /**
-   * The number of leases and marks of each limited token. A mark is a key that forbids a late
-   * request for a lock.
+   * The number of leases and marks of each limited token. A mark is a key that a client writes when
+   * it stops waiting for a lock, so that its delayed request for the lock fails.
    */
   readonly #owned = new Map<string, number>()
 
@@ -70,7 +70,9 @@ export class Grants {
     this.#changed.add(lease)
   }
 
-  /** Removes a lease, whose keys must be deleted already, or be attached again. */
+  /**
+   * Removes a lease. The caller must have deleted its keys, or must attach them to a lease again.
+   */
   end(lease: number): void {
     const { keys, owner } = this.#grants.get(lease) ?? {}
     this.#count(owner, -1)

@@ -12,8 +12,8 @@ import type { StoredValue } from "./StoredValue.ts"
 const chunkChanges = 1024
 
 /**
- * Columns instead of one object for each change: the garbage collector then has three arrays to
- * look into, and not a thousand objects.
+ * A block of consecutive changes. It has one array for each field instead of one object for each
+ * change, so that the garbage collector has to scan three arrays and not a thousand objects.
  */
 class Chunk {
   readonly revisions: Float64Array
@@ -42,7 +42,7 @@ const valueObjectBytes = 48
 const changeBytes = (key: ByteKey, previous: StoredValue | undefined): number =>
   32 + stringBytes + key.length + (previous === undefined ? 0 : valueObjectBytes + previous.length)
 
-/** Changes that stay readable while the history goes on. */
+/** A fixed range of changes, which stays readable after later appends and compactions. */
 export interface View {
   readonly firstPosition: number
   readonly endPosition: number
@@ -76,13 +76,13 @@ const changeAt = (chunks: ReadonlyArray<Chunk>, base: number, position: number):
 
 export class History implements View {
   #chunks: Array<Chunk> = []
-  /** The position of the first change that the first chunk has room for. */
+  /** The position that corresponds to index 0 of the first chunk. */
   #base: number
   #first: number
   #end: number
   #bytes = 0
 
-  /** `position` belongs to the first change. */
+  /** `position` is the position that the first change will get. */
   constructor(position = 0) {
     this.#base = position
     this.#first = position
@@ -206,13 +206,15 @@ export class History implements View {
    * change, or the present value in `keys` if there is no next change.
    */
   *link(keys: KeyTable, pace: Pace): Steps<void> {
-    // The values after the present position, by slot. That takes one search for each change.
+    // The loop below walks the changes backwards. `values` has each key's value just after the
+    // change that it has reached. It is indexed by the key's slot, so each change needs only one
+    // lookup.
     const values: Array<StoredValue | undefined> = []
     for (const block of keys.valuesBySlot) {
       for (const value of block) values.push(value)
       if (pace.isDue(block.length / 10)) yield
     }
-    /** Slots for deleted keys. */
+    /** Extra slots in `values`, for keys that are in the history but no longer in `keys`. */
     const deleted = new Map<ByteKey, number>()
     const slotOf = (key: ByteKey): number => {
       const known = keys.slotOf(key) ?? deleted.get(key)

@@ -6,7 +6,8 @@ import { allQueues } from "../ReservedPrefixes.ts"
 import type { ByteKey } from "./ChangeLog.ts"
 
 /**
- * The jobs that a command has given to a worker, and the number of further ones that it can take.
+ * The jobs that a command has given to a worker. `room` is the number of further jobs that the
+ * worker can take.
  */
 interface Served {
   readonly root: string
@@ -17,18 +18,22 @@ interface Served {
   readonly room: number
 }
 
-/** The changes since the latest batch of commands. */
+/**
+ * The changes to queues since the last call of `takeNews`, which follows each batch of commands.
+ */
 export interface News {
   readonly served: Array<Served>
-  /** The roots of the queues in which a job may have become available. */
+  /** The key prefixes (roots) of the queues in which a job may have become available. */
   readonly offering: Set<ByteKey>
-  /** The keys that were put or deleted, and that can need a `Keep` command. */
+  /**
+   * The keys that were put or deleted, and that the maintenance command `Keep` may have to correct.
+   */
   readonly changed: Array<ByteKey>
-  /** The keys of running jobs that their workers have not ended themselves. */
+  /** The keys of running jobs that were deleted by something other than their worker's command. */
   readonly lost: Array<ByteKey>
   /**
-   * The number of deleted marks of suspects: running jobs that were in a crash. Each such mark has
-   * kept other jobs away.
+   * The number of keys below `allSuspects` that were deleted. Such a key marks a running job whose
+   * earlier worker crashed (`CrashRules.ts`). While it exists, other jobs may have to wait.
    */
   unmarked: number
 }
@@ -45,7 +50,10 @@ const workerPattern = new RegExp(
 /** Returns true for the keys with which workers join a queue, and operators pause it. */
 export const isWorkerKey = (key: ByteKey): boolean => workerPattern.test(key)
 
-/** A table of a fixed size never pauses the server to grow. */
+/**
+ * The number of buckets in `#places`. It is fixed, so that the table never blocks the server to
+ * grow.
+ */
 const buckets = 1 << 18
 
 const bucketOf = (text: ByteKey, from: number): number => {
@@ -61,7 +69,7 @@ const idAt = (key: ByteKey, rootLength: number): number => {
 }
 
 export class JobIndex {
-  /** The keys that say where jobs are, by the hash of their id. */
+  /** A hash table of the keys of waiting, delayed and blocked jobs, by the hash of the job's id. */
   #places: Array<Array<ByteKey> | undefined> | undefined
   /** The number of logs, by the root of their queue. */
   readonly #logs = new Map<ByteKey, number>()
@@ -78,20 +86,23 @@ export class JobIndex {
     return news
   }
 
-  /** Notes a change of a key below `allQueues` by its sizes, which are 0 if it doesn't exist. */
+  /**
+   * Records a change of a key below `allQueues`. `before` and `after` are the key's sizes, where 0
+   * means that it doesn't exist.
+   */
   note(key: ByteKey, before: number, after: number): void {
     const change = Number(before === 0) - Number(after === 0)
     const at = key.indexOf("/", allQueues.length) + 1
     if (at === 0) return
     if (key.startsWith("logs/", at) || (change === -1 && this.#logs.size > 0)) this.#noteForLogs(key, at, change)
-    // The other jobs of a debounce key may wait for this one.
+    // Report the change, because other jobs with the same debounce key may be waiting for this one.
     if (key.startsWith("jobs/debounce/", at)) this.news.changed.push(key)
     if (key.startsWith("jobs/", at) || key.startsWith("steps/", at)) return
     if (key.startsWith("running/", at)) {
       if (change === -1 && key.includes("/debounce/", at)) this.news.changed.push(key)
       if (change !== -1 || this.isWorking) return
       this.news.lost.push(key)
-      // The job may have kept others waiting, by `totalConcurrency`.
+      // This job counted toward `totalConcurrency`, so another one may be able to start now.
       return void this.news.offering.add(key.slice(0, at))
     }
     if (isWorkerKey(key)) this.workerBytes += after - before
@@ -118,7 +129,7 @@ export class JobIndex {
     const logs = (this.#logs.get(root) ?? 0) + (key.startsWith("logs/", at) ? change : 0)
     if (logs <= 0) return void this.#logs.delete(root)
     this.#logs.set(root, logs)
-    // The command with which a worker completes a job looks after the log itself.
+    // Skip jobs that a worker completes, because the worker's command handles the log itself.
     if ((key.startsWith("jobs/", at) && !this.isWorking) || key.startsWith("ended/", at)) {
       this.news.changed.push(`${root}logs${key.slice(key.indexOf("/", at))}`)
     }

@@ -1,4 +1,7 @@
-/** Counts the bytes of parts of the store, for quotas. No command depends on them. */
+/**
+ * Counts the bytes of parts of the store, for quotas. The counts never affect the result of
+ * applying a command.
+ */
 import type { ByteKey } from "./ChangeLog.ts"
 import * as StoredValue from "./StoredValue.ts"
 
@@ -13,7 +16,10 @@ export interface CountedPart {
   readonly has: (key: ByteKey) => boolean
 }
 
-/** Leaves out the version and the lease, so that a value of the same length has the same size. */
+/**
+ * Returns the size that a key counts for. It leaves out the bytes of the version and the lease, so
+ * that replacing a value by one of the same length doesn't change the size.
+ */
 export const sizeOf = (key: ByteKey, valueBytes: number): number => keyOverheadBytes + key.length + valueBytes
 
 /** Returns 0 for a key that doesn't exist. */

@@ -268,8 +268,9 @@ function* selectionOf(state: Readable, get: Get, limit: number, visits: Visits):
 }
 
 /**
- * Reads a range. If the items exceed the budget, a get in a transaction fails. A get `alone`
- * returns those that fit, so that clients can read a large range page by page.
+ * Reads a range. If the items exceed the budget, a get in a transaction fails. A get outside of a
+ * transaction (`alone`) returns those that fit, so that clients can read a large range page by
+ * page.
  */
 export function* get(
   state: Readable,
@@ -279,7 +280,8 @@ export function* get(
   const problem = revisionProblem(state, get.revision)
   if (problem !== undefined) return problem
   const countOnly = get.countOnly === true
-  // A result with more items exceeds the budget in any case.
+  // Collect at most one item more than can fit, which is enough to detect that the budget is
+  // exceeded.
   const limit = countOnly ? 0 : Math.min(get.limit || Infinity, budget.itemsMax + 1)
   const selection = yield* selectionOf(state, get, limit, visits)
   if (selection === undefined) return tooManyKeys

@@ -36,7 +36,8 @@ export const capture = (state: State): Stream.Stream<Uint8Array> => {
 /** Lets servers compare keys and leases, and so also jobs and locks. The history is left out. */
 export const hashing = (store: { readonly state: State }): StateHashing => ({
   name: storeName,
-  // The feature level decides the format, and is the same on all servers.
+  // This version needn't follow the snapshot format, because the feature level decides the format,
+  // and is the same on all servers.
   version: "1",
   isReady: () => store.state.level >= firstLevel.storeHashes,
   capture: Effect.sync(() => {

@@ -102,7 +102,10 @@ export const lease = (stored: StoredValue): number => {
   return (bytes[from] ?? 0) * 2 ** 48 + readU48(bytes, from + 1)
 }
 
-/** Returns a view, which must not be changed. A copy needs less memory if it is kept. */
+/**
+ * Returns the value as a view on its page, which the caller must not change. To keep the value,
+ * copy it, because the view keeps the whole page in memory.
+ */
 export const value = (stored: StoredValue): Uint8Array => {
   const { buffer, byteOffset } = stored.page.bytes
   return new Uint8Array(buffer, byteOffset + stored.at, valueBytes(stored))

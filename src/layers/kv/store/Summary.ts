@@ -21,8 +21,8 @@ export interface Summary {
 }
 
 /**
- * The problem with a snapshot whose entries from an archive have not been replayed. Another version
- * of the program would not help.
+ * The error message for a snapshot that has entries from an archive which have not been replayed
+ * yet. Unlike with an unknown format, another version of the program would not help.
  */
 export const notReplayed =
   "it is no backup yet, because it has entries from an archive that only its own server can replay. "

@@ -46,23 +46,26 @@ const sharedBytes = (a: ByteKey, b: ByteKey): number => {
 }
 
 /**
- * Splits the rest of a part, which begins with `key`, and returns its parts in reverse order.
- * `last` is the last key that has the same bytes as `key` before its special byte.
+ * Splits the rest of a part, from `key` on, into smaller parts. Returns them in reverse order,
+ * because the caller pushes them on a stack. `special` is the position of the first byte in `key`
+ * (from `part.start` on) that is 0xEE or higher, where the two orders can differ. `last` is the
+ * last key that shares the bytes before that position.
  */
 const split = (part: Part, key: ByteKey, last: ByteKey, special: number): ReadonlyArray<Part> => {
   const prefix = key.slice(0, special)
   const end = prefix + ByteKeys.end
   const rest = { ...part, from: end }
   const shared = sharedBytes(key, last)
-  // Skips special bytes that all keys share, because a client may choose keys with thousands.
+  // Skip all bytes that these keys share in one step, because a client may choose keys with
+  // thousands of special bytes.
   if (shared > special) return [rest, { from: key, to: end, start: shared }]
   const long = following(prefix, longCharacterFrom)
   return [rest, { from: key, to: long, start: special + 1 }, { from: long, to: end, start: special + 1 }]
 }
 
 /**
- * Visits the keys of a part. Where some may be in the wrong place, it visits those with longer
- * characters first.
+ * Visits the keys from `from` to `to` in the order of text. Where that can differ from the order of
+ * bytes, it splits the range, and visits the keys with characters beyond U+FFFF first.
  */
 function* visit(keys: ReadableKeys, from: ByteKey, to: ByteKey, start: number): Generator<Found, void> {
   const parts: Array<Part> = [{ from, to, start }]

@@ -29,7 +29,10 @@ export const lossAt = (
     ? { _tag: "Compacted", revision: timeline.revision - 1 }
     : undefined
 
-/** Returns true if a log that has reached `index` can have made a change at `revision`. */
+/**
+ * Returns true if `revision` is so close to `index` that no restore or recovery lies between them.
+ * Those skip at least `lostIndicesMax` indices.
+ */
 export const isRecent = (revision: LogIndex, index: LogIndex): boolean =>
   revision > 0 && index - revision < lostIndicesMax
 

@@ -16,7 +16,9 @@ export const commandKeysMax = 100_000
  */
 export const shortQueryKeysMax = 10_000
 
-/** A query that covers more keys also waits for others that do (`LongQueries.ts`). */
+/**
+ * A query that covers more keys than this must also wait for other such queries (`LongQueries.ts`).
+ */
 export const briefQueryKeysMax = 100_000
 
 export const tooManyKeys: Failure = invalid(

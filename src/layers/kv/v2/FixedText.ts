@@ -7,7 +7,10 @@
 /** The size of the text in UTF-8. */
 const textBytes = 640
 
-/** The characters that are left of both ends of a longer text. Each takes at most 4 bytes. */
+/**
+ * The number of characters that are kept at each end when a text is too long. Each takes at most 4
+ * bytes.
+ */
 const endCharacters = 79
 
 const encoder = new TextEncoder()
@@ -17,7 +20,10 @@ const shortened = (text: string): string => {
   return `${characters.slice(0, endCharacters).join("")}…${characters.slice(-endCharacters).join("")}`
 }
 
-/** Returns the text, followed by spaces, or shortened in the middle. */
+/**
+ * Returns the text with exactly `textBytes` bytes: padded with spaces, and shortened in the middle
+ * if it is too long.
+ */
 export const ofFixedSize = (text: string): string => {
   const { length } = encoder.encode(text)
   return length > textBytes ? ofFixedSize(shortened(text)) : text + " ".repeat(textBytes - length)

@@ -1,7 +1,7 @@
 /**
- * A request of a limited token whose decision depends on the state. Servers wrap the request after
- * they have checked its keys (`rights/Decision.ts`), and the store checks the rest when it executes
- * the request. Commands need feature level 3.
+ * The wrapper for a request of a limited token, when the permission depends on the state of the
+ * store. Servers wrap the request after they have checked its keys (`rights/Decision.ts`), and the
+ * store checks the rest when it executes the request. Wrapped commands need feature level 3.
  *
  * ```
  * scoped = 9 · Scoped

@@ -88,7 +88,10 @@ const idOf = (changes: number, { hasPrevious, valuesOf }: Form): BlockId => {
 export class ChangeBlocks {
   readonly #changes: ChangeLog
   readonly #room: SliceBudget
-  /** By position and form. A position never stands for two changes. */
+  /**
+   * The cache of encoded blocks, by position and form. An entry never becomes stale, because a
+   * position is never reused for another change.
+   */
   readonly #kept = new Map<BlockId, Block>()
   #keptBytes = 0
 
@@ -109,8 +112,9 @@ export class ChangeBlocks {
   }
 
   /**
-   * Returns some changes from `first` on, at least one, and none from `end` on. The watch must also
-   * want the change at `end`. A new block ends after about `bytesMax`.
+   * Returns a block of changes that begins at `first`, and ends before `end` or earlier. It has at
+   * least one change, and a new block has about `bytesMax` at most. The change at `end` must be one
+   * that the watch wants too, because the block's last `isLast` flag is derived from it.
    */
   several(first: number, end: number, form: Form, bytesMax: number, isShared: boolean): Block {
     const id = idOf(first * 8, form)
@@ -132,7 +136,10 @@ export class ChangeBlocks {
     return kept
   }
 
-  /** `isLast` belongs to the last change. If it is absent, the next change in the log decides. */
+  /**
+   * Encodes a block. `isLast` is the flag for a block of one change. Without it, a change is
+   * flagged as last if the next change in the log has another revision.
+   */
   #encode(first: number, end: number, form: Form, bytesMax: number, isLast?: boolean): Block {
     const changes: Array<KeyChange> = []
     let size = 0

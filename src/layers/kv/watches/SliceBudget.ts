@@ -7,7 +7,10 @@
  * The unit is the time to copy a byte.
  */
 
-/** Encoding a small change takes as long as copying so many bytes. So does sending a message. */
+/**
+ * The costs of encoding a small change and of sending a message, each as the number of bytes that
+ * could be copied in the same time.
+ */
 const changeCost = 128
 const messageCost = 8 << 10
 
@@ -36,7 +39,7 @@ export class SliceBudget {
     this.#left -= bytes
   }
 
-  /** A reader sends a message. */
+  /** Charges the cost of sending one message. */
   sent(): void {
     this.#left -= messageCost
   }

@@ -43,14 +43,15 @@ export interface Limits {
   /** Returns the size at which a message ends. Each watcher may have one that is not sent yet. */
   readonly messageBytes: (watchers: number) => number
   /**
-   * Returns how many groups of neighbouring changes a watcher may find before its reader continues.
+   * Returns how many runs of consecutive changes a watcher may collect. It then leaves the scan
+   * until its reader has taken them.
    */
   readonly runs: (watchers: number) => number
 }
 
 const within = (value: number, min: number, max: number): number => Math.floor(Math.max(min, Math.min(max, value)))
 
-/** A slice takes a millisecond or two. */
+/** With these limits, a slice takes a millisecond or two. */
 const defaults: Limits = {
   steps: 8192,
   sliceBytes: 256 << 10,
@@ -58,7 +59,7 @@ const defaults: Limits = {
   runs: (watchers) => within((1 << 20) / watchers, 64, 4096)
 }
 
-/** Adding a watcher to a scan takes as long as so many steps. */
+/** The cost of adding one watcher to a scan, in the unit of `Limits.steps`. */
 const joinSteps = 8
 
 type Messages = Pull.Pull<readonly [Uint8Array, ...ReadonlyArray<Uint8Array>]>
@@ -93,11 +94,16 @@ class Hub {
   readonly #watchers = new Set<Watcher>()
   #live: WatchScan
   #catchUp: WatchScan | undefined
-  /** Watchers that the catch-up scan waits for before it begins. */
+  /** Watchers that still have to be added to the catch-up scan before it begins. */
   #joining = new Set<Watcher>()
-  /** Watchers that the catch-up scan has already passed. */
+  /**
+   * Watchers that wait for the next catch-up scan, because the present scans are past their
+   * position.
+   */
   #waiting = new Set<Watcher>()
-  /** Watchers whose positions after the last restore have not been looked for yet. */
+  /**
+   * Watchers whose position in the change log still has to be found again after the last restore.
+   */
   #restored = new Set<Watcher>()
   /** The scans before the last restore. */
   #former: ReadonlyArray<WatchScan> = []
@@ -163,10 +169,14 @@ class Hub {
     this.#ready.delete(watcher)
   }
 
-  /** `id` is the timeline when the watch begins, or the cluster if it has none. */
+  /**
+   * Returns the effect that gets a watcher's next messages. `id` is the id of the timeline when the
+   * watch begins, or of the cluster if it has no timeline.
+   */
   #pull(watcher: Watcher, id: string): Messages {
     let knownId: string | undefined
-    // The store can begin a timeline before it publishes the end of the batch.
+    // `id` can be newer than the change log's timeline, which is published only at the end of a
+    // batch. So the log's id replaces `id` only once it differs from this one.
     const formerId = this.#changes.timelineId
     const next = Effect.suspend((): Messages => {
       if (this.#defect !== undefined) return Effect.failCause(this.#defect)
@@ -191,7 +201,8 @@ class Hub {
       return Effect.succeed(message === undefined ? [started] : [started, message])
     })
     const waiting = (): Messages => {
-      // The fiber can yield before the callback runs, and a slice can wake it meanwhile.
+      // Register `wake` now, and remember an early call. The fiber can yield before the callback
+      // below runs, and a wake-up in between would otherwise be lost.
       let isWoken: boolean = false
       let resume: ((next: Messages) => void) | undefined = undefined
       watcher.wake = () => {
@@ -208,7 +219,10 @@ class Hub {
     return next
   }
 
-  /** Returns the next message of a watcher, or makes it look for more changes. */
+  /**
+   * Returns the next message of a watcher. If there is none yet, makes sure that a scan looks for
+   * more changes, and returns `undefined`.
+   */
   #next(watcher: Watcher): Uint8Array | undefined {
     if (this.#restored.has(watcher)) this.#resume(watcher)
     const scan = this.#scanOf(watcher)
@@ -257,8 +271,8 @@ class Hub {
   }
 
   /**
-   * Sets the position from which on a watcher has to look for changes. It needs those after
-   * `lostRevision`.
+   * Sets the position at which the search for a watcher's changes begins. Sets it to -1 if changes
+   * that the watcher needs are gone. The log has only the changes after `lostRevision`.
    */
   #place(watcher: Watcher, lostRevision = this.#changes.compactedRevision): void {
     const changes = this.#changes
@@ -272,7 +286,10 @@ class Hub {
     watcher.next = isLost ? -1 : next
   }
 
-  /** Adds a watcher without changes to a scan. */
+  /**
+   * Adds a watcher that has nothing left to deliver to a scan, or queues it for the next one.
+   * Returns the event `Compacted` if the changes that it needs are gone.
+   */
   #search(watcher: Watcher): Uint8Array | undefined {
     const { endPosition, readable } = this.#changes
     const isCompacted = watcher.next < readable.firstPosition && watcher.revision < readable.lostRevision
@@ -411,7 +428,8 @@ class Hub {
     this.#advance(scan, this.#live.next)
     if (scan.next < this.#live.next && scan.size > 0) return
     this.#catchUp = undefined
-    // After a restore, all watchers catch up. So the smaller group joins the larger one.
+    // The catch-up scan has reached the live one, so merge them. Move the smaller group, because
+    // the catch-up scan can be the larger: after a restore it has all watchers.
     const [smaller, larger] = scan.size > this.#live.size ? [this.#live, scan] : [scan, this.#live]
     for (const watcher of smaller) {
       smaller.delete(watcher)

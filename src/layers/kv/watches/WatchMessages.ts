@@ -1,4 +1,4 @@
-/** Composes the messages of watches from the changes that these have found. */
+/** Composes the messages for a watch from the changes that the scans have found for it. */
 import { Buffer } from "node:buffer"
 import type { LogIndex } from "../../../domain/Entry.ts"
 import type { ChangeLog } from "../store/ChangeLog.ts"
@@ -35,9 +35,9 @@ export class WatchMessages {
 
   /**
    * Takes the next changes that a watcher has found, up to a size, or until the slice is full.
-   * `searchedTo` is the position up to which it has looked for them. The last one waits until it is
-   * known whether more of its revision follow, because the client may resume only after a whole
-   * revision.
+   * `searchedTo` is the position up to which the log has been searched for this watcher. The last
+   * change found is held back until it is known whether more of its revision follow, because the
+   * client may resume only after a whole revision.
    *
    * Returns nothing if nothing has changed, and "Compacted" if the changes no longer exist.
    */

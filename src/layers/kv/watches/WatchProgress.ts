@@ -6,13 +6,14 @@ import type { LogIndex } from "../../../domain/Entry.ts"
 import type { ChangeLog } from "../store/ChangeLog.ts"
 
 /**
- * The number of notifications that a watch gets in the time in which the whole history is replaced
- * by new changes.
+ * How often an idle watch is told the latest revision while new changes replace the whole history
+ * once.
  */
 const perHistory = 3
 
 /**
- * Before the first compaction, history grows and loses nothing, so few notifications are enough.
+ * The fewest new changes between two notifications until the first compaction. Until then the
+ * history loses nothing, so few notifications are enough.
  */
 const changesMin = 4096
 
@@ -42,8 +43,9 @@ export class WatchProgress {
   }
 
   /**
-   * Returns `undefined` if no notification is due. Otherwise returns a revision: the clients that
-   * know no later one must be notified. The others can wait for the next notification.
+   * Returns `undefined` if no notification is due. Otherwise returns a threshold: each client whose
+   * last known revision is at or below it must be notified. The others can wait for the next
+   * notification.
    */
   takeDue(): LogIndex | undefined {
     if (!this.#isDue()) return undefined

@@ -27,7 +27,10 @@ export class WatchScan {
   next: number
   /** The last revision whose changes have all been looked at. */
   revision: LogIndex
-  /** The last revision that the store had when the scan went on. */
+  /**
+   * The last revision that the scan has passed. A jump of `lostIndicesMax` or more from it to the
+   * next change reveals a restore or a recovery (see `isSkipped`).
+   */
   #seen: LogIndex
 
   constructor(changes: ChangeLog, next: number) {
@@ -96,9 +99,9 @@ export class WatchScan {
   }
 
   /**
-   * Looks at changes up to position `end`, as far as `steps` reach. A change takes one step, and
-   * another one for each watcher. A watcher that has found `runsMax` groups of neighbouring changes
-   * leaves the scan until its client has read them.
+   * Looks at changes up to position `end`, or until `steps` are used up. A change costs one step,
+   * plus one for each watcher of its key. A watcher that has found `runsMax` groups of neighbouring
+   * changes leaves the scan until its client has read them.
    */
   advance(end: number, steps: number, runsMax: number): void {
     let left = steps

@@ -24,8 +24,9 @@ export interface Place {
 const aheadMax = 1_000_000
 
 /**
- * Returns true if `from` is too far ahead of this server to be one of this timeline. A new cluster
- * can have lower revisions than a restored one before it. The watch would then wait for ever.
+ * Returns true if `from` is so far ahead of this server that it can't belong to this timeline. That
+ * happens when a new cluster, with low revisions, replaces a restored one. Without this check, the
+ * watch would wait forever.
  */
 const isAhead = (timeline: Timeline | undefined, from: LogIndex, latest: LogIndex): boolean => {
   const reached = Math.max(latest, timeline?.revision ?? 0)
@@ -33,15 +34,17 @@ const isAhead = (timeline: Timeline | undefined, from: LogIndex, latest: LogInde
 }
 
 /**
- * Returns where the first revision of a request comes from. Clients name the timeline. Those of
- * Titan 0.1.0 name the cluster, and a plain revision names nothing.
+ * Decides whether the revision `from` of a request belongs to this server's timeline (see
+ * `Watcher.origin`). Clients send the id of their timeline in the field `clusterId`. Clients of
+ * Titan 0.1.0 send the id of the cluster there, and a request with a plain revision has no id.
  */
 const watchOrigin = ({ clusterId, from }: WatchRequest, latest: LogIndex, place: Place): Watcher["origin"] => {
   const { timeline } = place
   if (from === undefined || (timeline !== undefined && clusterId === timeline.id)) return "here"
   if (clusterId !== undefined && clusterId !== place.clusterId) return "elsewhere"
   if (isAhead(timeline, from, latest)) return "elsewhere"
-  // The client knows the revisions before `from`, if there are any.
+  // The client has seen the revisions before `from`. If those were lost in a restore or a recovery,
+  // its position is from another timeline.
   if (isLost(timeline, from - 1) && isLost(timeline, from)) return "elsewhere"
   if (timeline !== undefined && timeline.revision > 0 && from >= timeline.revision) return "here"
   return clusterId === undefined ? "unknown" : "here"
@@ -69,23 +72,34 @@ export class Watcher implements Form {
   readonly hasPrevious: boolean
   readonly valuesOf: Form["valuesOf"]
   /**
-   * The timeline that the first revision comes from. It is unknown if the client does not name it.
-   * The revision may then be one that no longer exists.
+   * Says whether the first requested revision belongs to this server's timeline ("here") or to
+   * another one ("elsewhere"). It is "unknown" if the client sent no id and the number alone
+   * doesn't tell. The revision may then be one that a restore or a recovery has lost.
    */
   readonly origin: "here" | "elsewhere" | "unknown"
-  /** The last revision that is lost, if the first revision comes from elsewhere. */
+  /**
+   * If `origin` is "elsewhere", the revision just before this timeline began, which the event
+   * `Compacted` reports. Otherwise 0.
+   */
   readonly lostRevision: LogIndex
   readonly #only: WatchRequest["only"]
-  /** The changes to deliver, as far as they have been looked for. */
+  /** The positions of the changes that a scan has found, and that are not delivered yet. */
   readonly found = new WatchPositions()
-  /** The position from which on changes have to be looked for. -1 if some of them are compacted. */
+  /**
+   * The position at which the search for changes continues, or -1 if changes that the client needs
+   * are gone.
+   */
   next = 0
   /** The client has all the changes that it needs up to and including this revision. */
   revision: LogIndex
-  /** The number of changes that the client has already got of the revision after that. */
+  /**
+   * The number of changes that the client has already received from the next revision after
+   * `revision`, which is still incomplete.
+   */
   #deliveredAhead = 0
   /**
-   * After a restore: how many of those changes the history will yield again, and must be skipped.
+   * After a restore, the scan finds the changes in `#deliveredAhead` again. This counts how many of
+   * them remain to be skipped.
    */
   #repeated = 0
   isProgressDue = false

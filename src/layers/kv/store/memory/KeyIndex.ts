@@ -37,14 +37,20 @@ const hashOfKey = (key: ByteKey): number => {
   return finish(hash)
 }
 
-/** Begins at the end, because most keys begin with the same characters. */
+/**
+ * Returns true if `key` equals the bytes from `from` to `to`. Compares from the end, because most
+ * keys begin with the same characters.
+ */
 const hasBytes = (key: ByteKey, bytes: Uint8Array, from: number, to: number): boolean => {
   if (key.length !== to - from) return false
   for (let i = key.length - 1; i >= 0; i--) if (key.charCodeAt(i) !== bytes[from + i]) return false
   return true
 }
 
-/** Pairs of a hash and a slot. A free place has the slot -1. */
+/**
+ * A hash table with linear probing. Each place holds a pair of a hash and a slot. A free place has
+ * the slot -1.
+ */
 class Table {
   #places = new Int32Array(2 * placesMin).fill(-1)
   #used = 0
@@ -85,13 +91,17 @@ class Table {
     }
   }
 
-  /** Also moves later pairs, so that no search ends too early. */
+  /**
+   * Removes a pair, and moves later pairs into the gap, because a search stops at the first free
+   * place and would miss them.
+   */
   delete(hash: number, slot: number): void {
     let free = this.first(hash)
     while (this.slotAt(free) !== slot) free = this.next(free)
     const last = this.#places.length - 1
     for (let place = this.next(free); this.slotAt(place) !== -1; place = this.next(place)) {
-      // A pair stays if its search begins after the free place.
+      // Leave a pair in place if the search for it begins after the gap, and so never meets the
+      // gap.
       const searched = place - this.first(this.hashAt(place)) & last
       if (searched < (place - free & last)) continue
       this.#places.copyWithin(free, place, place + 2)

@@ -83,10 +83,13 @@ export class KeyTable extends KeyView {
   readonly #free = new LongArray<number>()
   #freeCount = 0
   #next = 0
-  /** The result of the last search, because a write follows the search for the present value. */
+  /** Caches the last lookup, because a write usually comes right after a read of the same key. */
   #latestKey: ByteKey | undefined
   #latestSlot: number | undefined
-  /** For each block, the number of views when it was created or copied. Later views hold it too. */
+  /**
+   * For each block, the value of `#viewCount` when the block was created or copied. If the count
+   * has grown since, a view shares the block, and a write must copy it first.
+   */
   readonly #views: Array<number> = []
   #viewCount = 0
 
@@ -94,7 +97,7 @@ export class KeyTable extends KeyView {
     super(makeTree<ByteKey, number>(), [])
   }
 
-  /** Returns the slot of a key until it is deleted. */
+  /** Returns the slot of a key. The key keeps that slot until it is deleted. */
   slotOf(key: ByteKey): number | undefined {
     if (key === this.#latestKey) return this.#latestSlot
     this.#latestKey = key

@@ -26,8 +26,8 @@ const sharedBytesMax = pageBytes / 8
 const wasteBytesMax = 16 << 20
 
 /**
- * While pages are sparse, a change checks one value, and another one for each so many bytes that it
- * writes or removes.
+ * While pages are sparse, each change checks whether one value should move, and checks one more
+ * value for every `bytesPerLook` bytes that it writes or removes.
  */
 const bytesPerLook = 256
 
@@ -39,7 +39,10 @@ const freeSlotLooks = 1 / 32
 
 const makePage = (bytes: number, usedBytes = 0): Page => ({ bytes: Buffer.allocUnsafeSlow(bytes), usedBytes })
 
-/** Keeps all fields in one order, which makes reading them faster. */
+/**
+ * All stored values are made by this class, so that they have the same object shape, which makes
+ * reading their fields faster.
+ */
 class Placed implements StoredValue {
   page: Page
   at: number
@@ -68,7 +71,7 @@ export class ValueMemory {
   /** The size of the short values that keys have, and of the pages with at least one of them. */
   #usedBytes = 0
   #heldBytes = 0
-  /** The slot at which the last change looked. */
+  /** The slot that `tidy` checked last. Its next call goes on from there. */
   #slot = 0
 
   get heldBytes(): number {
@@ -100,7 +103,7 @@ export class ValueMemory {
     return stored
   }
 
-  /** A key has this value now. */
+  /** Counts a value as used, because a key has it now. */
   use({ length, page }: StoredValue): void {
     if (length > sharedBytesMax) return
     if (page.usedBytes === 0) this.#heldBytes += page.bytes.length
@@ -108,7 +111,7 @@ export class ValueMemory {
     this.#usedBytes += length
   }
 
-  /** A key does not have this value any more. */
+  /** Stops counting a value as used, because its key no longer has it. */
   leave({ length, page }: StoredValue): void {
     if (length > sharedBytesMax) return
     page.usedBytes -= length
@@ -122,7 +125,8 @@ export class ValueMemory {
    */
   tidy(keys: Slots, changedBytes: number): void {
     if (this.#heldBytes <= 2 * this.#usedBytes + wasteBytesMax) return
-    // Long values make no page sparse, and looking at thousands of values would block the process.
+    // Cap `changedBytes`. A long value has its own page, and so makes no shared page sparse.
+    // Without the cap, it would cause thousands of checks, which would block the process.
     const looks = 1 + Math.ceil(Math.min(changedBytes, sharedBytesMax) / bytesPerLook)
     for (let left = looks; left > 0;) {
       this.#slot = this.#slot < keys.slots ? this.#slot + 1 : 0
