@@ -14,7 +14,10 @@ import { joined } from "../wire/Buffers.ts"
 import * as Frames from "../wire/Frames.ts"
 import { kinds } from "./ClientFrames.ts"
 
-/** A frame of this size leaves at once, so that the receiver works while the next one is made. */
+/**
+ * A frame of at least this size is written at once, so that the receiver can work on it while the
+ * next one is made.
+ */
 const urgentBytesMin = 16 << 10
 
 /**

@@ -40,7 +40,8 @@ const issued = new Map<string, Issued>()
 const confirmMs = 1000
 
 /**
- * The timeout of later attempts. It can allow for a slow link, since no connection waits for it.
+ * The timeout of later attempts to confirm a pass. It is long enough for a slow link, because the
+ * connection no longer waits for the result.
  */
 const confirmAgainMs = 10_000
 

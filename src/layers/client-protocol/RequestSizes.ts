@@ -17,7 +17,10 @@ const lengthProblem = (query: Uint8Array | undefined): RangeError | undefined =>
     ? new RangeError(`a query has at most ${requestBytesMax} bytes, and this one has ${query.length}`)
     : undefined
 
-/** Adds the checks to a connection. A client sends each long request alone. */
+/**
+ * Wraps a connection, so that it refuses requests that are too long. It checks only batches of one
+ * request, because a client sends each long request alone.
+ */
 export const limited = <E>(
   { propose, read, readStale, subscribe, ...others }: ConnectionWith<E>
 ): ConnectionWith<E> => ({

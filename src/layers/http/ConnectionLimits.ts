@@ -120,7 +120,10 @@ interface Entry {
 }
 
 const countUnread = ({ stream }: Entry): number => stream.writableLength
-/** Counts only clients. Servers are few, and are disconnected when they fall silent. */
+/**
+ * Returns the bytes of an incomplete message on a connection. Connections at `/raft` count as 0,
+ * because servers are few, and are disconnected when they fall silent.
+ */
 const countIncomplete = ({ stream, upgraded }: Entry): number =>
   upgraded?.isCaller === true ? 0 : stream.bytesRead - (completedBytes.get(stream) ?? 0)
 
@@ -241,7 +244,7 @@ export class Connections {
   claim(stream: Socket, authorization: string | undefined): boolean {
     if (authorization === undefined || this.#teams.has(stream) || stream.destroyed) return true
     const team = this.#teamOfToken(authorization)
-    // This connection is among the clients already.
+    // Add 1 to the free places, because `#counts.client` already includes this connection.
     if (team !== undefined && !this.#shares.hasRoom(team, this.limits.clientsMax - this.#counts.client + 1)) {
       this.#refused++
       return false
@@ -343,8 +346,8 @@ export class Connections {
     if (entry === undefined || entry.upgraded?.isCaller === true) return "upgraded"
     if (entry.kind === "surplus") {
       if (this.#counts.client >= this.limits.clientsMax) {
-        // Answer the liveness probe. Otherwise a supervisor would restart the server, and its
-        // clients would fill up the next one.
+        // Answer the liveness probe even when full. Otherwise a supervisor would restart the
+        // server, and the same clients would then fill it up again.
         if (path === "/livez") return "probed"
         this.#refused++
         return "TooManyConnections"

@@ -1,6 +1,9 @@
 /** Explains connections that fail because a proxy removes a header. */
 
-/** Every server accepts WebSockets, so it answers 426 only to requests without the header. */
+/**
+ * Matches a 426 on a WebSocket. Every server accepts WebSockets, so this status proves that the
+ * request has arrived without its `Upgrade` header.
+ */
 const ofWebSocket = /Unexpected server response: 426/
 
 /**

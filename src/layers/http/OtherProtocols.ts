@@ -1,6 +1,6 @@
 /**
- * Notices clients that speak another protocol than a port of HTTP/1.1 without TLS. Many of them
- * show their users only a timeout, so the server's log says what is wrong.
+ * Notices clients that use another protocol, such as TLS, on a port for plain HTTP/1.1. Many of
+ * them show their users only a timeout, so the server's log says what is wrong.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"

@@ -67,9 +67,9 @@ const drainUpTo = (request: HttpServerRequest.HttpServerRequest, bytesMax: numbe
  * Reads the whole body if it has at most `limitBytes`. A longer one is drained and discarded. Fails
  * when the client goes away.
  *
- * In HTTP, a request with neither a length nor chunks has no body, whatever its client meant to
- * send: HTTP/1.0 clients and proxies lose lengths. This differs from an empty body, which has the
- * length 0.
+ * Returns `NoLength` for a request with neither a length nor chunks. In HTTP it has no body, but
+ * its client may have meant to send one, because HTTP/1.0 clients and proxies can lose the length.
+ * This differs from an empty body, which has the length 0.
  *
  * `pace` can delay a chunk, and discards it by returning false.
  */
@@ -111,9 +111,9 @@ const hasBody = (request: HttpServerRequest.HttpServerRequest): boolean =>
   (declaredBytes(request) ?? 0) > 0 || isChunked(request)
 
 /**
- * Reads a body that this request does not need. Returns a problem if it is too long. A request must
- * not be executed before its body has ended: if it breaks off or continues against the rules of
- * HTTP, it is answered as invalid.
+ * Reads and discards the body of a request that needs none. Returns a problem if it is too long.
+ * Call it before executing the request. If the body breaks off or violates HTTP, the request is
+ * answered as invalid, and so must not have had an effect.
  */
 export const unread = (request: HttpServerRequest.HttpServerRequest): Effect.Effect<string | undefined> =>
   hasBody(request)

@@ -27,8 +27,8 @@ export const serverUrlProblem = (text: string): string | undefined => {
 export const usesTls = (url: string): boolean => /^https:/i.test(url)
 
 /**
- * Returns true if a client with these endpoints must not connect to `url`, wherever a server
- * redirects to. All its endpoints use TLS, and its token and its requests could be read on the way.
+ * Returns true if all endpoints use TLS, but `url` doesn't. The client must not connect there, even
+ * after a redirect, because its token and its requests could be read on the way.
  */
 export const exposesToken = (endpoints: ReadonlyArray<string>, url: string): boolean =>
   endpoints.every(usesTls) && !usesTls(url)

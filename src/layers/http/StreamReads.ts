@@ -15,7 +15,8 @@ const events = ["readable", "end", "close"]
  * but Effect's socket prevents it by listening for `readable`.
  */
 const intercept = (stream: Duplex, take: (chunk: Uint8Array) => void): () => void => {
-  // Other streams deliver their next chunk only after this one has been read from the buffer.
+  // Intercept only sockets. Other streams would stall, because they deliver their next chunk only
+  // after the previous one has been read from the buffer.
   if (!(stream instanceof Socket)) return () => {}
   const { push } = stream
   stream.push = (chunk: unknown, encoding) => {
@@ -28,8 +29,9 @@ const intercept = (stream: Duplex, take: (chunk: Uint8Array) => void): () => voi
 
 /**
  * Calls `handle` for each chunk of `stream`, now and whenever there are more. Once `handle` returns
- * an effect, runs that. At the end of the stream, runs `ended`. While `isUrgent`, a node handles
- * each chunk at once, and otherwise together with those of other connections.
+ * an effect, runs that. At the end of the stream, runs `ended`. While `isUrgent` returns true, the
+ * Raft node acts on each chunk at once. Otherwise it handles the chunk's requests in one batch with
+ * those of other connections.
  */
 export const forEachChunk = <A, E>(
   stream: Duplex,

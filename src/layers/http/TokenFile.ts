@@ -74,8 +74,9 @@ const parseLine = (line: string): Entry | { readonly problem: string } => {
 }
 
 /**
- * Returns a `parse` for the versions of one file. It parses only new lines, because all servers
- * read a changed file at once, and the rights of 1,000 tokens take longer than an election timeout.
+ * Returns a `parse` for successive versions of one file. It parses only the lines that are new.
+ * Parsing the rights of 1,000 tokens takes longer than an election timeout, and would block all
+ * servers at the same time, because they all read a changed file at once.
  */
 export const makeParser = (): (text: string) => ReadonlyArray<Entry> | { readonly problem: string } => {
   let before = new Map<string, Entry>()

@@ -80,7 +80,8 @@ const withBackPressure = (
   adapt: (socket: Socket.Socket, stream: Stream) => Socket.Socket
 ): HttpServerRequest.HttpServerRequest => {
   const { socket: stream } = NodeHttpServerRequest.toIncomingMessage(request)
-  // Each write that waits for the client has a listener, so more than ten are no leak.
+  // Turn off Node's warning about more than ten listeners. Each write that waits for the client
+  // adds one, so that many are no sign of a leak.
   stream.setMaxListeners(0)
   const gather = gathering(stream)
   const room = Effect.suspend(() => isFull(stream) ? drained(stream) : Effect.void)
@@ -403,8 +404,8 @@ export const address = (base: string, path: string): Address | { readonly proble
   if (!URL.canParse(base)) {
     return { problem: `${JSON.stringify(base)} is not an address: it must look like http://host:port` }
   }
-  // A base that is not the address of a server, such as `n1:7101`, may give no URL at all with
-  // another path.
+  // Use `URL.parse`, which doesn't throw. A base such as `n1:7101` is a valid URL by itself, but
+  // may give no valid one when it is combined with `path`.
   const url = URL.parse(path, base.replace(/^http/, "ws"))
   return url?.protocol === "ws:" || url?.protocol === "wss:"
     ? { url: url.href, httpUrl: url.href.replace(/^ws/, "http") }

@@ -84,7 +84,10 @@ const limit = (given: unknown): string | undefined =>
 export const options = (given: unknown): string | undefined =>
   typeof given === "object" && given !== null ? undefined : `the options must be an object, but are ${shown(given)}`
 
-/** Refuses only `null`, for functions that ignore other values, such as the index of `map`. */
+/**
+ * Refuses only `null` as options, and lets other non-objects pass. Use it for functions that may
+ * get such a value by accident, such as the index when they are passed to `map`.
+ */
 export const optionsNotNull = (given: unknown): string | undefined => given === null ? options(given) : undefined
 
 /** The options of a write that depends on a condition. */

@@ -39,7 +39,7 @@ export const allFlows = prefixOf("flows")
 /** The beginning of the keys that forbid late requests for locks. Each belongs to a lease. */
 export const allMarks = prefixOf("abandoned")
 
-/** The beginning of the marks of running jobs that were in a crash. */
+/** The beginning of the keys that mark a job as having been running during a crash. */
 export const allSuspects = prefixOf("suspects")
 
 export const unescape = (part: string): string => part.replace(/%(25|2F)/g, (_, code) => code === "25" ? "%" : "/")

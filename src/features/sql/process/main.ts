@@ -34,17 +34,20 @@ new Worker(
   { eval: true, execArgv: [] }
 ).unref()
 
-// At a normal exit, the writer's connection would copy uncommitted pages into the main file.
+// Turn every exit into a kill. At a normal exit, the writer's connection would copy uncommitted
+// pages into the main file.
 process.on("exit", () => process.kill(process.pid, "SIGKILL"))
 
-// Node writes the cache of `NODE_COMPILE_CACHE` only at a normal exit. Deno lacks this function.
+// Write the cache of `NODE_COMPILE_CACHE` now. Node would write it only at a normal exit, which
+// this process never has. Deno lacks this function.
 process.getBuiltinModule("node:module").flushCompileCache?.()
 
 addStatements(Writer)
 
 const send = (pipe: number, frame: Buffer): void => {
   for (let at = 0; at < frame.length;) at += writeSync(pipe, frame, at)
-  // Each part of a large transaction leaves copies, and V8 would keep 64 MiB of them.
+  // Collect garbage after a large frame. Each part of a large transaction leaves copies of its
+  // bytes, and V8 would let 64 MiB of them pile up.
   if (frame.length > 64 << 10) globalThis.gc?.({ type: "minor" })
 }
 

@@ -11,7 +11,10 @@ const probe: Statement = { sql: "select 1 from sqlite_schema limit 1", values: [
 const probeLimitMs = 10_000
 const probePauseMs = 1000
 
-/** A smaller file is written in a moment. All servers write one at a database's first command. */
+/**
+ * A server reports `Loading` only while it builds a file larger than this. A smaller one is written
+ * in a moment, and all servers write one at a database's first command.
+ */
 const briefBuildBytes = 1 << 20
 
 export class DatabaseHealth {
@@ -35,8 +38,9 @@ export class DatabaseHealth {
   })
 
   /**
-   * Call it after a reader has failed. A probe decides, because the statement may be to blame. It
-   * repeats until it succeeds, because a server that isn't ready may get no further reads.
+   * Call it after a read has failed. It runs `probe` to learn whether the readers are broken, or
+   * only that statement. A failing probe is repeated until it succeeds, because a server that
+   * reports itself as not ready may get no further reads that would show its recovery.
    */
   suspectReaders(): void {
     if (this.#isProbing) return

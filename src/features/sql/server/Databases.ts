@@ -22,7 +22,7 @@ export interface Described extends Pick<DatabaseOptions, "bytesMax" | "recordsCh
   readonly additions?: Additions
   readonly statementBytesMax?: number
   readonly migrations: ReadonlyArray<Migration>
-  /** The directory of the migrations, if it has none. */
+  /** The path of the directory for migrations. Present only if it contains no migration. */
   readonly emptyDirectory?: string
 }
 
@@ -47,7 +47,8 @@ const migrate = ({ migrations, name }: Described, gate: MigrationGate, cluster: 
   }, migrations).pipe(
     Effect.matchEffect({
       onSuccess: () => Effect.sync(() => gate.end()),
-      // The server goes on, because the cluster may need its vote.
+      // If a migration fails, log the error but keep running, because the cluster may need this
+      // server's vote.
       onFailure: ({ message }) => {
         const advice = `${message}; then start the server again`
         return Effect.map(Effect.logError(advice), () => gate.end(advice))

@@ -10,8 +10,9 @@ import type { Replica } from "./Replica.ts"
 import { delaySnapshot, type Phase } from "./SnapshotDelay.ts"
 
 /**
- * Returns the disk space that a shorter history would free. The history counts once for its file,
- * and twice for the snapshots in which the node holds room for its blocks.
+ * Returns the disk space that shortening the history of changed rows to `keptBytes` would free. The
+ * bytes count three times: once in the history's file, and twice in the room that the node reserves
+ * for snapshots.
  */
 const looseHistoryBytes = (history: ChangeHistory, keptBytes: number): number => {
   const inFile = history.excessOver(keptBytes)
@@ -36,7 +37,11 @@ const footprintOf = ({ current, pages: { copy, history, ledger } }: Replica, his
 const phaseOf = ({ pages: { copy, ledger } }: Replica): Phase =>
   ledger.staged !== undefined ? "Changing" : copy?.isWalLong === true ? "Settling" : "Idle"
 
-/** The writer checks the room of each write, because only it knows the changed pages. */
+/**
+ * Returns the hooks with which the node manages a database's disk space. No command declares a
+ * demand in advance: the writer checks the room for each write, because only it knows the changed
+ * pages.
+ */
 export const diskUseOf = (replica: Replica, writes: Writes): DiskUse => ({
   demandOf: () => "None",
   users: [{

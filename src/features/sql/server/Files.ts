@@ -20,7 +20,10 @@ const format = 1
 const headerBytes = 25
 const pieceBytes = 256 << 10
 
-/** One long sync at the end of a restore would delay the syncs of the log. */
+/**
+ * A restore syncs after this many bytes, because one long sync at its end would delay the syncs of
+ * the log.
+ */
 const unsyncedBytesMax = 16 << 20
 
 /** A copy of a database must leave so much of the disk to the log. */
@@ -69,12 +72,14 @@ export class Files {
   }
 
   #call(name: Operation, ...values: ReadonlyArray<unknown>): Effect.Effect<number, FileError> {
-    // A second sync can succeed without the pages that the first one has lost.
+    // Never retry a failed sync. A second one can succeed without the pages that the first has
+    // lost.
     const isFatal = name === "fsync"
     const failed = (error: unknown): FileError =>
       new FileError({ message: isFatal ? `${error}. ${afterFailedSync}` : String(error), isFatal })
     if (this.#isBlocking) return Effect.try({ try: () => Reflect.apply(Fs[`${name}Sync`], Fs, values), catch: failed })
-    // A descriptor must not be closed during an operation.
+    // Don't allow interruption, because a finalizer could then close the descriptor while the
+    // operation still uses it.
     return Effect.uninterruptible(Effect.callback((resume) => {
       const done = (error: unknown, result: number): void =>
         resume(error ? Effect.fail(failed(error)) : Effect.succeed(result))

@@ -225,8 +225,8 @@ const make = Effect.fnUntraced(function*(options: Options) {
       disk: diskUseOf(replica, writes),
       attach: (node) => {
         attached = node
-        // During a replay, a stand-in is attached first. Each waiter runs this effect, so it gets
-        // the node that is attached by then.
+        // `attach` can be called twice: with a stand-in while the log is replayed, and then with
+        // the real node. So complete the `Deferred` with an effect that returns the latest one.
         Deferred.doneUnsafe(replica.node, Effect.sync(() => attached ?? node))
       },
       canSnapshot: replica.canSnapshot,

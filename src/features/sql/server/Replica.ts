@@ -56,10 +56,16 @@ export const loadStatements = Effect.runSync(
   Effect.cached(Effect.uninterruptible(Effect.promise(() => import("./legacy/StatementReplica.ts"))))
 )
 
-/** A checkpoint can't empty the WAL during a read, so a long WAL gets another one this often. */
+/**
+ * The interval between checkpoints while the WAL is long. One may not be enough, because a
+ * checkpoint can't empty the WAL during a read.
+ */
 const shortenMs = 2000
 
-/** The further checkpoints before a snapshot. They are few, because an export reads for long. */
+/**
+ * The retries of a checkpoint before a snapshot. They are few, because the read that blocks the
+ * checkpoint may be an export, which takes too long to wait for.
+ */
 const retries = { max: 10, pauseMs: 50 } as const
 
 export class Replica {
@@ -124,13 +130,19 @@ export class Replica {
     return this.current.problem
   }
 
-  /** See `Readers.readAtOnce`. After an error of the file, a process reads it, and reports that. */
+  /**
+   * See `Readers.readAtOnce`. Also returns `undefined` after an error of the file. The read then
+   * goes to a reader process, which reports the error.
+   */
   readAtOnce(statement: Statement): Outcome | undefined {
     const head = this.current.show()
     return head && orUndefined(() => this.readers.readAtOnce(statement, head, this.current.isIdle))
   }
 
-  /** Waits for `ReplicaKind.show`. Returns the problem if the disk takes no more pages. */
+  /**
+   * Waits until readers can see all applied commands (`ReplicaKind.show`), and returns the file's
+   * state. Returns the error's message if the pages can't be written to the disk.
+   */
   readonly shown: Effect.Effect<Head | string> = Effect.suspend(() => {
     if (!this.present.isOpen()) return Effect.andThen(Effect.andThen(this.open, this.present.await), this.shown)
     const head = this.current.show()

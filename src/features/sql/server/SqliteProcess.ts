@@ -107,7 +107,8 @@ class Process {
     const folder = dirname(opening.options.path)
     // The server's options, such as a debugger's port or preloaded modules, are not for SQLite.
     const env = { ...process.env, NODE_OPTIONS: "", SQLITE_TMPDIR: folder }
-    // The rows of a large statement would make V8 reserve 128 MiB for new objects.
+    // Limit the writer's young generation. Otherwise the rows of a large statement would make V8
+    // reserve 128 MiB for it.
     const flags = opening.role === "Writers" ? ["--max-semi-space-size=8", "--expose-gc"] : []
     const child = spawn(process.execPath, [...flags, "--no-warnings", "--eval", loader], {
       cwd: folder,
@@ -128,8 +129,9 @@ class Process {
     answerCallbacks(child.stdio?.at(6) as Duplex | undefined, opening)
     child.stdin?.end(source)
     this.#write(child, toFrame(withCall(opening, undefined)))
-    // The time limit of the first call begins when the connection is open.
-    // The writer for old logs may have to recover a long WAL first.
+    // Put a dummy call first, whose answer shows that the connection is open. Only then does the
+    // time limit of the first real call begin. The start has its own limit, except in the writer
+    // for old logs, which may have to recover a long WAL first.
     const late = opening.role === "Statements" ? undefined : setTimeout(onEnd, startMs, "it did not start in time")
     this.waiting.unshift({ call: { method: "toString", values: [] }, resume: () => clearTimeout(late) })
     return child
@@ -194,7 +196,10 @@ class Process {
     this.#flushSoon()
   }
 
-  /** Kills the process. After a timeout, the calls behind the first one are passed over. */
+  /**
+   * Kills the process, and fails its calls. After a timeout, only the first call fails with
+   * `trouble`. The others haven't begun, and get `isPassedOver`, so that callers send them again.
+   */
   end(trouble: Trouble): Promise<unknown> {
     const child = this.#child
     const failed = this.waiting.splice(0, trouble.isTimeout === true ? 1 : Infinity)
@@ -221,7 +226,7 @@ export const inProcess: MakeHost = (opening) => {
       Effect.callback((resume) =>
         running.add({ call: { method, values, canWait: timed !== undefined }, timed, resume })
       ),
-    // SQLite's files survive the end of a process at any moment.
+    // Killing the process is safe, because SQLite's files survive a crash at any moment.
     stop: Effect.asVoid(Effect.promise(() => running.end(closed)))
   }
 }

@@ -40,7 +40,7 @@ export const make = ({ extensions = [], functions = {} }: DatabaseOptions): Addi
   }
   for (const [i, path] of additions.extensions.entries()) {
     try {
-      // An extension may need those before it.
+      // Load the earlier extensions too, because this one may depend on them.
       openWith(":memory:", {}, { ...additions, extensions: additions.extensions.slice(0, i + 1) }).close()
     } catch (error) {
       const advice = "give the path of a SQLite extension that is built for this system"

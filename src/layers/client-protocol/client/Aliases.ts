@@ -18,7 +18,8 @@ const addressesOf = async ({ hostname }: URL): Promise<ReadonlyArray<string>> =>
 const compare = async (endpoint: URL, member: URL): Promise<boolean> => {
   if (endpoint.port !== member.port || endpoint.protocol !== member.protocol) return false
   const [given, own] = await Promise.all([addressesOf(endpoint), addressesOf(member)])
-  // A server with an address of this machine's network usually listens on loopback, too.
+  // If the member has a network address of this machine, any local address counts as the same
+  // server, because such a server usually listens on loopback too.
   const isOnThisMachine = own.some((address) => !isLoopbackAddress(address) && isLocal(address))
   return given.some((address) => own.includes(address) || (isOnThisMachine && isLocal(address)))
 }

@@ -31,7 +31,10 @@ export const read = (
   }
 }
 
-/** Returns the token in a file. The problem omits the path, where a token may stand by mistake. */
+/**
+ * Returns the token in a file. An error's text omits the path, because a user may have given the
+ * token itself as the path by mistake.
+ */
 export const readFile = (path: string): { readonly text: string } | { readonly problem: string } => {
   try {
     const text = TextFile.decode(process.getBuiltinModule("node:fs").readFileSync(path)).trim()

@@ -45,7 +45,10 @@ export interface Options {
   readonly open: Links.Open<Target>
 }
 
-/** Opens connections through the gateways that answer, in turn, because one may be cut off. */
+/**
+ * Returns a function that opens a connection through a gateway. Successive attempts use different
+ * connected gateways, because one of them may be unable to reach the member.
+ */
 const throughGateway = ({ direct, gateways, open }: Options): Links.Open<string> => {
   const turns = new Map<string, number>()
   return Effect.fnUntraced(function*(url, scope, broken) {

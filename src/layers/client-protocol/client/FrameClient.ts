@@ -53,7 +53,10 @@ export const addressOptions = (timeoutMs: number): { readonly autoSelectFamilyAt
   autoSelectFamilyAttemptTimeout: Math.ceil(Math.min(Math.max(timeoutMs / 10, 250), 3000))
 })
 
-/** Node's timers fire at once if they are longer. Effect's own timers have no limit. */
+/**
+ * The longest delay of Node's timers, which fire at once for a longer one. Effect's own timers have
+ * no such limit.
+ */
 const timerMsMax = 2 ** 31 - 1
 
 /**

@@ -37,8 +37,9 @@ export class OwnCluster {
   }
 
   /**
-   * True if the cluster has reported a timeline or disk marks. The cluster id alone does not
-   * identify it, because clusters that begin with the same servers have the same id.
+   * True if the cluster has reported its timeline, or its disk marks (the last characters of its
+   * members' disk ids). The cluster id alone does not identify it, because clusters that begin with
+   * the same servers have the same id.
    */
   get hasIdentity(): boolean {
     return (this.#status?.timeline ?? this.#status?.diskMarks) !== undefined
@@ -62,7 +63,7 @@ export class OwnCluster {
     if (timeline !== undefined && own.timeline !== undefined) return timeline === own.timeline
     if (diskMarks && own.diskMarks) return diskMarks.some((mark) => own.diskMarks?.includes(mark))
     // Earlier servers report neither a timeline nor disk marks, so compare the terms. Terms count
-    // from the creation of a cluster (`Numbering.ts`).
+    // from the creation of a cluster (`Numbering.ts`), so two clusters rarely have the same one.
     return this.isInside || (timeline === own.timeline && term === own.term)
   }
 

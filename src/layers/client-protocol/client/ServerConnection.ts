@@ -88,7 +88,10 @@ const unreachable = (cause: Cause.Cause<unknown>, url: string): Unreachable => {
   )
 }
 
-/** Servers before version 0.4.0 don't know the path that forwards, and a proxy may block it. */
+/**
+ * Adds the gateway to the error of a forwarded connection, and recognizes a gateway that can't
+ * forward at all. Servers before version 0.4.0 don't know that path, and a proxy may block it.
+ */
 export const explainDetour = (gateway: string, error: Unreachable): Unreachable =>
   error.obstacle === "Proxy" || /Unexpected server response: 4(?:00|03|04|05)/.test(error.reason)
     ? new Unreachable({ reason: `${gateway} does not forward the connection (${error.reason})`, obstacle: "Proxy" })

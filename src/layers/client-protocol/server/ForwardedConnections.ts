@@ -41,7 +41,8 @@ const join = (client: Socket, accepted: Message): Effect.Effect<void> =>
     const end = (): void => resume(Effect.void)
     pipeline(client, member, end)
     pipeline(member, client, end)
-    // Incomplete messages wait in the member's memory, so they don't count here.
+    // Count all received bytes as complete for `ConnectionLimits.ts`. An incomplete message waits
+    // in the member's memory, and not in this server's.
     client.on("data", () => completedBytes.set(client, client.bytesRead))
   }).pipe(Effect.ensuring(Effect.sync(() => client.destroy())))
 

@@ -84,7 +84,8 @@ class Calls {
       answer(all)
       return defect === undefined ? Effect.void : ErrorReporter.report(defect)
     })
-    // An exception must not reach the loop of the node that has just ended the call.
+    // Catch all defects. This fiber may be resumed from inside the node's own loop, when that ends
+    // the call, and an exception must not reach that loop.
     const fiber = this.#run(Effect.catchCause(answered, (cause) => {
       if (Cause.hasInterrupts(cause)) return Effect.void
       const defects = Array.from({ length: count }, (_, at) => ({ at, message: "the server failed at this call" }))

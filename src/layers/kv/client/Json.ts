@@ -28,7 +28,10 @@ const refusingLoss = (): Replacer => {
   }
 }
 
-/** Returns true for plain data of a few levels. That is quicker than a replacer. */
+/**
+ * Returns true for plain data of at most `depth` levels, which JSON keeps completely. Such data
+ * needs no checking replacer, and this test is quicker than one.
+ */
 const isSimple = (value: unknown, depth: number): boolean => {
   if (typeof value !== "object" || value === null) return isKept(value) && typeof value !== "bigint"
   return depth > 0 && isPlain(value) && !("toJSON" in value)

@@ -220,8 +220,8 @@ const restingOf = new WeakMap<Lease, (isResting: boolean) => void>()
 
 /**
  * Stops the renewals of a lease while nobody needs it, or starts them again. The cluster ends a
- * lease that rests for longer than its time to live. Returns false if the lease is of another
- * implementation of `KeyValueClient`, and never rests.
+ * lease that rests for longer than its time to live. Returns false, and does nothing, if the lease
+ * comes from another implementation of `KeyValueClient`.
  */
 export const setResting = (lease: Lease, isResting: boolean): boolean => {
   const set = restingOf.get(lease)
@@ -232,8 +232,9 @@ export const setResting = (lease: Lease, isResting: boolean): boolean => {
 type Granted = Extract<StoreResult, { readonly _tag: "Granted" }>
 
 /**
- * Ends this lease, but not a later one that has the same id. Goes on in the background during an
- * outage, because the lease can outlast it: a new leader starts its time to live again.
+ * Ends this lease, but not a later one that has the same id. During an outage, it keeps retrying in
+ * the background. The lease may not have expired afterwards, because a new leader starts its time
+ * to live again.
  */
 const revoke = (store: StoreAccess, { grantRevision, lease }: Granted) =>
   Effect.retry(store.write({ _tag: "RevokeLease", lease, grantRevision }, ["Revoked"]), {

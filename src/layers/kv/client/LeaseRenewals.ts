@@ -113,9 +113,9 @@ export class KeptLease {
   }
 
   /**
-   * Returns the time until the next renewal: a third of the time to live. A step of the wall clock
-   * can mean that a virtual machine was paused, which no other clock shows. The cluster knows
-   * whether the lease has ended.
+   * Returns the time until the next renewal, which is due after a third of the time to live. After
+   * a jump of the wall clock, it is due at once. The jump can mean that a virtual machine was
+   * paused, which no other clock shows, and only the cluster knows whether the lease has ended.
    */
   dueInMs(now: Instant): number {
     const { bootMs, wallMs } = this.latest.sentAt
@@ -175,7 +175,7 @@ export class LeaseRenewals {
 
   #lose(lease: KeptLease, loss: Loss): void {
     this.remove(lease)
-    // A lost lease must not protect new work.
+    // Make `remainingMs` report no time left, so that no new work relies on the lost lease.
     lease.latest = { ...lease.latest, ttlMs: 0 }
     lease.onLost(loss)
   }

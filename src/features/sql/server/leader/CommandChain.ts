@@ -44,7 +44,10 @@ export class CommandChain {
     this.#report({ _tag: "Broken" })
   }
 
-  /** Called for each command that takes effect. It may be a late one of an earlier chain. */
+  /**
+   * Called for each command that takes effect. A late command of an earlier chain breaks this one,
+   * because the writer doesn't have its pages.
+   */
   onApplied({ serial, term }: Version): void {
     if (term !== this.#first.term || serial < this.#first.serial) return this.break()
     this.#applied = serial

@@ -8,8 +8,9 @@ import type { State } from "./LeaderState.ts"
 import { asksForLock, type Request } from "./WriteQueue.ts"
 
 /**
- * Commits are held back only after this many in a row had a successor waiting. With few callers,
- * all would soon be waiting for their held commits.
+ * Commits are held back only after this many in a row had another transaction waiting for the lock.
+ * With fewer callers, holding back would only add delay: all of them would soon be waiting for
+ * their own commits, and none would be left to join the batch.
  */
 const streakMin = 8
 

@@ -54,7 +54,10 @@ const retryMs = 100
 /** The pause after repeated errors. */
 const troubleMs = 10_000
 
-/** A transfer waits at most so long for the last commit, because other writes go on. */
+/**
+ * A transfer of leadership waits at most this long for the last commit. Other writes go on
+ * meanwhile, so there may never be a moment without a commit under way.
+ */
 const settleMs = 500
 
 export const lacksRoom = (problem: string): boolean => /disk is full|ENOSPC|EDQUOT/.test(problem)
@@ -141,10 +144,12 @@ export class DatabaseLeader {
     // run while they wait here, so they could otherwise hang forever.
     const impatience = this.#parts.fork(Effect.delay(this.#refuseAll, handOverMs))
     const opened = Effect.map(this.#writer.open(copy, options, this.#parts.replica.shortenWal), (difference) => {
-      // A late command of an earlier chain changes the files too.
+      // A difference means damage only if the chain is intact. Otherwise a late command of an
+      // earlier chain may have changed the files.
       if (difference !== undefined && !chain.isBroken) pages.rebuild(difference)
     })
-    // The check comes last, so that no checkpoint gives the writer unchecked pages.
+    // Check the pages after the writer has opened. A checkpoint between an earlier check and the
+    // opening could give the writer pages that weren't checked.
     const checked = Effect.tap(Effect.exit(opened), pages.checks.beforeWriting(this.#parts.node.term()))
     yield* Effect.ensuring(
       Effect.flatten(checked),
@@ -185,7 +190,10 @@ export class DatabaseLeader {
     else this.events.send({ _tag: "Replied", reply: { request, bytes: reply, serial: chain.appended, isCurrent } })
   }
 
-  /** A statement that has missed a table runs once more after the migrations. */
+  /**
+   * Handles a statement that failed for a missing table while this server's migrations are pending.
+   * It runs once more after them. A second failure goes to the client.
+   */
   #endAtGate(chain: CommandChain, request: Request, gate: MigrationGate, reply: Uint8Array, isCurrent: boolean): void {
     if (request.hasAwaitedMigrations === true) return this.#endUnchanged(chain, request, gate.explain(reply), isCurrent)
     request.hasAwaitedMigrations = true
@@ -238,7 +246,11 @@ export class DatabaseLeader {
     }
   }
 
-  /** Only the transaction of the writer's last answer is still open. */
+  /**
+   * Acts on the writer's answer to a request: appends its pages, retries it, or replies. `isLast`
+   * marks the last answer of a call. Only its transaction can still be open, because each new one
+   * ends the one before.
+   */
   #conclude(chain: CommandChain, request: Request, { open }: Task, answer: Answer, isLast: boolean): void {
     const { gate, replica } = this.#parts
     const { old, run: { isLong, revision = Infinity }, store } = request
@@ -318,7 +330,10 @@ export class DatabaseLeader {
 
   readonly #refuseAll: Effect.Effect<unknown> = Effect.sync(() => this.events.send({ _tag: "Stalled" }))
 
-  /** Lets another server lead, or refuses requests unless `repaired` ends soon. */
+  /**
+   * Tries to hand the leadership to another server. If this one still leads, it refuses requests,
+   * unless `repaired` completes soon.
+   */
   readonly #giveWay = Effect.fnUntraced(function*(this: DatabaseLeader, repaired: Effect.Effect<void>) {
     yield* this.#parts.handOver
     if ((yield* Effect.timeoutOption(repaired, handOverMs))._tag === "None") yield* this.#refuseAll
@@ -394,7 +409,10 @@ export class DatabaseLeader {
     yield* Effect.orDie(this.#perform(work))
   })
 
-  /** Clients of level 3 expect the time and the random numbers of their rehearsal again. */
+  /**
+   * Makes the writer take the time and the random numbers from each request, which needs a new
+   * writer. Clients of level 3 expect a write to get the same values as its rehearsal.
+   */
   useSeeds(): void {
     if (!this.#isSeeded) this.#writer.wear()
     this.#isSeeded = true

@@ -110,7 +110,10 @@ export class LeaderEvents {
     })
   }
 
-  /** Sends one message, and ends with the lock. If the subscriber leaves first, the lock ends. */
+  /**
+   * Serves the subscription of the lock's owner. The stream sends one message, and ends when the
+   * owner no longer has the lock. If the subscriber disconnects first, its lock expires soon.
+   */
   followOwner(turn: Version): Stream.Stream<Uint8Array> {
     const connected = Effect.acquireRelease(
       Effect.sync(() => this.send({ _tag: "Connected", turn })),

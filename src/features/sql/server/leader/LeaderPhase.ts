@@ -22,7 +22,10 @@ export interface Facts {
 }
 
 export type Phase =
-  /** Stops the writer, which would keep the room of the lost file. */
+  /**
+   * Stops the writer after this server's copy is lost. The writer has the file open, so its disk
+   * space wouldn't be freed.
+   */
   | "ReleasingFile"
   /** Waits briefly for the file, and then hands over. */
   | "AwaitingFile"
@@ -32,7 +35,10 @@ export type Phase =
   | "DiscardingStaged"
   /** Opens the writer, and probes it after a failure. */
   | "Opening"
-  /** Frees the writer's WAL at once. It can fill the disk, and then no request would arrive. */
+  /**
+   * Closes a worn writer without waiting for the next request. Its WAL may have filled the disk,
+   * and then no request would arrive.
+   */
   | "ClosingWriter"
   /** Waits for requests and runs them. */
   | "Serving"

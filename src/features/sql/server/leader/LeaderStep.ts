@@ -37,7 +37,10 @@ const wakeTimeOf = ({ admission, idleMs, lock, waiting }: State): number => {
   return isAwaited ? deadlineOf(lock, idleMs) : Infinity
 }
 
-/** The owner may name an earlier turn, because it can have missed a reply. */
+/**
+ * Handles a client's rollback. It accepts any turn of the lock's owner, and not just the latest,
+ * because the owner may have missed a reply.
+ */
 const rollBack = (state: State, request: WriteQueue.Request): State => {
   const { lock } = state
   if (!continues(lock, request) && !isOwner(lock, request.run.turn)) return state
@@ -160,7 +163,7 @@ const onConfirmed = (state: State, reply: Reply, isLeader: boolean, nowMs: numbe
   return to(isOwner(lock, reply.open?.turn) ? unlock(next) : next, refusal, wake)
 }
 
-/** The requests whose replies show lost rows run again. */
+/** Queues the requests again whose unsent replies show rows that the log will never have. */
 const onBroken = (state: State): Step => {
   const lost = state.replies.filter(({ serial }) => serial > state.applied)
   const replies = state.replies.filter(({ serial }) => serial <= state.applied)

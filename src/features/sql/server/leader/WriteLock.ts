@@ -24,9 +24,12 @@ export interface Held {
   readonly idleSinceMs: number
   /** The owner's request that waits for the writer. */
   readonly next?: Request | undefined
-  /** The latest reply and the turn of its request, in case the network loses it. */
+  /**
+   * The latest reply and the turn of its request. If the network loses the reply, the owner repeats
+   * the request and gets this copy.
+   */
   readonly answered?: { readonly turn: Version; readonly reply: Uint8Array } | undefined
-  /** The number of the owner's connections, once it has announced one. */
+  /** The number of the owner's open `Lock` subscriptions. Absent until it has opened one. */
   readonly connections?: number
   /** True if the owner has given up while its request runs. */
   readonly isReleased?: boolean
@@ -37,7 +40,8 @@ export type WriteLock = Free | Held
 export const free: Free = { _tag: "Free" }
 
 /**
- * The limits of a short hold, in milliseconds. `transaction` and clients of level 4 ask for one.
+ * The range of `holdMs`, the time for which other writes wait for the owner's next statement,
+ * unless it asks for the full lock. `transaction` and clients of level 4 use such short holds.
  */
 const holdMsMin = 500
 const holdMsMax = 5000

@@ -30,7 +30,10 @@ export class WriterFiles {
   readonly #now: () => number
   /** The time of the latest check of the writer's WAL. */
   #checkedAtMs = 0
-  /** Grows after a timeout, because a schema can take as long to load as its migration took. */
+  /**
+   * The time limit for opening the writer. It grows after a timeout, because a schema can take as
+   * long to load as its migration took.
+   */
   #openingMs = briefCallMsMax
   /** Absent in simulations. */
   #wal: FileHandle | undefined
@@ -94,7 +97,8 @@ export class WriterFiles {
     const wal = this.#wal
     if (wal === undefined) return () => {}
     let isRunning = true
-    // After a failed sync, the writer could read wrong pages. Its request then runs again.
+    // Stop the writer after a failed sync, because it could read wrong pages. Its request then runs
+    // again.
     const onFailure = () => wal === this.#wal && Effect.runFork(this.stop)
     const sync = (): void => {
       if (isRunning && wal === this.#wal) wal.datasync().then(() => setTimeout(sync, syncPauseMs), onFailure)

@@ -20,13 +20,16 @@ const pauseMs = 10
 const pausesMax = 50
 
 /**
- * Other writes can take the room that was made for a request, so it gets further attempts. A quick
- * one gets more of them, unless the disk is full.
+ * The retries of a request that didn't fit on the disk. One may not be enough, because other writes
+ * can take the room that was made for it. A quick request gets more, unless the disk is full.
  */
 const retriesMax = 2
 const quickRetries = { max: 10, withinMs: 3000 } as const
 
-/** The longest wait for room, because the deadlines of clients stand still meanwhile. */
+/**
+ * The longest wait for room. It needs a limit, because the deadlines of clients don't run while
+ * their requests wait here.
+ */
 const reclaimMsMax = 30_000
 
 export class WriterRoom {

@@ -25,10 +25,12 @@ import { noTicket } from "../reads/SlowQueryTickets.ts"
 import { DatabaseLeader, type Parts } from "./DatabaseLeader.ts"
 import { removeUploads, Uploads } from "./Uploads.ts"
 
-/** No version reads a command with this first byte. */
+/** A command that changes nothing, because no version of Titan can read this first byte. */
 const voided = Uint8Array.of(255)
 
-/** With this proof, clients of level 3 send commands that must change nothing. */
+/**
+ * Clients of level 3 put this schema number into the proof of a command that must change nothing.
+ */
 const noSchema = Number.MAX_SAFE_INTEGER
 
 const toRun = (work: Work): Run => ({ work: encodeWork(work), skip: 0, isLong: work.isMigration === true })
@@ -40,7 +42,10 @@ export class Writes implements EarlyWork {
   #lead: DatabaseLeader | undefined
   #uploads: Uploads | undefined
   #serial = 0
-  /** Returns the wait for read transactions, whose clients reach only the leader's snapshots. */
+  /**
+   * Returns an effect that waits for the open read transactions before a transfer of leadership.
+   * They can't go on afterwards, because clients reach only the leader's snapshots.
+   */
   drainReads: EarlyWork["drain"] = () => undefined
 
   constructor(parts: Lasting) {
@@ -52,7 +57,10 @@ export class Writes implements EarlyWork {
     return this.#lead?.problem
   }
 
-  /** Lets another server lead, because this one can't show its latest commits. */
+  /**
+   * Hands the leadership to another server. Call it when this server's readers can't see its latest
+   * commits.
+   */
   readonly resign: Effect.Effect<unknown> = Effect.suspend(() => this.#lead?.resign ?? Effect.void)
 
   /**

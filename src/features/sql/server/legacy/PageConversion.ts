@@ -16,7 +16,10 @@ interface Chain {
   send(part: Uint8Array): Effect.Effect<void>
 }
 
-/** Readers notice the new schema only if it has another number than their old one. */
+/**
+ * This is added to the schema number of the converted file. Open readers load the new schema only
+ * if its number differs from the one that they know.
+ */
 const schemaStep = 1 << 20
 
 /** Puts a first page into WAL mode. Returns the number of free pages. */

@@ -209,10 +209,14 @@ export class StatementReplica implements ReplicaKind {
     })
   }
 
-  /** Removes the file, unless it continues `position`. Returns true if it has done so. */
+  /**
+   * Removes the file, unless it has passed through `position` and knows all results since then.
+   * Returns true if it has removed the file.
+   */
   #makeRoom(position: Position): Effect.Effect<boolean> {
     return Effect.gen({ self: this }, function*() {
-      // Rows that neither the snapshot nor the log has are not those of this cluster.
+      // Also remove a file whose last command is in neither the snapshot nor the log. Its rows
+      // don't come from this cluster.
       const isKept = !this.#isOfPages && (this.#unconfirmed ?? position.index) === position.index
         && (yield* this.#inspect(this.writer.call("continues", [position]), false))
       if (!isKept) yield* Effect.andThen(this.stop, this.#files.remove())
@@ -295,7 +299,10 @@ export class StatementReplica implements ReplicaKind {
     return this.canCheckpoint && !this.#isClosed ? Effect.ignore(this.writer.call("checkpoint", [])) : Effect.void
   })
 
-  /** A call during a restore would create the file that the restore has removed. */
+  /**
+   * Lets the writer change the main file again after a snapshot. It does nothing during a restore,
+   * because a call to the writer would create the file that the restore has removed.
+   */
   readonly #thaw: Effect.Effect<void> = Effect.suspend(() =>
     this.#parts.present.isOpen() && this.canCheckpoint && !this.#isClosed
       ? Effect.ignore(this.writer.call("thaw", []))

@@ -18,7 +18,10 @@ export interface Migration {
 /** dbmate, goose and sql-migrate keep the down migration in the same file, after such a line. */
 const wayBack = /^--\s*(?:migrate:down|\+goose down|\+migrate down)\b/im
 
-/** Ignores the changes that Git and editors make by themselves: line endings, and the last one. */
+/**
+ * Returns a checksum that ignores the changes that Git and editors make by themselves: the kind of
+ * line endings, and white space at both ends of the file.
+ */
 const checksumOf = (script: string): string =>
   createHash("sha256").update(script.replaceAll("\r\n", "\n").trim()).digest("hex").slice(0, 16)
 
@@ -36,7 +39,8 @@ export const isBefore = (first: string, second: string): boolean => sortKey(firs
 const readText = (path: string): string => {
   const text = TextFile.decodeStrictly(readFileSync(path))
   if (text === undefined || text.includes("\0")) throw new Error(`${path} is no text in UTF-8; save it as UTF-8`)
-  // SQLite ends a comment only at a line feed, so it would ignore the rest of such a file.
+  // Convert a file whose lines end with only a carriage return. SQLite ends a `--` comment only at
+  // a line feed, so it would ignore all the text after the first comment.
   return text.includes("\n") ? text : text.replaceAll("\r", "\n")
 }
 

@@ -12,7 +12,10 @@ import { type Failure, kindOf, orUndefined, replies, stoppedKind } from "../../m
 /** Failures have a fixed size below this, so longer replies need not be decoded. */
 const failureBytesMax = 512
 
-/** An open transaction reports its failure after the results of earlier statements. */
+/**
+ * The kind byte of an `Open` reply. Such a reply can also report a failure, after the results of
+ * earlier statements.
+ */
 const open = kindOf({
   _tag: "Open",
   turn: { term: 0, serial: 0 },
@@ -34,7 +37,7 @@ export class MigrationGate {
   readonly #name: string
   readonly #ended: Latch.Latch
   #failure: string | undefined
-  /** The reason why the latest attempt has to be repeated. */
+  /** The reason why the latest attempt to apply the migrations has to be repeated. */
   delay: string | undefined
 
   constructor(name: string, hasMigrations: boolean) {
@@ -75,7 +78,10 @@ export class MigrationGate {
     this.#ended.isOpen() ? Effect.void : Effect.asVoid(Effect.timeoutOption(this.#ended.await, migrationWaitMs))
   )
 
-  /** Returns true if the migrations may change this reply, or explain it. */
+  /**
+   * Returns true if the reply reports a missing table or column while the migrations are pending or
+   * have failed.
+   */
   concerns(reply: Uint8Array): boolean {
     return !this.isOpen && missingIn(reply) !== undefined
   }

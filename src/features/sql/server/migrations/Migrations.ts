@@ -68,7 +68,8 @@ const mismatch = (all: ReadonlyArray<Migration>, applied: Applied): string | und
 const isFinal = (error: SqlFailure): boolean => {
   if (error._tag === "Malformed") return error.reason === "Unencodable"
   if (error._tag !== "DatabaseError") return error._tag === "TooLarge"
-  // Without a position, no statement was at fault: its server has changed, or was busy.
+  // A time limit is the migration's fault only if the error names a statement. Without a position,
+  // its server has changed or was busy, so another attempt can help.
   if (error.reason === "TimeLimit") return error.position !== undefined
   return !["NoDatabase", "Conflict", "Migration"].includes(error.reason)
 }
@@ -131,7 +132,8 @@ export const apply = Effect.fnUntraced(function*(parts: Parts, given: ReadonlyAr
       readApplied(parts.local, consistency),
       (reason) => `cannot read titan_migrations: ${reason}. Repair it`
     )
-  // Skip empty files. Tools create them for people to fill, which a recorded checksum would forbid.
+  // Don't record empty files as applied. Tools create them for people to fill in later, and the
+  // recorded checksum would then make the filled file count as changed.
   for (const { source } of given.filter(isEmpty)) {
     yield* Effect.annotateLogs(Effect.logWarning("skips a migration that has no statements"), { migration: source })
   }

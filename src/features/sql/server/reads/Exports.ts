@@ -14,12 +14,14 @@ import { spareBytes } from "../Files.ts"
 import type { Replica } from "../Replica.ts"
 import { inProcess } from "../SqliteProcess.ts"
 
-/** Each piece takes a round trip to the client. */
+/** The size of the pieces in which a copy is sent. Each takes a round trip to the client. */
 const pieceBytes = 1 << 20
 
-/** The pause between two looks at a server that is behind. */
+/**
+ * The interval at which an export checks whether this server has reached the requested revision.
+ */
 const pauseMs = 20
-/** The longest wait for such a server. */
+/** The longest wait for that revision. */
 const behindMsMax = 5000
 
 /** Clients try another server after this error. */

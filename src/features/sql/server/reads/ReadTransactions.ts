@@ -41,12 +41,15 @@ interface Kept {
   readonly needsLock: boolean
 }
 
-/** A postponed client asks again after this time, because it expects answers within a second. */
+/**
+ * During a transfer of leadership, a new read transaction is held for at most this long. Its client
+ * is then told to ask again, because it expects an answer within a second.
+ */
 const postponedMs = 750
 
 const drainPollMs = 10
 
-/** More statements get a snapshot at once. */
+/** A request with at most this many statements is first tried without a snapshot. */
 const fewStatements = 4
 
 const toReply = (revision: number, all: Replies, state?: { snapshot: string } | { isUnused: true }): Uint8Array =>
@@ -76,7 +79,8 @@ export class ReadTransactions {
     let bytes = 0
     for (const [i, statement] of statements.entries()) {
       const nowMs = yield* Clock.currentTimeMillis
-      // The first new statement has its own limit, and may have waited for a process.
+      // Start the shared time limit only after the first new statement. That one has its own limit,
+      // and may have spent time waiting for a process.
       if (i === repeated + 1) endMs = nowMs + statementMsMax
       const reply = nowMs > endMs ? timeLimit(statementMsMax) : yield* read(statement, i < repeated)
       bytes += reply?.length ?? 0
@@ -153,7 +157,8 @@ export class ReadTransactions {
       if (all !== undefined) return toReply(revision, all)
     }
     if (keeps === "Never") return yield* this.#withSnapshot(query, revision)
-    // A snapshot that began now would end with the transfer, so the next leader takes it.
+    // During a transfer of leadership, make the client ask again, so that the next leader takes the
+    // snapshot. One that began here would end with the transfer.
     const transfer = known === undefined ? transferEnd() : undefined
     if (transfer !== undefined) return yield* Effect.as(Effect.timeoutOption(transfer, postponedMs), noTicket)
     return yield* Effect.acquireUseRelease(

@@ -6,7 +6,10 @@
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 
-/** Reads pause each time the log has grown by so much. A long export can make a pause useless. */
+/**
+ * Reads pause each time the WAL has grown by this much. A pause may fail to empty the WAL, as
+ * during a long export. The next pause then comes only after as much further growth.
+ */
 export const pauseBytes = 64 << 20
 
 /** The longest wait for the writer, which may be running a migration. */
@@ -44,7 +47,8 @@ export class Checkpoints {
 
   /** Runs a read, after a pause if one is due. The read must have a time limit. */
   around<A, E>(read: Effect.Effect<A, E>): Effect.Effect<A, E> {
-    // The process goes on reading even if the caller gives up.
+    // Don't allow interruption. The process goes on reading even if the caller gives up, so the
+    // read must still count as running.
     return Effect.uninterruptible(Effect.suspend(() => {
       if (!this.#open.isOpen()) return Effect.andThen(this.#open.await, this.around(read))
       if (this.#isDue()) return Effect.andThen(this.#pause(), this.around(read))

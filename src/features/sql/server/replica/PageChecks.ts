@@ -13,17 +13,20 @@ import { pageBytes } from "../../pages/ChangedPages.ts"
 import type { PageLedger } from "../../pages/PageLedger.ts"
 import type { ReplicaFile } from "./ReplicaFile.ts"
 
-/** The pages are checked after each such pause, at 13 MB per second. */
+/** The pause between two regular checks of all pages. Such a check reads 13 MB per second. */
 export const checkMs = 600_000
 const slicePauseMs = 20
 
 /** For this time after a check, no other check runs for the same purpose. */
 const trustMs = 60_000
 
-/** A database of this size is checked whenever its writer opens, which takes about 25 ms. */
+/** A database up to this size is checked whenever its writer opens, which takes about 25 ms. */
 export const smallBytesMax = 32 << 20
 
-/** A new leader delays writes for its check by at most this long. The regular checks are recent. */
+/**
+ * A new leader delays writes for its check by at most this long. It can go on without the result,
+ * because a regular check has read the pages recently.
+ */
 export const delayMsMax = 1500
 
 export interface Parts {
@@ -44,7 +47,9 @@ interface CheckForTerm {
 
 export class PageChecks {
   readonly #parts: Parts
-  /** The file from before the start, until its check has ended. */
+  /**
+   * The file that existed when the server started. It is kept here until its first check has ended.
+   */
   #found: { readonly copy: ReplicaFile; check?: Fiber.Fiber<unknown> } | undefined
   #suspicion: Fiber.Fiber<unknown> | undefined
   #announced: CheckForTerm | undefined

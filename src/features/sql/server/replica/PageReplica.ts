@@ -39,7 +39,7 @@ export interface Observer {
 
 export const again = replies.encode({ _tag: "Again" })
 
-/** Clients of level 3 send a write again after it. */
+/** The reply that makes a client of level 3 send its write again. */
 const conflict = replies.encode({ _tag: "Conflict" })
 
 const received = Reply.success(new Uint8Array())
@@ -157,7 +157,9 @@ export class PageReplica implements ReplicaKind {
         Effect.flatMap(Deferred.await(node), (access) => this.#attempt(access, count === 0)),
         (cause) => {
           const error = Cause.squash(cause)
-          // The file is retired, so the next start verifies the snapshot, and then does without it.
+          // The snapshot is damaged too, so stop the server. The file is already marked as
+          // unusable, so the next start verifies the snapshot, and then starts without that
+          // snapshot.
           if (error instanceof StorageError && error.reason === "Corrupt") {
             return Effect.asVoid(Deferred.die(halted, error))
           }
@@ -178,7 +180,10 @@ export class PageReplica implements ReplicaKind {
     if (this.copy === undefined) this.#rebuilding = rebuilding
   }
 
-  /** See `DiskUser.vacate`. A restore ends the wait for `until`, and rebuilds the file itself. */
+  /**
+   * See `DiskUser.vacate`. Deletes the file, and rebuilds it after `until`. If a snapshot is
+   * restored first, that cancels the wait, and the restore rebuilds the file itself.
+   */
   vacate(until: Effect.Effect<void>): Effect.Effect<void> {
     const removed = Deferred.makeUnsafe<void>()
     const removing = Effect.ensuring(
@@ -194,12 +199,18 @@ export class PageReplica implements ReplicaKind {
     if (copy === this.copy) this.rebuild(messageOf(error))
   }
 
-  /** Call it after a new connection was used: without one of the files, it may see old rows. */
+  /**
+   * Rebuilds the file if one of its parts was deleted. Call it after a new connection was used,
+   * because that connection may have seen old rows if a part was missing.
+   */
   rebuildIfDeleted(): void {
     if (this.copy?.file.isDeleted === true) this.rebuild(deletion)
   }
 
-  /** A full disk only delays such work. After a failed sync, nothing in the file is certain. */
+  /**
+   * Runs work that syncs the file. A full disk only postpones that work. After a failed sync, the
+   * file's content is uncertain, so it is rebuilt.
+   */
   #syncing(work: (copy: ReplicaFile) => Effect.Effect<unknown, HostError>): Effect.Effect<void> {
     const { copy } = this
     if (copy === undefined) return Effect.void
@@ -318,7 +329,8 @@ export class PageReplica implements ReplicaKind {
           results.push(reply === undefined ? this.#take(step) : replies.encode({ _tag: "StoreRefused", reply }))
         }
         this.#compareStamps(committed.index)
-        // A few bytes of the log can change many pages, or stand for large rows.
+        // Measure the work between two yields in pages, and not in bytes of the log. A few of those
+        // can change many pages, or unpack to large rows.
         pages += (step?.patches.length ?? 0) + (this.#unpackedBytes - unpackedBefore) / pageBytes
         if (pages < partPages) continue
         pages = 0
@@ -418,7 +430,8 @@ export class PageReplica implements ReplicaKind {
     if (copy !== this.copy) return
     this.checks.admit(copy)
     this.#tend()
-    // Detect the file of another database: its stamp names a command that this database never gets.
+    // Detect a file that belongs to another database. Its stamp is ahead of the ledger, but the log
+    // has no command for this database at that index.
     fork(Effect.map(Deferred.await(node), ({ commandAt }) => {
       if (index > ledger.revision && commandAt(index) === undefined) this.#lose(copy, foreign)
     }))

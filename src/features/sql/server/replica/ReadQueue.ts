@@ -25,7 +25,8 @@ export const trialMs = 200
 const trialReadsMax = 100
 
 /**
- * A read with fewer rows gets a second trial, because the host may have stalled during the first.
+ * A read that is estimated to visit fewer rows than this gets a second trial. Its first may have
+ * timed out only because the host stalled.
  */
 const smallRows = 1000
 
@@ -63,10 +64,13 @@ export class ReadQueue<H> {
   readonly #trial: H
   /** The number of reads in the present trial. */
   #inTrial = 0
-  /** The latest one is used first, so that the others need not start. */
+  /**
+   * The idle processes for slow reads. The most recently used one is taken first, so that the
+   * others need not start.
+   */
   readonly #free: Array<H>
   readonly #waiting = new Set<Waiter<H>>()
-  /** The last one gets the next trial. Some may have stopped waiting. */
+  /** The reads that wait for a trial. The last one is next. Some may have stopped waiting. */
   readonly #candidates: Array<Waiter<H>> = []
   /** The reads that wait for the estimate of each text. */
   readonly #estimating = new Map<string, Array<Waiter<H>>>()
@@ -114,7 +118,8 @@ export class ReadQueue<H> {
       if (this.#inTrial > 0 && !mayJoin) break
       this.#candidates.pop()
       if (!this.#waiting.has(waiter) || waiter.host !== undefined) continue
-      // A text that was slow goes last. It still gets its trial, because it may have other values.
+      // If the same SQL was slow last time, move the read to the back. It still gets a trial,
+      // because it may be quick with other values.
       if (!waiter.isPutBack && (this.#times.get(waiter.sql) ?? 0) > trialMs) {
         this.#addCandidate(waiter, Infinity, true)
         continue

@@ -52,7 +52,8 @@ export class ReadSnapshots {
       snapshots: new Set<number>(),
       calls: 0
     }))
-    // Snapshots that overlap would let the WAL grow forever, however young each one is.
+    // End all snapshots for a checkpoint when the WAL is too large. The limit on their age isn't
+    // enough, because overlapping snapshots would let the WAL grow forever.
     this.#checkpoints = new Checkpoints(walBytes, Effect.andThen(this.stop, checkpoint), snapshotLimits.walBytes)
   }
 

@@ -19,7 +19,7 @@ const checkpointBytes = 8 << 20
 
 const syncPauseMs = 10
 
-/** A process that stands still is ended after so long, and a further second for each MB of WAL. */
+/** A checkpoint's process is killed after this time, plus one second for each MB of WAL. */
 const checkpointMsMin = 10_000
 
 /** Yields the first number and the count of each slice of so many pages. */
@@ -174,7 +174,8 @@ export class ReplicaFile {
   #checkPage(number: number, inMain: Buffer, ledger: PageLedger): void {
     const checksum = checksumOf(this.file.isInMain(number) ? inMain : this.file.readUnverified(number))
     if (this.#isAheadOf(ledger)) this.#computed[number - 1] = checksum
-    // A checkpoint may have changed the page since, so `read` decides.
+    // The mismatch may not be damage, because a checkpoint may have changed the page since it was
+    // read. `read` gets it again, and throws if it is still wrong.
     else if (number <= ledger.size && checksum !== ledger.checksums.get(number)) this.file.read(number, ledger)
   }
 

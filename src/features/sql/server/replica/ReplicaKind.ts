@@ -55,5 +55,5 @@ export const cannotWrite =
 
 /** The pause after an error of the disk. */
 export const pauseMs = 1000
-/** The attempts between two lines of the log. */
+/** While an operation keeps failing, its error is logged once in this many attempts. */
 export const attemptsPerLine = 60

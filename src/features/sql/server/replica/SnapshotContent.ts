@@ -242,7 +242,8 @@ const readInto = <E>(
       if ((yield* Effect.provideService(incoming.peek(1), Substitute, substitute)).length === 0) return
       const frame = yield* incoming.frame
       if (frame[0] === 0 && substitute !== undefined) {
-        // The piece may belong to this transaction. An empty one marks its changes as incomplete.
+        // Skip a damaged piece. It may have held changes of the unfinished transaction, so add an
+        // empty piece, which marks that transaction's changes as incomplete.
         ledger.staged?.changes.push(new Uint8Array())
         continue
       }

@@ -50,7 +50,8 @@ export const precheck = Effect.fnUntraced(function*(
   const reply = yield* query(asking(operation.compare))
   const answer = reply[0] === Reply.understood ? decoded(codecs.answer, reply.subarray(1)) : undefined
   if (answer?._tag !== "Done" || answer.result._tag !== "Ran" || answer.result.succeeded) return undefined
-  // The store refuses an invalid part, or one with a foreign lease, before it reads any key.
+  // Report the false condition only if `applyPart` would get that far. The store refuses an invalid
+  // part, or one with a foreign lease, before it reads any key.
   if (partProblem(operation) !== undefined) return undefined
   if (isScoped(part)) {
     const permitted = yield* query(scopedRequest.encode({ ...scopedRequest.decode(part), request: asking([]) }))

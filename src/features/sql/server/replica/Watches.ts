@@ -24,7 +24,10 @@ const cacheBytesMax = 2 << 20
 /** The memory of a page besides its chunks, in bytes. */
 const pageOverheadBytes = 2048
 
-/** Watches of quiet tables learn their position after so many bytes, so that they can reconnect. */
+/**
+ * Each time other tables have had this many bytes of changes, waiting watches are sent their
+ * position. Otherwise a watch of a quiet table would reconnect from an outdated position.
+ */
 const progressBytes = 1 << 20
 
 /** Chunks that follow each other. */
