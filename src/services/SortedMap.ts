@@ -132,7 +132,7 @@ export const set: {
   <K, V>(self: SortedMap<K, V>, key: NoInfer<K>, value: NoInfer<V>): SortedMap<K, V>
 } = dual(3, <K, V>(self: SortedMap<K, V>, key: K, value: V) => {
   const tree = treeOf(self).clone()
-  tree.set(owned(key), value)
+  if (tree.set(owned(key), value)) SortedTree.tally.entries++
   return new SortedTree.SortedMap(tree)
 })
 
@@ -147,7 +147,9 @@ export const remove: {
   <K, V>(self: SortedMap<K, V>, key: NoInfer<K>): SortedMap<K, V>
 } = dual(2, <K, V>(self: SortedMap<K, V>, key: K) => {
   const tree = treeOf(self).clone()
-  return tree.delete(checked(key)) ? new SortedTree.SortedMap(tree) : self
+  if (!tree.delete(checked(key))) return self
+  SortedTree.tally.entries--
+  return new SortedTree.SortedMap(tree)
 })
 
 /**
@@ -160,7 +162,7 @@ export const map: {
   <K, V, W>(change: (value: V, key: K) => W): (self: SortedMap<K, V>) => SortedMap<K, W>
   <K, V, W>(self: SortedMap<K, V>, change: (value: V, key: K) => W): SortedMap<K, W>
 } = dual(2, <K, V, W>(self: SortedMap<K, V>, change: (value: V, key: K) => W) => {
-  const { add, end } = SortedTree.builder<K, W>()
+  const { add, end } = SortedTree.builder<K, W>(size(self))
   for (const [key, value] of self) add(key, change(value, key))
   return end()
 })

@@ -15,7 +15,7 @@ import { connect, type TitanClient } from "../../src/promise.ts"
 import { RaftClient } from "../../src/services/RaftClient.ts"
 import * as LocalCluster from "../processes/LocalCluster.ts"
 import { caughtUp, temporaryDirectory } from "../processes/withCluster.ts"
-import { type Data, type Way, ways } from "./ways.ts"
+import { type Data, sorted, type Way, ways } from "./ways.ts"
 
 const nodeOptions = ["--max-old-space-size=96", "--max-semi-space-size=4"]
 
@@ -131,6 +131,9 @@ const program = join(import.meta.dirname, "server.ts")
 
 const start = Effect.flatMap(temporaryDirectory, (root) => LocalCluster.make({ size: 3, root, nodeOptions, program }))
 
+const logsOnError = ({ nodes }: LocalCluster.LocalCluster) =>
+  Effect.onError(() => Effect.logError(nodes.map((node) => node.output().slice(-3000)).join("\n")))
+
 const check = Effect.fnUntraced(function*(chosen: ReadonlyArray<Way>) {
   const cluster = yield* start
   const bystander = yield* connected(cluster)
@@ -145,7 +148,7 @@ const check = Effect.fnUntraced(function*(chosen: ReadonlyArray<Way>) {
     yield* Fiber.join(work)
   }).pipe(
     Effect.provide(RaftClientHttp.layer({ endpoints: cluster.urls, deadlineMs })),
-    Effect.onError(() => Effect.logError(cluster.nodes.map((node) => node.output().slice(-3000)).join("\n")))
+    logsOnError(cluster)
   )
 }, Effect.scoped)
 
@@ -168,6 +171,27 @@ describe("servers keep running", { timeout: 240_000 }, () => {
       assert.isTrue(yield* Effect.repeat(isFull, { ...patiently, until: Boolean }))
       yield* takeLock(yield* connected(cluster))
       yield* Effect.forEach(cluster.nodes, kill)
+    }))
+
+  // Alone, a server applies commands faster than its snapshots can tell the size of the map.
+  it.live("after a bulk import into a sorted map, and restart", () =>
+    Effect.gen(function*() {
+      const cluster = yield* LocalCluster.make({ size: 1, root: yield* temporaryDirectory, nodeOptions, program })
+      const titan = yield* connected(cluster)
+      yield* Effect.gen(function*() {
+        const raft = yield* RaftClient
+        const data = sorted({ titan, raft })
+        const importAndRestart = Effect.gen(function*() {
+          yield* Effect.all(Array.from({ length: 16 }, () => fill(data)), { concurrency: "unbounded" })
+          const count = yield* Effect.promise(data.count)
+          yield* Effect.andThen(takeLock(titan), raft.takeSnapshots)
+          for (const node of cluster.nodes) yield* Effect.andThen(kill(node), node.start)
+          assert.strictEqual(yield* Effect.promise(data.count), count)
+          return count
+        })
+        // An entry and its copy take over 110 bytes, and the rest of the server over 20 MB.
+        for (let i = 0; i < 2; i++) assert.isBelow(yield* importAndRestart, 500_000)
+      }).pipe(Effect.provide(RaftClientHttp.layer({ endpoints: cluster.urls, deadlineMs })), logsOnError(cluster))
     }))
 
   it.live.each([1, 3])(

@@ -1,6 +1,7 @@
 /** State machines that grow with every text, until a command empties them. */
 import * as Schema from "effect/Schema"
 import type { CommandContext } from "titan-raft/promise"
+import * as SortedMap from "titan-raft/SortedMap"
 import * as StateMachine from "titan-raft/StateMachine"
 
 /** A batch of texts, or `null` to delete all. */
@@ -36,6 +37,24 @@ export const structs = StateMachine.make({
   }),
   respond: (batches) => batches.reduce((sum, { length }) => sum + length, 0),
   shrinks
+})
+
+/** Takes the number of new entries. A snapshot's copy is twice as large as its map. */
+export const sorted = StateMachine.make({
+  command: Schema.NullOr(Schema.Int),
+  result: Schema.Void,
+  query: Schema.Void,
+  answer: Schema.Int,
+  state: SortedMap.schema(Schema.Int, Schema.Int),
+  initial: SortedMap.empty(),
+  apply: (before, count) => {
+    if (count === null) return { state: SortedMap.empty<number, number>(), result: undefined }
+    let state = before
+    for (let i = 0; i < count; i++) state = SortedMap.set(state, SortedMap.size(state), i)
+    return { state, result: undefined }
+  },
+  respond: (state) => SortedMap.size(state),
+  shrinks: (count) => count === null
 })
 
 interface Rows {

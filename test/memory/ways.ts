@@ -101,6 +101,15 @@ const files: Way = ({ raft }) => {
   }
 }
 
+export const sorted: Way = ({ raft }) => {
+  const machine = Machines.sorted.on(raft, "sorted")
+  return {
+    grow: () => Effect.runPromise(Effect.as(machine.propose(2000), 2000)),
+    count: () => Effect.runPromise(machine.read()),
+    free: () => Effect.runPromise(machine.propose(null))
+  }
+}
+
 const plain = (machineName: string, count: number, length: number): Way => ({ titan }) => {
   const machine = titan.machine(machineName)
   return {

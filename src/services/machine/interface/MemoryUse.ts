@@ -13,6 +13,8 @@ export interface MemoryUser {
   readonly copyBytes: () => number
   /** Returns the part of `copyBytes` by which the copy may be larger than the state. */
   readonly pairBytes?: () => number
+  /** Returns a running count of new entries in sorted maps, which may include temporary ones. */
+  readonly addedEntries?: () => number
   /** Returns the buffers that reading a snapshot holds outside of the heap, until it has ended. */
   readonly bufferBytes?: () => number
   /** Frees the state. No read begins until its next `restore` has ended. */

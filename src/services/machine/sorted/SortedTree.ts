@@ -91,6 +91,12 @@ export const areEqual = <K, V>(
   return others.next().done === true
 }
 
+/**
+ * The entries that this process has added to sorted maps, less the removed ones. The change during
+ * a command estimates the growth of its machine (`MemoryKeeper.ts`).
+ */
+export const tally: { entries: number } = { entries: 0 }
+
 export interface Builder<K, V> {
   /** Takes only a checked key. */
   readonly add: (key: K, value: V) => void
@@ -99,12 +105,16 @@ export interface Builder<K, V> {
   readonly end: () => SortedMap<K, V>
 }
 
-export const builder = <K, V>(): Builder<K, V> => {
+/** `replaced` is the size of the map that the new one is derived from, and usually replaces. */
+export const builder = <K, V>(replaced = 0): Builder<K, V> => {
   const tree = new BTree<K, V>(undefined, compare)
   return {
     add: (key, value) => void tree.set(key, value),
     addNew: (key, value) => !isKey(key) ? noKey : tree.set(key, value) ? undefined : "a SortedMap has a key twice",
-    end: () => new SortedMap(tree)
+    end: () => {
+      tally.entries += tree.size - replaced
+      return new SortedMap(tree)
+    }
   }
 }
 

@@ -19,6 +19,7 @@ import type { Committed } from "../interface/Requests.ts"
 import { tagOf } from "../keys/KeyedCommands.ts"
 import * as KeyedTimers from "../keys/KeyedTimers.ts"
 import type { KeyTable } from "../keys/KeyTable.ts"
+import { tally } from "../sorted/SortedTree.ts"
 import { type Rules, rulesAt } from "../state/LevelRules.ts"
 import type { Observer } from "../state/StateContent.ts"
 import type { TreeSize } from "../state/Tree.ts"
@@ -127,6 +128,8 @@ export class CommandRunner<S, C, R> {
   readonly unfit = new UnfitReport()
   /** The size of the state when it was last written or read. */
   size: TreeSize = { objectBytes: 0, textBytes: 0, pairBytes: 0 }
+  /** The entries that commands have added to sorted maps, less the removed ones. */
+  addedEntries = 0
   readonly onTree: Observer = (found, size) => {
     this.size = size
     return this.unfit.observe(found)
@@ -282,7 +285,9 @@ export class CommandRunner<S, C, R> {
   readonly apply = (commands: ReadonlyArray<Committed>): Effect.Effect<ReadonlyArray<Uint8Array>> =>
     Effect.suspend(() => {
       const failures: Array<Failure> = []
+      const { entries } = tally
       const results = commands.map((committed) => this.#applyOne(committed, failures))
+      this.addedEntries += tally.entries - entries
       this.#parts.history.publish()
       let applied = failures.length === 0 ? Effect.succeed(results) : Effect.as(report(failures), results)
       if (this.#unreadable.length > 0) applied = Effect.andThen(reportUnreadable(this.#unreadable.splice(0)), applied)

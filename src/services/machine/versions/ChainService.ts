@@ -145,6 +145,7 @@ const memoryOf = (running: RunningVersion): NonNullable<NodeHooks["stateInHeap"]
   // The state of a plain machine is written as it is, so a snapshot needs no converted copy.
   copyBytes: () => isJsonText(running.current.definition.schemas.state) ? 0 : running.current.held.size.objectBytes,
   pairBytes: () => running.current.held.size.pairBytes,
+  addedEntries: () => running.current.held.addedEntries,
   bufferBytes: () => running.keys.bytes,
   drop: () => {
     // Keep the initial state of a machine whose log has not reached its first version. Its snapshot

@@ -39,6 +39,9 @@ export interface Parts extends Pick<NodeBase, "now" | "state"> {
 
 const unknown: Room = { used: 0, max: 1, isHeap: true }
 
+/** False for a server that has sent no note, such as one on Bun. */
+export const isKnown = ({ max }: Room): boolean => max !== unknown.max
+
 export class PeerRooms {
   readonly #parts: Parts
   readonly #rooms = new Map<NodeId, Room & { readonly atMs: number }>()

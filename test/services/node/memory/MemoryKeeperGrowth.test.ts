@@ -13,6 +13,7 @@ const setup = Effect.fnUntraced(function*(sizeBytes: number, live: number, keyBy
   const done: Array<string> = []
   const heap = new FakeHeap()
   const copyWork = new CopyWork(undefined)
+  const sorted = { added: 0, snapshotMs: 0 }
   const snapshot = { sizeBytes, last: { index: 1 } }
   const state = { id: "n1", lastApplied: 2, snapshot, log: {} }
   const keeper = new MemoryKeeper({
@@ -21,6 +22,7 @@ const setup = Effect.fnUntraced(function*(sizeBytes: number, live: number, keyBy
         stateInHeap: {
           copyBytes: () => pairBytes,
           pairBytes: () => pairBytes,
+          addedEntries: () => sorted.added,
           bufferBytes: () => keyBytes,
           drop: () => done.push("drop")
         }
@@ -30,10 +32,14 @@ const setup = Effect.fnUntraced(function*(sizeBytes: number, live: number, keyBy
     now: () => 0,
     options: {},
     partList: [],
+    requests: { bytes: 0 },
     compactor: { released: Effect.void },
     copyWork,
     subscriptions: { pausedFor: (work: unknown) => work },
-    takeSnapshot: Effect.sync(() => done.push("snapshot"))
+    takeSnapshot: Effect.suspend(() => {
+      done.push("snapshot")
+      return Effect.sleep(sorted.snapshotMs)
+    })
   } as never, heap)
   keeper.rooms.announce = () => Effect.void
   heap.collect(live)
@@ -41,7 +47,7 @@ const setup = Effect.fnUntraced(function*(sizeBytes: number, live: number, keyBy
   // A node has a turn for each heartbeat.
   yield* Effect.forkChild(Effect.forever(Effect.delay(Effect.sync(() => keeper.observe(state as never)), 50)))
   yield* TestClock.adjust(1000)
-  return { copyWork, done, heap, keeper, snapshot }
+  return { copyWork, done, heap, keeper, snapshot, sorted }
 })
 
 it.effect("a machine is dropped for a received snapshot, even if its own latest one was small", () =>
@@ -65,6 +71,21 @@ it.effect("a container keeps room for the buffers from which a start reads the k
 it.effect("a server keeps room for the pairs of a map, although they are larger than the state", () =>
   Effect.gen(function*() {
     assert.deepInclude((yield* setup(10, 250_000, 0, 600_000)).keeper.limit(), { used: 850_000, isReached: true })
+  }))
+
+it.effect("commands wait for a snapshot while new entries of sorted maps may fill the heap", () =>
+  Effect.gen(function*() {
+    const { done, keeper, sorted } = yield* setup(1000, 100_000)
+    const command = new Uint8Array([1])
+    sorted.snapshotMs = 5000
+    sorted.added = 4000
+    yield* TestClock.adjust(2000)
+    assert.deepStrictEqual([keeper.admit(command), done], ["Fits", []])
+    sorted.added = 4100
+    yield* TestClock.adjust(2000)
+    assert.deepStrictEqual([keeper.admit(command), done], ["Later", ["snapshot"]])
+    yield* TestClock.adjust(5000)
+    assert.deepStrictEqual([keeper.admit(command), done], ["Fits", ["snapshot"]])
   }))
 
 it.effect("hashing that began on a small state does not hide its growth", () =>
