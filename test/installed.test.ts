@@ -25,6 +25,7 @@ import * as LocalCluster from "./processes/LocalCluster.ts"
 const root = resolve(import.meta.dirname, "..")
 const manifest: {
   readonly exports: Readonly<Record<string, unknown>>
+  readonly dependencies: Readonly<Record<string, string>>
   readonly devDependencies: Readonly<Record<string, string>>
   readonly peerDependencies: { readonly effect: string }
 } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"))
@@ -42,6 +43,9 @@ const besideTitan = (effect: string): ReadonlyArray<string> => [
   `@effect/vitest@<=${effect}`,
   ...["typescript", "vitest"].map((name) => `${name}@${manifest.devDependencies[name]}`)
 ]
+
+/** The one package besides Effect that the source of machines imports. */
+const sortedTree = `sorted-btree@${manifest.dependencies["sorted-btree"]}`
 
 const npmInstall = ["install", "--prefer-offline", "--no-audit", "--no-fund"]
 
@@ -246,7 +250,7 @@ describe("installed in an empty project", () => {
       Effect.scoped(Effect.gen(function*() {
         const folder = yield* project
         cpSync(join(root, "src"), join(folder, "src"), { recursive: true })
-        yield* run(folder, "npm", [...npmInstall, `effect@${oldest}`])
+        yield* run(folder, "npm", [...npmInstall, `effect@${oldest}`, sortedTree])
         const program = `
         import { DateTime, Schema } from "effect"
         import { latestEncodings } from "./src/services/machine/state/LevelRules.ts"
