@@ -105,7 +105,8 @@ export const run = Effect.fnUntraced(function*(
       savedMs = bootMs(clock) - ageMs
       dueMs = savedMs + everyMs
     }
-    // Makes room if the operator has lowered the number of backups because the disk is full.
+    // Prune before the first save. This frees space if the operator has lowered the number of
+    // backups to keep because the disk is full.
     yield* BackupDirectory.prune(place, latest)
   })
   const saveNext = Effect.gen(function*() {

@@ -16,10 +16,13 @@ import { type Name, SettingNames } from "../settings/SettingNames.ts"
 
 const checkEveryMs = 1000
 
-/** Servers that start together have a leader after this time. */
+/** The earliest time for a warning. Servers that start together elect a leader within it. */
 const quietMs = 5000
 
-/** Example: "2 of n1, n2 and n3". During a joint change, both majorities are needed. */
+/**
+ * Describes the votes that a leader needs, such as "2 of n1, n2 and n3". During a joint change, it
+ * names both majorities.
+ */
 const describeNeeded = ({ outgoing, voters }: Configuration.Configuration): string =>
   [voters, outgoing]
     .filter((ids) => ids.length > 0)

@@ -90,9 +90,7 @@ class Measured {
   }
 }
 
-/**
- * Returns a function that logs limits that come near, that are reached, and that have room again.
- */
+/** Returns a function that logs when usage nears a limit, reaches it, or has dropped again. */
 export const makeReport = (node: string) => {
   const said = new Map<string, "near" | "reached">()
   return (limits: ReadonlyArray<Limit>): Effect.Effect<void> =>

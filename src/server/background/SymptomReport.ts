@@ -14,7 +14,7 @@ import { clockOffset } from "../health/Judge.ts"
 import { type Counted, problems, windowMinutes } from "../health/Problems.ts"
 import type { EventLoop } from "../metrics/EventLoop.ts"
 
-/** Facts that the node doesn't know. The counters begin at the start. */
+/** Measurements that the node doesn't have. The counters are totals since the server's start. */
 export interface Sources {
   readonly eventLoop: Pick<EventLoop, "blocked" | "longPauses">
   readonly connectionsRefused: () => number

@@ -22,9 +22,14 @@ export type Description = Extract<StoreAnswer, { readonly _tag: "Description" }>
 /** The permission that a caller needs. A plain `Role` means that role for all data. */
 export type Need = Role | {
   readonly role: Role
-  /** The data for which a limited token needs the role. */
+  /**
+   * Says whether a limited token needs the role for at least some of the data, or for all of it.
+   */
   readonly scope: "some" | "all"
-  /** The error for limited tokens, because etcd's services word it differently. */
+  /**
+   * The error for a limited token that is refused. It is a parameter because etcd's services use
+   * different texts for it.
+   */
   readonly refusal: () => EtcdError
 }
 
@@ -67,11 +72,17 @@ export interface Call extends Omit<Here, "node"> {
   /** Sends commands and queries to the leader, with the caller's permissions. */
   readonly store: StoreAccess
   readonly client: RaftClient["Service"]
-  /** The revision of the store's last change, for responses that need no other. */
+  /**
+   * The revision of the store's last change, for the header of a response that has no revision of
+   * its own.
+   */
   readonly revision: Effect.Effect<number, EtcdError>
   /** Fails if the caller does not have the permission. */
   readonly require: (needed: Need) => Effect.Effect<void, EtcdError>
-  /** Fails when this server has lost the leader. Only for callers whose streams must end then. */
+  /**
+   * Fails when this server has lost the leader. Present only if the caller has sent
+   * `hasleader: true`, so that its streams must end then (`RequireLeader.ts`).
+   */
   readonly lostLeader?: Effect.Effect<never, EtcdError>
 }
 

@@ -83,7 +83,7 @@ export const rightsChanged = error(
   "the rights of this token have changed; open the stream again. For a write, the outcome is unknown"
 )
 
-/** The errors that `ErrorTable.ts` names. */
+/** The etcd errors that correspond to Titan's, by the names that `ErrorTable.ts` uses for them. */
 export const counterparts: Readonly<Record<string, () => EtcdError>> = {
   compacted,
   futureRevision,
@@ -110,7 +110,8 @@ export const isTooNew = (error: object): boolean =>
 /** Returns etcd's error for one of Titan's. An error without a counterpart keeps its text. */
 export const from = (error: { readonly _tag: string; readonly message: string }): EtcdError => {
   if (error instanceof EtcdError) return error
-  // A client reports this for a request beyond the rights of a limited token.
+  // Titan's client reports `Unauthorized` with `part` if a request exceeds a limited token's
+  // rights.
   if (error._tag === "Unauthorized" && "part" in error && error.part !== undefined) return permissionDenied()
   // For a full quota, keep Titan's text. etcd's text would make the operator look for an alarm, and
   // none is raised.

@@ -18,7 +18,7 @@ const notReady = new EtcdError({
     + "try again, or run titan status to see which ones to start or to upgrade"
 })
 
-/** Reads this server's store, and waits for it in a cluster that has just begun. */
+/** Runs a read of this server's store. Retries while the store of a new cluster is not ready. */
 export const read = <A, E extends { readonly _tag: string; readonly message: string }>(
   asked: Effect.Effect<{ readonly answer: A }, E>
 ): Effect.Effect<A, EtcdError> =>
@@ -70,7 +70,8 @@ export const readTold = <
 ): Effect.Effect<A, EtcdError> =>
   Effect.flatMap(caughtUp, () => {
     const minIndex = told()
-    // Most answers are new enough at once, and a time limit would cost more than the read.
+    // Try without a time limit first. Most answers are new enough at once, and setting up the limit
+    // would cost more than the read.
     return Effect.filterOrElse(
       read(ask({ minIndex: 0 })),
       (answer) => answer.revision >= minIndex,

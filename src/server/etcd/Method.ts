@@ -41,7 +41,7 @@ interface Described<I, O> {
   readonly routes: ReadonlyArray<string>
   readonly request: Message<I>
   readonly response: Message<O>
-  /** A list in the response that may be long. */
+  /** The name of a list in the response that may be long, and is therefore encoded in parts. */
   readonly long?: keyof O & string
   /** `undefined` if everybody may call the method. */
   readonly needs: Need | undefined

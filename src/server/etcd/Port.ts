@@ -12,12 +12,12 @@ import { type Connections, serverOptions } from "../../layers/http/ConnectionLim
 import { handshakeTimeout, silentMs, stopGraceMs } from "./Limits.ts"
 import type { GrpcServer } from "./protocol/GrpcServer.ts"
 
-/** Every connection of HTTP/2 begins with this. Other methods than `PRI` are HTTP/1.1. */
+/** Every HTTP/2 connection begins with these bytes. Any other beginning means HTTP/1.1. */
 const http2Preface = "PRI "
 
 /**
- * In the order of preference. Some gRPC clients, such as .NET's, offer both and need `h2`.
- * Clients of the gateway may use either.
+ * The protocols offered in the TLS handshake (ALPN), in the order of preference. Some gRPC clients,
+ * such as .NET's, offer both and need `h2`. Clients of the gateway may use either.
  */
 const protocols = ["h2", "http/1.1"]
 

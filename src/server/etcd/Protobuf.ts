@@ -97,7 +97,7 @@ export const int64 = (number: number): Field<bigint> => field(number, Type.INT64
 export const uint64 = (number: number): Field<bigint> => field(number, Type.UINT64)
 export const uint32 = (number: number): Field<number> => field(number, Type.UINT32)
 
-/** The value is the position in the list of values. */
+/** Declares an enum field. Its value is a position in the list of `values`. */
 export const choice = (number: number, values: Enum<string>): Field<number> =>
   field(number, Type.ENUM, () => values.name)
 
@@ -193,10 +193,10 @@ export const encode = <T>(of: Message<T>, value: Given<T>): Uint8Array => {
   return toBinary(described, create(described, value as Record<string, unknown>))
 }
 
-/** The most items that are encoded without a pause. */
+/** The most items that are encoded before other work may run. */
 const itemsMax = 1000
 
-/** Splits a long list into parts that are encoded without a pause. */
+/** Splits a long list into parts, each short enough to encode without yielding. */
 const partsOf = (items: ReadonlyArray<unknown>): ReadonlyArray<ReadonlyArray<unknown>> =>
   Array.from(
     { length: Math.ceil(items.length / itemsMax) },
@@ -241,7 +241,10 @@ const valueToJson = (field: DescField, value: unknown): JsonValue => {
   return typeof value === "bigint" ? String(value) : value as JsonValue
 }
 
-/** `toJson` of the library takes ten times as long, because it joins Base64 letter by letter. */
+/**
+ * Converts a message to JSON. The library's `toJson` takes ten times as long, because it builds
+ * Base64 one character at a time.
+ */
 const messageToJson = ({ fields }: DescMessage, message: Readonly<Record<string, unknown>>): JsonValue => {
   const json: Record<string, JsonValue> = {}
   for (const field of fields) {
@@ -260,7 +263,10 @@ const messageToJson = ({ fields }: DescMessage, message: Readonly<Record<string,
 export const encodeJson = <T>(of: Message<T>, value: Given<T>): JsonValue =>
   messageToJson(descriptor(of), value as Readonly<Record<string, unknown>>)
 
-/** Returns a message whose list `property` may be long, and lets other work run in between. */
+/**
+ * Like `encodeJson`, for a message whose list `property` may be long. Lets other work run between
+ * the parts of the list.
+ */
 export const encodeJsonLong = <T>(
   of: Message<T>,
   value: Given<T>,
@@ -283,7 +289,7 @@ export const encodeJsonLong = <T>(
   )
 }
 
-/** As in etcd, the text has its padding, and may have line breaks. */
+/** Returns true for Base64 as etcd accepts it: padding is required, and line breaks are allowed. */
 const isBase64 = (text: string): boolean => {
   const joined = text.replaceAll(/[\r\n]/g, "")
   return joined.length % 4 === 0 && /^[A-Za-z0-9+/]*={0,2}$/.test(joined)

@@ -1,4 +1,7 @@
-/** Counts the etcd port's connections for their teams, together with those of the main port. */
+/**
+ * Counts each connection of the etcd port for the team whose token it sends. A team's share of
+ * connections covers this port and the main port together.
+ */
 import type { IncomingMessage, Server } from "node:http"
 import type { Socket } from "node:net"
 import type { Connections } from "../../layers/http/ConnectionLimits.ts"
@@ -6,7 +9,10 @@ import { tokenIn } from "./protocol/Callers.ts"
 import type { Teams } from "./protocol/GrpcServer.ts"
 import { headOf } from "./protocol/WebSocketExchange.ts"
 
-/** Watches the requests of `http1`, and returns the same check for HTTP/2. */
+/**
+ * Assigns the connections of `http1` to teams as their requests arrive, and closes those beyond a
+ * team's share. Returns the same check for HTTP/2.
+ */
 export const guard = (connections: Pick<Connections, "claim" | "teamOf">, http1: Server): Teams => {
   const claim = (socket: Socket, header: (name: string) => string | undefined): boolean => {
     const token = tokenIn((name) => header(name) ?? header(`grpc-metadata-${name}`))

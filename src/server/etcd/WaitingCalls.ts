@@ -6,13 +6,13 @@
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 
-/** The time limit for leaving, because there may be no leader. */
+/** The time limit for the calls to leave their queues, which they can't do without a leader. */
 const patience = "1 second"
 
 export interface Places {
   /** Counts an effect until it has ended, with its finalizers. */
   readonly hold: <A, E>(waiting: Effect.Effect<A, E>) => Effect.Effect<A, E>
-  /** Waits until there are no such calls. */
+  /** Waits until all counted calls have ended, or for `patience` at most. */
   readonly left: Effect.Effect<void>
 }
 

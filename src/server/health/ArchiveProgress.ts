@@ -3,12 +3,12 @@ import type { ServerStatus } from "../../services/status/ServerStatus.ts"
 import { duration } from "../../services/text/Wording.ts"
 
 export interface ArchiveProgress {
-  /** `undefined` for a limited token. */
+  /** The location of the archive. `undefined` if the status was read with a limited token. */
   readonly location: string | undefined
   /** The latest revision that can be restored. `undefined` until a server knows one. */
   readonly index: number | undefined
   readonly lagMs: number
-  /** False if some servers see other objects at this location. */
+  /** False if servers see different contents at this location, so they don't share one archive. */
   readonly isShared: boolean
 }
 

@@ -47,7 +47,8 @@ export const leadership = (answers: ClusterAnswers): ReadonlyArray<Finding> => {
     .flatMap(({ leaderlessMs }) => leaderlessMs ?? []).toSorted((a, b) => b - a)
   const forMs = times[majority(all) - 1] ?? times[0] ?? 0
   const values = { all, up: countUp(answers), needed: majority(all), for: forTime(forMs) }
-  // Servers that run but store nothing have their own finding, because they need no recovery.
+  // Count the voters that run but store nothing as present. They get a finding of their own, and
+  // must not lead to the advice to recover the cluster.
   if (failuresTolerated(answers) + findNotStoring(answers).filter(hasVote).length < 0) {
     return [finding(answers.leader === undefined ? "noMajority" : "leaderWithoutMajority", [], values)]
   }

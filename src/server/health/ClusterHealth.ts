@@ -48,7 +48,10 @@ export const answeredStatus = ({ answer }: Found): ServerStatus | undefined =>
 export const answeredStatuses = ({ servers }: ClusterAnswers): ReadonlyArray<ServerStatus> =>
   servers.flatMap((one) => answeredStatus(one) ?? [])
 
-/** Returns true if the cluster has removed a server in its absence, so its view is outdated. */
+/**
+ * Returns true if a server has learned that the cluster removed it while it was away. Its view of
+ * the cluster is then outdated.
+ */
 export const isRemoved = (status: ServerStatus | undefined): boolean => status?.removedBy !== undefined
 
 /** Leaves out removed servers, whose ids may belong to other servers by now. */

@@ -6,7 +6,10 @@ import { byteSize, counted, shellWord } from "../../services/text/Wording.ts"
 import { answeredStatuses, type ClusterAnswers, currentStatuses } from "./ClusterHealth.ts"
 import { type Finding, finding, problems } from "./Problems.ts"
 
-/** Returns the leader's status, because its limit counts, or else the one with the latest state. */
+/**
+ * Returns the status to judge consumers by. That is the leader's, because the leader's backlog
+ * limit applies. Without a leader, it is the status with the most applied entries.
+ */
 export const latestStatus = (answers: ClusterAnswers): ServerStatus | undefined =>
   answers.leader ?? answeredStatuses(answers).toSorted((a, b) => b.lastApplied - a.lastApplied)[0]
 

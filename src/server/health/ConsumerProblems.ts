@@ -7,7 +7,8 @@ const giveUp = "To give up its events, run titan machine drop-consumer {names}"
 export const problems = {
   consumerFails: {
     ...ofConsumers,
-    // Failed attempts at one event. Fewer take only seconds, and may be just a receiver's restart.
+    // The number of failed attempts at one event. Fewer failures span only seconds, and may just
+    // mean that the receiver is restarting.
     threshold: 5,
     text: "the consumer {consumer} has failed {value} times in a row{detail}",
     advice: `repair its handler or the receiver. The leader keeps the events, and tries again by itself. ${giveUp}`,

@@ -131,7 +131,10 @@ const missingDatabases = (statuses: Statuses): Findings =>
 /** Certificates by their names in `ServerStatus`. */
 const certificateNames: Readonly<Record<string, string>> = { server: "certificate", ca: "CA" }
 
-/** `timeMs` is the server's own clock. Every version that reports certificates reports it too. */
+/**
+ * Finds certificates that have expired or soon will, by the server's own clock (`timeMs`). Every
+ * version that reports certificates also reports that time.
+ */
 const certificates = ({ certificates = [], id, timeMs = 0 }: ServerStatus): Findings =>
   certificates.flatMap(({ name, validUntilMs }) => {
     const days = Math.floor((validUntilMs - timeMs) / 86_400_000)
@@ -187,11 +190,14 @@ const clocks = (statuses: Statuses): Findings => {
   const [id, of] = worst
   const aheadMs = [...of.values()].find((ms) => Math.abs(ms) === largest(of)) ?? 0
   const others = [...of].filter(([, ms]) => Math.abs(ms - aheadMs) < threshold).map(([other]) => other)
-  // Either of two clocks may be the wrong one.
+  // With only two clocks involved, either may be the wrong one, so name both servers.
   return [{ ...clockOffset(id, aheadMs, listed(others.toSorted())), ids: of.size === 1 ? [id, ...others] : [id] }]
 }
 
-/** The time that a backup may take before it counts as late, if its interval is shorter. */
+/**
+ * A backup counts as late only if it is overdue by at least this much, however short the interval,
+ * because saving it takes time.
+ */
 const savingMs = 60_000
 
 const backups = ({ backups, id }: ServerStatus): Findings => {
@@ -220,7 +226,7 @@ const archiveForks = (statuses: Statuses): Findings =>
     return ageMs < problems.archiveForked.threshold ? [finding("archiveForked", [id], { time: duration(ageMs) })] : []
   })
 
-/** Several servers may have found the same gap. */
+/** Returns one finding for each gap in the archive, even if several servers have found it. */
 const archiveGaps = (statuses: Statuses): Findings => {
   const gaps = statuses.flatMap(({ archive, id }) => archive?.gap ? [{ id, ...archive.gap }] : [])
     .filter(({ ageMs }) => ageMs < problems.archiveGap.threshold)
@@ -261,7 +267,8 @@ const count = (name: Counted) => ({ recent }: ServerStatus): number => recent?.[
 /** A server has one of these problems if its value is above the threshold, or above 0. */
 const measures: ReadonlyArray<readonly [Name, (status: ServerStatus) => number]> = [
   ["elections", count("leaderChanges")],
-  // One or two slow writes of a quiet server are chance.
+  // Ignore fewer than three slow writes. On a quiet server they would make a high percentage by
+  // chance.
   ["slowDisk", (status) => {
     const slow = count("slowLogWrites")(status)
     return slow < 3 ? 0 : 100 * slow / Math.max(slow, count("logWrites")(status))
@@ -335,7 +342,10 @@ const differences = (name: Name, statuses: Statuses, of: (status: ServerStatus) 
   return values.length < 2 ? [] : [finding(name, idsOf(statuses), { values: values.join(", ") })]
 }
 
-/** Names the members that keep the others from using new commands. */
+/**
+ * Finds the members whose older program keeps the cluster from raising its feature level, and so
+ * from using new commands.
+ */
 const pendingLevel = (suffix: string, level = 0, supportedLevels: ServerStatus["supportedLevels"] = {}): Findings => {
   const highest = Math.max(level, ...Object.values(supportedLevels))
   const earlier = Object.entries(supportedLevels).filter(([, supported]) => supported < highest).map(([id]) => id)

@@ -13,7 +13,10 @@ import {
   whenStoreFull
 } from "../../services/status/Limit.ts"
 
-/** The settings that advice mentions, with their flags. The whole table would be slow to load. */
+/**
+ * The flags of the settings that the advice mentions. They are repeated here because the table of
+ * all settings would be slow to load.
+ */
 export const flags = {
   storeBytesMax: "--store-bytes-max",
   quotas: "--quota",
@@ -105,7 +108,7 @@ const kinds: Readonly<Record<string, Kind>> = {
   },
   "heap-bytes": {
     of: "Node's heap",
-    // Garbage collection needs the rest.
+    // Warn early, because garbage collection needs the remaining quarter.
     warnFrom: 0.75,
     advice: () =>
       "Node ends a process whose heap is full: raise --max-old-space-size in NODE_OPTIONS, or keep less data in the store, the state machines or the program"
@@ -148,7 +151,7 @@ const quota = (part: string): Kind => ({
     } on every server`
 })
 
-/** A limit that only a later version knows. */
+/** The fallback for a limit that a later version reports and this one doesn't know. */
 const unknown = (name: string): Kind => ({ of: name, warnFrom: usual, advice: () => "see docs/reference/limits.md" })
 
 /** Returns the name of the SQL database, if this is the limit of one. */

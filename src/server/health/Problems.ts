@@ -23,11 +23,14 @@ import * as UnfitProblems from "./UnfitProblems.ts"
 import * as VersionProblems from "./VersionProblems.ts"
 
 export interface Problem {
-  /** "fail" makes `titan doctor` exit with 1, so no step of an upgrade may cause it. */
+  /**
+   * "fail" makes `titan doctor` exit with 1. So a problem that a normal step of an upgrade can
+   * cause must not have that severity.
+   */
   readonly severity: "warn" | "fail"
   /** The name of the check in `titan doctor`. */
   readonly check: string
-  /** The page of the dashboard's help, which names a page of the documentation. */
+  /** The topic in the dashboard's help, which in turn names a page of the documentation. */
   readonly topic: string
   readonly threshold?: number
   /** The message. `finding` fills in the names in braces, here and in `advice`. */

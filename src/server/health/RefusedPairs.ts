@@ -21,7 +21,10 @@ export interface Witness {
 
 export type Pair = readonly [string, string]
 
-/** Returns each pair among `ids` once. One refused direction is enough, because Raft needs both. */
+/**
+ * Returns the pairs among `ids` in which one server refuses the other, each pair once. One refused
+ * direction is enough, because Raft needs both.
+ */
 export const findPairs = (witnesses: ReadonlyArray<Witness>, ids: ReadonlyArray<string>): ReadonlyArray<Pair> => {
   const calls = witnesses.flatMap(({ id, peers = [], refusals = [] }) => [
     ...refusals,
@@ -36,7 +39,8 @@ export const findPairs = (witnesses: ReadonlyArray<Witness>, ids: ReadonlyArray<
 /**
  * Returns how many failures the cluster still tolerates, if it would tolerate `spare` without these
  * pairs. One server of each pair counts as failed, because only voters that all accept each other
- * are sure to elect a leader. A third server that reaches both sides may lack entries.
+ * are sure to elect a leader. A third server that reaches both sides may lack entries, and then
+ * can't be elected.
  */
 export const spareDespite = (pairs: ReadonlyArray<Pair>, spare: number): number => {
   const [first] = pairs

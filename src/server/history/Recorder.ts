@@ -81,7 +81,10 @@ class Traced {
 
 const isTime = (command: Uint8Array): boolean => TimeEntries.decode(command) !== undefined
 
-/** Returns the run of a command that the newest version didn't execute. */
+/**
+ * Builds a placeholder for a command that the newest version didn't execute. It leaves the state
+ * unchanged, and has `error` as its outcome.
+ */
 const skipped = (run: Run, state: unknown, error: string): Run => ({
   ...run,
   before: state,
@@ -110,7 +113,9 @@ export class Recorder {
   readonly #options: Options
   /** Runs the versions that the cluster ran. */
   readonly #recorded: Traced
-  /** Runs the newest version from the start of the range. */
+  /**
+   * With `upgrade`: a copy of the machine that runs the newest version from the start of the range.
+   */
   #tried: Traced | undefined
 
   constructor(options: Options) {
@@ -204,7 +209,10 @@ export class Recorder {
     return reply
   })
 
-  /** Pairs timers by their commands, because the newest version may fire others. */
+  /**
+   * Matches the timers that the newest version fired with the recorded ones. They are matched by
+   * command instead of by order, because the newest version may fire different timers.
+   */
   #compareTimers(index: number, runs: ReadonlyArray<Run>, recorded: ReadonlyArray<Run>, state: unknown): void {
     const { steps } = this.#options
     const keyOf = (run: Run): string => Result.getOrElse(steps.converted(run, run.bytes), () => []).join()

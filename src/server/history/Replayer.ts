@@ -34,7 +34,7 @@ export interface Options extends RecorderOptions {
 /** The entries whose steps are in memory at once. */
 const blockEntries = 32
 
-/** A machine with the state of a snapshot. */
+/** Creates a copy of the machine, and restores it from a snapshot's content. */
 const restored = Effect.fnUntraced(function*(options: Options, content: Content) {
   const { isAlone, name } = options
   const recorder = new Recorder(options)

@@ -43,7 +43,7 @@ export interface Range {
   readonly to?: LogIndex | undefined
 }
 
-/** The entries after the snapshot at `first`, up to `last`. */
+/** A stretch of history: a snapshot at the index `first`, and the entries after it up to `last`. */
 type Span = Pick<Periods.Period, "first" | "last">
 
 /** Returns the span that has the whole range. An open end means all that the source has. */

@@ -1,4 +1,7 @@
-/** Gives the steps of every version the types of the newest one. */
+/**
+ * Builds the steps of a replay. Converts the commands and states of earlier versions of a machine
+ * to the types of the newest one.
+ */
 import * as Arr from "effect/Array"
 import * as Redacted from "effect/Redacted"
 import * as Result from "effect/Result"
@@ -95,7 +98,7 @@ export class Steps {
     for (const [{ content }, next] of Arr.zip(this.#chain, this.#chain.slice(1))) {
       const convert = next.version > version ? next.conversions?.state : undefined
       if (convert === undefined) continue
-      // A conversion may change its argument.
+      // Convert a copy, because the conversion function may modify its argument.
       const copy = content.decode(content.encode(converted, latestEncodings.conversion.old))
       converted = SlicedWork.finish(calling(convert, copy))
     }
@@ -136,7 +139,10 @@ export class Steps {
     return events.map((bytes) => this.#events.get(version)?.codec.decode(bytes))
   }
 
-  /** An event that the upgrade can't convert counts as changed. */
+  /**
+   * Returns true if the recorded events, converted to the newest version, equal the new ones. An
+   * event that can't be converted counts as changed.
+   */
   #haveSameEvents({ events: recorded = [], version }: Run, { events = [] }: Run): boolean {
     const converters = this.#eventConverters.flatMap(([to, convert]) => to > version ? [convert] : [])
     const converted = (old: Uint8Array): Uint8Array | undefined =>

@@ -83,7 +83,10 @@ function* emittedAfter(history: EventHistory, position: LogIndex) {
 const firstKeptOf = (sessions: Sessions): string =>
   sessions.save().sessions.map(({ firstKept, id }) => `${id} ${firstKept}`).join()
 
-/** The records of the next snapshot, without its state. */
+/**
+ * The parts of the next snapshot that the replay is compared with. Of the state, only its checksums
+ * are kept.
+ */
 interface Kept extends Pick<RunningVersion, "history" | "keys"> {
   readonly states: Checksums.Checksums
   readonly sessions: string

@@ -66,8 +66,9 @@ const lingerMs = 2000
 
 /**
  * Go's gRPC estimates the bandwidth with this ping, which it sends whenever data arrives and no
- * such ping is unanswered. Immediate answers would double the writes for short responses. A long
- * response carries the answer at once, so the client still enlarges its window.
+ * such ping is unanswered. The server defers its answer to the next write, because immediate
+ * answers would double the writes for short responses. During a long response the next write comes
+ * at once, so the client still measures correctly and enlarges its window.
  */
 const bandwidthPing = Uint8Array.of(2, 4, 16, 16, 9, 14, 7, 7)
 
@@ -290,7 +291,7 @@ export class Connection {
 
   #complete(stream: Stream): void {
     stream.isComplete = true
-    // The receiver may have answered early.
+    // The stream is already closed if the receiver responded before the request was complete.
     if (stream.isOpen) stream.receiver.onEnd()
   }
 

@@ -13,7 +13,9 @@ export class FramePacing {
   readonly #nowMs: () => number
   readonly #waiting = new Set<() => void>()
   #framesLeft = framesPerReading
-  /** The end of this turn, once its time is measured. */
+  /**
+   * The time at which this turn's budget runs out. Unset until the clock is first read in a turn.
+   */
   #endMs: number | undefined
   #isOver = false
 

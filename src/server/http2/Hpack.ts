@@ -5,7 +5,7 @@
 import { Buffer } from "node:buffer"
 import * as Huffman from "./Huffman.ts"
 
-/** By name. Values of headers that were sent several times are joined. */
+/** Header values by name. The values of a header that was sent several times are joined. */
 export type Headers = ReadonlyMap<string, string>
 
 type Entry = readonly [name: string, value: string]

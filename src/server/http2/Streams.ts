@@ -38,7 +38,7 @@ export interface Shared {
   readonly streams: Map<number, Stream>
   /** Streams that wait for the connection's window or socket, and not for their own window. */
   readonly blocked: Set<Stream>
-  /** Gets each change of the number of bytes in memory. */
+  /** Called with each change in the number of bytes that the streams hold in memory. */
   readonly onHeld: (change: number) => void
   /** Called when a stream has ended. */
   readonly onClosed: () => void
@@ -130,7 +130,10 @@ export class Stream {
     this.#close()
   }
 
-  /** The receiver has used `bytes` bytes of the request. */
+  /**
+   * Reports that the receiver has processed `bytes` more bytes of the request, so that the client
+   * may send more.
+   */
   consumed(bytes: number): void {
     this.unused -= bytes
     this.#consumed += bytes
@@ -139,7 +142,7 @@ export class Stream {
     this.#consumed = 0
   }
 
-  /** The receiver now holds `bytes` bytes of the request in memory. */
+  /** Reports how many bytes of the request the receiver now holds, for the memory budget. */
   holds(bytes: number): void {
     if (!this.isOpen) return
     this.#shared.onHeld(bytes - this.#held)

@@ -81,8 +81,8 @@ export class Batons {
   }
 
   /**
-   * Closes idle streams, and frees the lock of a program that has gone. It counts its own ticks,
-   * because the wall clock can jump.
+   * Closes idle streams, and frees the write lock of a stream whose client has gone. It measures
+   * time by counting its own ticks, because the wall clock can jump.
    */
   readonly expire: Effect.Effect<never> = Effect.forever(Effect.gen({ self: this }, function*() {
     yield* Effect.sleep(tickMs)

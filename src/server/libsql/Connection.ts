@@ -23,7 +23,7 @@ export interface State {
   readonly hasForeignKeys: boolean
 }
 
-/** The server that has a connection. */
+/** The view that a connection has of the server on which it runs. */
 export interface Host {
   readonly database: () => LocalDatabase | undefined
   readonly isStopping: () => boolean
@@ -75,7 +75,10 @@ export class Connection {
     this.#transaction?.yieldLock()
   }
 
-  /** Checks the only statement of a stream that closes right after it. See `TableRebuilds.ts`. */
+  /**
+   * Refuses a statement that begins a table rebuild which could not finish (`TableRebuilds.ts`). It
+   * is for a stream that runs only this statement and then closes.
+   */
   checkOnly(sql: string): Effect.Effect<void, LibsqlError> {
     return Effect.mapErrorEager(TableRebuilds.check(this.#access, sql), fromError)
   }
@@ -138,8 +141,9 @@ export class Connection {
       Effect.map(({ results }) => afterBegin({ results: [...results, noResult] })),
       Effect.catchTag("DatabaseError", (cause): Running => {
         if (failed === undefined || cause.reason === "TimeLimit") return Effect.fail(cause)
-        // Some failures come only from sending the transaction as one request, so retry those as an
-        // open transaction. That can return more data, and is never treated as a single statement.
+        // Some failures come only from sending the transaction as one request: its results exceed a
+        // limit, or its only statement is refused when it runs alone. An open transaction has
+        // neither problem, so retry as one.
         const mayPass = cause.reason === "Limit" || (cause.reason === "Refused" && statements.length === 1)
         if (mayPass || options.keepsResults !== true) return inSteps
         const { error, results } = failed

@@ -5,7 +5,7 @@ import { withoutOutcome } from "../../services/errors/OutcomePrefix.ts"
 
 export class LibsqlError extends Data.TaggedError("LibsqlError")<{ readonly code: string; readonly message: string }> {}
 
-/** Shortens the message, because it may repeat a name from the request. */
+/** Creates an error. Shortens the message, because it may quote a long name from the request. */
 export const problem = (code: string, message: string) => new LibsqlError({ code, message: message.slice(0, 1000) })
 
 /** By SQLite's primary result code. */
@@ -45,7 +45,8 @@ export const unknownOutcome = (cause: string): LibsqlError =>
 export const fromError = (error: SqlFailure | LibsqlError): LibsqlError => {
   if (error._tag === "LibsqlError") return error
   if (error._tag === "DatabaseError") {
-    // Libraries read the names of constraints and columns from SQLite's own words.
+    // Keep SQLite's message as it is, without Titan's note on the outcome, because libraries parse
+    // it for the names of constraints and columns.
     const message = error.code === undefined ? error.message : withoutOutcome(error.message)
     return problem(`SQLITE_${ofSqlite[(error.code ?? 0) & 0xff] ?? ofReason[error.reason]}`, message)
   }

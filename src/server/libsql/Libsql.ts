@@ -80,7 +80,7 @@ export const make = Effect.fnUntraced(function*(options: Options): Effect.fn.Ret
     return Effect.asVoid(Effect.timeoutOption(Effect.interruptible(drain(batons, answering)), drainMs))
   }))
   const callers = yield* RcMap.make({
-    // A client must outlive its streams.
+    // Keep an unused client of the cluster for longer than any of its streams can stay idle.
     idleTimeToLive: idleMs +
       Math.max(idleMs, ...Array.from(options.databases.values(), (one) => one.transactionIdleMs)),
     lookup: (token: string) =>

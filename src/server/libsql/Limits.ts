@@ -27,7 +27,10 @@ export const textsMax = 1000
 /** The most characters of these texts together. */
 export const textCharactersMax = 1 << 20
 
-/** A transaction forgets its statements beyond this size, and then fails if the leader changes. */
+/**
+ * A transaction keeps up to this many bytes of its statements, so that it can repeat them at a new
+ * leader. A larger transaction fails if the leader changes.
+ */
 export const keptBytesMax = 4 << 20
 
 /** A request runs no further statement once its results have so many bytes. */

@@ -14,7 +14,10 @@ export interface Link {
   readonly keptMs: number
 }
 
-/** Pools close a connection up to so many milliseconds before the server's announced timeout. */
+/**
+ * Clients' connection pools close an idle connection up to this many milliseconds before the
+ * keep-alive timeout that the server announces.
+ */
 const marginMs = 3000
 
 /** Returns `undefined` if the connection ends with its request, as after forwarding. */

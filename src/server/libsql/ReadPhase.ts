@@ -85,7 +85,10 @@ export class ReadPhase {
     return true
   })
 
-  /** Returns false if this server has no usable file. */
+  /**
+   * Opens a snapshot at the latest revision, and repeats the earlier reads on it. Returns false if
+   * this server has no usable file.
+   */
   readonly #open = Effect.fnUntraced(function*(this: ReadPhase) {
     const revision = yield* this.#latestRevision
     const lent = this.#local === undefined ? "NoFile" : yield* this.#local.snapshot(revision, this.#counters)
@@ -99,7 +102,8 @@ export class ReadPhase {
 
   #note(statement: Statement, outcome: Outcome): Effect.Effect<void> {
     const isRead = outcome._tag === "Done" && statement.isDescribed !== true
-    // As in SQLite, only a statement that runs begins the snapshot.
+    // As in SQLite, the snapshot is fixed only by the first statement that runs. So close it again
+    // if this one failed or was only described.
     if (!isRead && this.reads?.length === 0) return this.close
     const seen = seenOf(outcome)
     if (seen === undefined || this.#transcript === undefined) return Effect.void

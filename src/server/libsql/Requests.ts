@@ -90,7 +90,10 @@ export const decode = <A>(schema: Schema.Codec<A>, json: unknown, place: string)
     (error) => problem("PROTOCOL_ERROR", `not applied: ${place}: ${describeSchemaError(error)}`)
   )
 
-/** Pauses now and then, because thousands of items would delay the leader's heartbeats. */
+/**
+ * Decodes a list, and yields now and then, because thousands of items at once would delay the
+ * leader's heartbeats.
+ */
 const decodeEach = <A>(schema: Schema.Codec<A>, items: ReadonlyArray<unknown>, place: string) =>
   Effect.forEach(
     items,

@@ -34,13 +34,19 @@ export const toControl = (sql: string): Control | undefined => {
   return { kind: "foreign keys", ...(value !== undefined && { isOn: /^(?:on|true|yes|0*[1-9]\d*)$/.test(value) }) }
 }
 
-/** Returns true if the first word shows that a statement writes. For others, SQLite tells. */
+/**
+ * Returns true if the first word shows that a statement writes. False is no proof of a read: only
+ * SQLite can tell for other statements.
+ */
 export const writes = (sql: string): boolean =>
   /^(?:insert|update|delete|replace|create|alter|drop|analyze|reindex|vacuum)$/.test(keywordOf(sql))
 
 let parser: DatabaseSync | undefined
 
-/** Returns true if the text of a savepoint, or of its end, is one valid statement. */
+/**
+ * Returns true if the text of a `savepoint`, `release` or `rollback to` is exactly one valid
+ * statement.
+ */
 export const isWellFormed = (sql: string): boolean => {
   const source = orUndefined(() => (parser ??= new DatabaseSync(":memory:")).prepare(sql).sourceSQL)
   return source !== undefined && fromStatement(sql.slice(source.length)) === ""

@@ -42,7 +42,10 @@ const checkKeys = Effect.fnUntraced(function*(access: Access, condition: string,
   }
 })
 
-/** Checks the only statement of a stream. */
+/**
+ * Checks a statement that is alone on its stream. Fails if it begins a rebuild, and rows depend on
+ * foreign keys that the rebuild would have to turn off.
+ */
 export const check = (access: Access, sql: string): Checked => {
   const keyword = keywordOf(sql)
   const control = keyword === "pragma" ? toControl(sql) : undefined

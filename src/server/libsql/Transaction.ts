@@ -53,8 +53,9 @@ const outdated = (): LibsqlError =>
   )
 
 /**
- * A statement whose result differs in every run. It takes the place of reads that can't be
- * compared, so that a later leader can't repeat the transaction.
+ * A statement whose result differs in every run. It is recorded in place of reads whose results
+ * can't be compared. A new leader that repeats the transaction then finds a conflict, instead of
+ * committing it without checking those reads.
  */
 const unrepeatable: Statement = { sql: "select randomblob(16)", values: [] }
 
@@ -196,8 +197,8 @@ export class Transaction {
       if (outcome._tag !== "Conflict") return yield* this.#note(steps, given, outcome)
       yield* this.#unlock
     }
-    // The reads can't be repeated, or gave other results, as reads of the clock always do. They are
-    // still valid if nobody has written since the snapshot.
+    // The earlier reads can't be repeated at the leader, or gave different results there, as reads
+    // of the clock always do. They are still valid if nobody has written since the snapshot.
     if (!(yield* isCurrent)) return yield* this.#refuseOutdated(given)
     const steps = this.#newSteps()
     const { error } = yield* this.#underLock(steps, [unrepeatable])

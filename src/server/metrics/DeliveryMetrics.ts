@@ -3,7 +3,10 @@ import type { ConsumerStatus } from "../../services/status/OwnMachine.ts"
 import { unnamed } from "../../services/status/StateComparison.ts"
 import { gauge, type Metric } from "./Metric.ts"
 
-/** Only the leader reports consumers, because it runs them and its limit counts. */
+/**
+ * Only the leader reports consumers, because it runs them and its backlog limit is the one that
+ * applies.
+ */
 const ofConsumers = (name: string, help: string, value: (consumer: ConsumerStatus) => number): Metric =>
   gauge(
     name,

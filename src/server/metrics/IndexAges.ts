@@ -1,7 +1,8 @@
 /**
  * Tells how long ago a log index was applied. Keys have revisions, which are log indices, but no
  * times. Every server remembers when it had reached which index, so a new leader knows the ages,
- * too. They are never too high, and begin at 0 when the server starts.
+ * too. It keeps these pairs of an index and a time as marks. An age is never overestimated, and all
+ * ages begin at 0 when the server starts.
  */
 import { firstAfter } from "../../layers/kv/store/History.ts"
 

@@ -17,7 +17,7 @@ import * as Reading from "./Reading.ts"
  */
 const refreshMs = 5000
 
-/** Marks the entries of all servers in the registry. */
+/** The prefix of the keys under which every Titan server in this process registers its metrics. */
 const keyPrefix = "titan/"
 
 const types = { counter: "Counter", gauge: "Gauge", histogram: "Histogram" } as const
@@ -79,7 +79,8 @@ export const register = Effect.fnUntraced(function*(
   const refresh = Effect.gen(function*() {
     // Reading queues and locks takes time, so skip them until an exporter has read the registry.
     const families = yield* Reading.take(isExported ? sources : { ...sources, workload: Effect.undefined })
-    // An exporter fails if one name has two types.
+    // Skip the names that the program already uses, because an exporter fails if one name has two
+    // types.
     const taken = new Set(ofProgram(registry).map(([, { id }]) => id))
     clear()
     for (const series of families.flatMap((family) => seriesOf(family, { cluster, node }, onRead))) {

@@ -15,7 +15,7 @@ const gaugesOf =
       }), ...labels)
 
 const ofQueues = gaugesOf(({ queues }) => queues, "queue")
-// Prometheus has a label "job" of its own.
+// The label is "name" instead of "job", because Prometheus has a label "job" of its own.
 const ofCron = gaugesOf(({ cron }) => cron, "name")
 const ofLocks = gaugesOf(({ locks }) => locks, "kind", "name")
 

@@ -81,7 +81,10 @@ const readQueue = Effect.fnUntraced(function*(store: Service, name: string, ageO
   return { labels: { name }, values } satisfies Row<QueueField>
 })
 
-/** Returns the time of the earliest due run. `due` is the time of the latest one. */
+/**
+ * Returns the time of a scheduled job's earliest run that is due and not yet done. `due` is the
+ * time of the latest such run.
+ */
 const dueSince = Effect.fnUntraced(function*(store: Service, name: string, due: Date) {
   const { items: [entry] } = yield* store.range({ key: CronRecords.jobKey(name) })
   const job = entry === undefined ? undefined : CronRecords.job.decode(entry)

@@ -18,7 +18,10 @@ export const authorities = (tls: Security.ServerTls | undefined): { readonly ca:
     }
   }
 
-/** Calls this server directly, and others when they lead. */
+/**
+ * Provides a client that calls this server in process, and goes over the network when another
+ * server leads.
+ */
 export const layer = (
   cluster: Cluster,
   tls: Security.ServerTls | undefined,

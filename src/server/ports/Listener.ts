@@ -94,7 +94,7 @@ const withoutPort = (server: Server): Server =>
 export const withoutListening = (make: () => Server) =>
   NodeHttpServer.layer(() => withoutPort(make()), { websocket: RaftHttp.websocket })
 
-/** Listens for HTTP requests. `localhost` stands for two addresses. */
+/** Listens for HTTP requests. For `localhost`, it listens on both 127.0.0.1 and ::1. */
 export const listening = ({ host, port }: Place, make: () => Server) => {
   const isLocal = LocalhostListener.isLocalhost(host)
   let server: Server | undefined

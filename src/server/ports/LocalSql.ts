@@ -6,7 +6,10 @@ import type { LocalDatabase } from "../../features/sql/server/reads/LocalDatabas
 
 export class LocalSql extends Context.Service<LocalSql, {
   readonly databases: ReadonlyMap<string, LocalDatabase>
-  /** Lets open transactions finish. The routes replace it when they load. */
+  /**
+   * Waits for the open transactions of libSQL streams before a planned stop. The libSQL routes set
+   * this field when their code is loaded.
+   */
   drain: Effect.Effect<void>
 }>()("titan/LocalSql") {}
 

@@ -43,7 +43,8 @@ const opensConnection = (request: IncomingMessage): boolean =>
 
 /**
  * Serves a request for another protocol as an ordinary one, as Node does if nobody listens for
- * upgrades. Node has read its head already, so the connection gets it a second time.
+ * upgrades. Node has already consumed the request's head, so this writes it back into the socket
+ * and lets the server parse it again.
  */
 const ignoreUpgrade = (server: Server, request: IncomingMessage, stream: Socket, rest: Buffer): void => {
   const { httpVersion, method, rawHeaders, url } = request
@@ -157,6 +158,6 @@ export const Current = Context.Reference<ProgramServers | undefined>("titan/laye
   defaultValue: () => undefined
 })
 
-/** Provides `servers`, and leaves them as they were when Titan's server has closed. */
+/** Provides `servers`. When Titan's server closes, it stops intercepting their requests. */
 export const layer = (servers: ProgramServers): Layer.Layer<never> =>
   Layer.effect(Current, Effect.acquireRelease(Effect.succeed(servers), () => Effect.sync(() => servers.release())))

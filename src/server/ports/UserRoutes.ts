@@ -90,7 +90,10 @@ export type Needs<R> = Exclude<
   HttpRouter.HttpRouter | HttpRouter.Provided | HttpServices
 >
 
-/** A request gets the services of the layer in which the HTTP server was built. */
+/**
+ * The handler of a request. It has no requirements in its type, because a request gets the services
+ * of the layer in which the HTTP server was built.
+ */
 type Served = Effect.Effect<HttpServerResponse.HttpServerResponse, Types.unhandled>
 
 /**

@@ -51,8 +51,8 @@ const trustedUntil = (
   chain: ReadonlyArray<X509Certificate>,
   given: ReadonlyArray<X509Certificate>
 ): Date | undefined => {
-  // Try the CA that expires last first. A renewed CA has the same key, and the file may have both
-  // certificates.
+  // Try the CAs in descending order of expiry. A renewed CA has the same key, and the file may have
+  // both certificates.
   const cas = given.toSorted((a, b) => b.validToDate.getTime() - a.validToDate.getTime())
   let one = chain[0]
   let until = Infinity

@@ -31,7 +31,7 @@ export interface Cluster {
 
 export interface Joining {
   readonly _tag: "Join"
-  /** Base URLs. */
+  /** The base URLs of the servers that this one asks to join their cluster. */
   readonly servers: ReadonlyArray<string>
 }
 

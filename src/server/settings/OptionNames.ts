@@ -137,7 +137,10 @@ export interface Found {
   readonly givenAs: ReadonlyMap<string, string>
 }
 
-/** Finds the settings in `options`. Those in `settings` are checked together later. */
+/**
+ * Finds the settings in `options`, and checks their types. The fields of the option `settings` are
+ * left for a later check of all Raft settings together.
+ */
 export const find = (options: object): Found | { readonly problem: string } => {
   const values = new Map<Key, unknown>()
   const givenAs = new Map<string, string>()

@@ -33,7 +33,7 @@ export interface Setting {
   readonly default?: string | number | boolean
   /** Describes a default that isn't a fixed value. */
   readonly otherwise?: string
-  /** The range of a number. `Settings.problems` checks the settings of Raft. */
+  /** The range of a number. The settings of Raft are checked by `Settings.problems` instead. */
   readonly min?: number
   readonly max?: number
   readonly meaning: string

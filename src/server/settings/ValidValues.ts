@@ -5,8 +5,8 @@ export const trueOrFalse = "true or false"
 export const oneOf = (words: ReadonlyArray<string>): string => `one of ${words.join(", ")}`
 
 /**
- * Describes valid text. Environment files that were saved on Windows leave a carriage return, which
- * no path and no name ends with.
+ * Describes the valid values of a text setting. An environment file that was saved on Windows
+ * leaves a carriage return at the end of each value, which is never part of a path or a name.
  */
 export const unixLines = "text without a carriage return at its end; save the environment file with Unix line endings"
 

@@ -21,7 +21,7 @@ import { itemText, keyText } from "./SlicedJson.ts"
 
 const compactedForm = /^compacted@(\d{1,16})$/
 
-/** Returns the revision of the event `compacted` if that was the last event of a watch. */
+/** Returns the revision in a position of the form `compacted@REVISION`, or else `undefined`. */
 export const compactedAt = (position: string): number | undefined => {
   const [, revision] = compactedForm.exec(position) ?? []
   return revision === undefined ? undefined : Number(revision)

@@ -22,7 +22,7 @@ import type { Admit } from "./GrpcServer.ts"
 /** The time after which a client without calls is closed. */
 const idleTimeToLive = "1 minute"
 
-/** etcd's clients send the token in `token`, without a scheme. */
+/** Returns the caller's token. etcd's clients send it in the header `token`, without `Bearer`. */
 export const tokenIn = (header: (name: string) => string | undefined): string | undefined =>
   header("token") ?? header("authorization")?.replace(/^Bearer /i, "")
 
@@ -61,7 +61,10 @@ const permissionsOf = ({ node, tokens }: Here, grant: Tokens.Grant | undefined):
 const revocation = (before: Tokens.Grant, now: Tokens.Grant | undefined): EtcdError =>
   now !== undefined && (before.rights ?? now.rights) !== undefined ? Errors.rightsChanged() : Errors.invalidToken()
 
-/** `clientOf` returns the client that sends a token. */
+/**
+ * Creates the function that admits calls. `clientOf` returns a client of the cluster that sends the
+ * given token.
+ */
 export const make = Effect.fnUntraced(function*(
   here: Here,
   clientOf: (token: string | undefined) => Layer.Layer<RaftClient, SettingsError>

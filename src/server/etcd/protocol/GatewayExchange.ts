@@ -21,9 +21,9 @@ export interface Exchange {
   readonly method: string
   readonly path: string
   readonly header: (name: string) => string | undefined
-  /** The message of a method that takes one. */
+  /** The request message, for a method that takes a single one. */
   readonly request: Effect.Effect<JsonValue, EtcdError>
-  /** The messages of a method that takes a series. */
+  /** The request messages, for a method that takes a stream of them. */
   readonly requests: Stream.Stream<JsonValue, EtcdError>
   /** Sends one message of a series, and waits while the client does not read. */
   readonly write: (line: string) => Effect.Effect<void>

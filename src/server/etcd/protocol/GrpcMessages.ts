@@ -56,7 +56,9 @@ export class Reader {
   /** The beginning of a message, with room for more. */
   #buffer: Buffer = none
   #length = 0
-  /** The bytes of the next message with its head, once they are known. */
+  /**
+   * The size of the next message including its head, or of the head alone until that has arrived.
+   */
   #needed = headBytes
 
   /** `encoding` is the compression of compressed messages. */

@@ -170,7 +170,7 @@ const respond = (
   })
 }
 
-/** The bytes that a request takes in a queue, besides its own. */
+/** The overhead in bytes that is counted for each request in a queue, in addition to its length. */
 const queuedBytes = 64
 
 const bidi = (method: Streaming, serving: Serving, request: Hpack.Headers, stream: Http2Stream): Receiver => {
@@ -221,7 +221,7 @@ const accept = (method: Method, serving: Serving, request: Hpack.Headers, stream
   }
 }
 
-/** `application/grpc-web` is another protocol. */
+/** Returns true for the content types of gRPC. `application/grpc-web` is another protocol. */
 const isGrpc = (type = ""): boolean => type === "application/grpc" || /^application\/grpc[+;]/.test(type)
 
 /** Takes connections of HTTP/2. */

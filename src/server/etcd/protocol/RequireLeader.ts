@@ -36,9 +36,9 @@ const shared = (status: Effect.Effect<Status>, clock: Clock.Clock): Effect.Effec
 }
 
 /**
- * Admits callers with this header only while there is a leader, and ends their streams without one.
- * During an election, new callers wait: the clients of a dead leader open their watches again just
- * then, and Go's client would end a refused watch.
+ * Admits callers with this header only while there is a leader, and ends their streams when there
+ * is none. During an election, new callers wait instead of being refused. That is when the clients
+ * of a dead leader reopen their watches, and Go's client gives up a watch that is refused.
  */
 export const make = Effect.fnUntraced(function*(
   { status }: Pick<RaftNode["Service"], "status">,

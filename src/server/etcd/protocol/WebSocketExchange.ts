@@ -33,7 +33,7 @@ const serveSocket = (socket: NodeWS.WebSocket, request: IncomingMessage, serve: 
   const messages = Effect.runSync(Queue.unbounded<Uint8Array>())
   let queued = 0
   let isReading = true
-  // The client may send further messages only when the call has taken the earlier ones.
+  // Back-pressure: stop reading until the call has taken the earlier messages.
   socket.on("message", (message: Buffer) => {
     if (!isReading) return
     queued++
@@ -87,7 +87,8 @@ export const accept = (server: Server, serve: Serve, isCall: (head: ReturnType<t
     request.method === "GET" && request.headers.upgrade?.toLowerCase() === "websocket" && isCall(headOf(request))
   Object.assign(server, { shouldUpgradeCallback: isTaken })
   server.on("upgrade", (request, stream, rest) => {
-    // Node 22.19 has no `shouldUpgradeCallback`.
+    // Node 22.19 has no `shouldUpgradeCallback`, so unwanted upgrades arrive here too. Hand them
+    // back as ordinary requests.
     if (!isTaken(request)) return serveAsHttp(server, request, stream, rest)
     sockets.handleUpgrade(request, stream, rest, (socket) => serveSocket(socket, request, serve))
   })

@@ -64,7 +64,10 @@ const listUsers = unary(
     )
 )
 
-/** Each limited token has a role of its own. The colon keeps it apart from the general roles. */
+/**
+ * Returns the name of a token's role as etcd clients see it. A limited token has a role of its own,
+ * `token:NAME`, whose colon keeps it apart from the general roles.
+ */
 const roleOf = ({ name, rights, role }: Grant): string => rights === undefined ? role : `token:${name}`
 
 const isAdmin = ({ grant }: Call): boolean => grant === undefined || allows(grant, "admin")
@@ -85,7 +88,10 @@ const getUser = unary({
   return Effect.map(LocalState.header(call), (header) => ({ header, roles: [roleOf(user)] }))
 })
 
-/** The general roles are no secret, and programs list them to see whether the server answers. */
+/**
+ * Lists the roles. This needs only `read`, because the general roles are no secret, and programs
+ * list them to see whether the server answers.
+ */
 const listRoles = unary(
   {
     path: "/etcdserverpb.Auth/RoleList",
@@ -157,7 +163,8 @@ const disable = unary(
 )
 
 /**
- * A method that would change users or roles. `withoutUsers` is the error of an etcd that has none.
+ * Declares a method that would change users or roles, and that always fails. On a server without
+ * tokens, it fails with `withoutUsers`, the error of an etcd that has no users.
  */
 const managedByTokens = (method: string, route: string, withoutUsers = (): Errors.EtcdError => managed): Unary => ({
   kind: "unary",

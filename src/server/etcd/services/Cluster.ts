@@ -13,7 +13,7 @@ import type { Given, TypeOf } from "../Protobuf.ts"
 
 type Member = Given<TypeOf<typeof Messages.Member>>
 
-/** Returns the member for which a number stands. */
+/** Finds the member with this numeric etcd id. */
 export const findMember = (configuration: Configuration.Configuration, number: bigint): NodeId | undefined =>
   Configuration.members(configuration).find((id) => memberId(id) === number)
 
@@ -45,7 +45,7 @@ const memberList = unary({
     return { header, members: describe(call, yield* call.node.status) }
   }))
 
-/** An error for a request that Titan answers with a command of its own. */
+/** The error for a request that Titan doesn't support here. `message` says what to run instead. */
 const unsupported = (message: string): Errors.EtcdError =>
   new Errors.EtcdError({ code: Errors.codes.unimplemented, message: `etcdserver: ${message}` })
 

@@ -1,7 +1,8 @@
 /**
  * Refuses transactions that may change a key twice, exactly where etcd does. Programs rely on the
- * error, and also on its exceptions: etcd overlooks deletes up to the end of all keys, and those in
- * a nested transaction that follows the one with the put.
+ * error, and also on the two cases that etcd overlooks. One is a delete whose range extends to the
+ * end of all keys. The other is a delete in a nested transaction that comes after the nested
+ * transaction with the put.
  */
 import * as ByteKeys from "../../../layers/kv/store/ByteKeys.ts"
 import { contains, type Range, toRange } from "../../../layers/kv/store/Reads.ts"
@@ -29,7 +30,7 @@ export const check = (operations: ReadonlyArray<Operation>): Changes => {
     const chosen = check(one.then)
     const other = check(one.else)
     for (const key of chosen.puts) add(key)
-    // Only one of the two branches runs.
+    // Both branches may put the same key, because only one of them runs.
     for (const key of other.puts) add(key, chosen.puts.has(key))
     for (const range of [...chosen.deletes, ...other.deletes]) deletes.push(range)
   }

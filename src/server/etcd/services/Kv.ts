@@ -99,7 +99,10 @@ const range = unary({
 const isPlain = ({ ignoreLease, ignoreValue, key, lease, prevKv }: Messages.PutRequest): boolean =>
   !ignoreLease && !ignoreValue && !prevKv && lease === 0n && key.length > 0
 
-/** If both the key and the lease are missing, etcd reports the lease, except in a transaction. */
+/**
+ * Corrects the error of a put if both its key and its lease are missing. etcd then reports the
+ * missing lease, except in a transaction.
+ */
 const preferLease =
   ({ store }: Call, { lease }: Messages.PutRequest) => ({ message }: EtcdError): Effect.Effect<unknown, EtcdError> =>
     lease > 0n && message === Errors.keyNotFound().message

@@ -11,7 +11,7 @@ import { ttlMax, ttlMin } from "../Limits.ts"
 import * as Messages from "../Messages.ts"
 import { type Method, somewhere, streaming, unary } from "../Method.ts"
 
-/** The store's ids are numbers of JavaScript, and etcd's have 64 bits. */
+/** The largest lease id. etcd's ids have 64 bits, but the store's are JavaScript numbers. */
 const idMax = Number.MAX_SAFE_INTEGER
 
 /** The most renewals in one request to the leader. */

@@ -23,8 +23,8 @@ const withSuffix = (name: Uint8Array, suffix: string): Uint8Array =>
 const allKeys = (name: Uint8Array): Keys => withPrefix(withSuffix(name, "/"))
 
 /**
- * etcd answers errors of these services with the code `unknown`. Only `unavailable` stays, because
- * clients send such requests again.
+ * Converts an error for the lock and election services, where etcd uses the code `unknown`. The
+ * code `unavailable` is kept, because it makes clients retry.
  */
 export const toError = ({ code, message }: EtcdError): EtcdError =>
   new EtcdError({ code: code === codes.unavailable ? code : codes.unknown, message })
@@ -78,7 +78,7 @@ interface Entered {
   /** The revision at which this call has written the key. */
   readonly touched: number
   readonly isOwner: boolean
-  /** True if an earlier call with the same lease has taken the place. */
+  /** True if an earlier call with the same lease already had this place in the queue. */
   readonly isKnown: boolean
 }
 
@@ -106,8 +106,9 @@ const enter = (call: Call, { lease, name, value }: Request): Effect.Effect<Enter
 }
 
 /**
- * Leaves the queue, or gives up what the caller owns. With `touched`, it does so only if nobody has
- * written the key since that revision. Returns the revision.
+ * Deletes the caller's key, which leaves the queue or releases the lock or leadership. With
+ * `touched`, it does so only if nobody has written the key since that revision. Returns the
+ * revision.
  */
 export const leave = (call: Call, place: Owned, touched?: number): Effect.Effect<number, EtcdError> => {
   const keys = { from: place.key }

@@ -36,7 +36,10 @@ interface Full {
 
 const isFull = ({ disk, limits }: Full): boolean => disk === "full" || isStoreFull(limits)
 
-/** etcd has its own error for users that ask for the whole store. */
+/**
+ * Requires the role for all data. A limited token gets the special error that etcd uses for methods
+ * that cover the whole store.
+ */
 const everywhere = (role: Role): Need => ({
   role,
   scope: "all",
@@ -87,9 +90,7 @@ const findFull = (call: Call): Effect.Effect<ReadonlyArray<bigint>> =>
 const isGet = 0
 const isDeactivate = 2
 
-/**
- * Titan stores no alarms. It reports one while a member is full, and it ends when there is room.
- */
+/** Titan stores no alarms. It reports a `NOSPACE` alarm for as long as a member is full. */
 const alarm = unary({
   path: "/etcdserverpb.Maintenance/Alarm",
   routes: ["/v3/maintenance/alarm"],

@@ -35,7 +35,7 @@ const noBytes = new Uint8Array(0)
 
 const isAll = (end: Uint8Array): boolean => end.length === 1 && end[0] === 0
 
-/** In etcd, an end of one zero byte stands for the end of all keys. */
+/** Converts etcd's key range. In etcd, a `rangeEnd` of one zero byte means the end of all keys. */
 export const keysOf = ({ key, rangeEnd }: { readonly key: Uint8Array; readonly rangeEnd: Uint8Array }): Keys => {
   if (key.length === 0) throw Errors.emptyKey()
   if (rangeEnd.length === 0) return { from: key }
@@ -143,7 +143,10 @@ const expected = (target: number, value: Compare["targetUnion"]["value"]): Store
   }
 }
 
-/** In the order of `CompareTarget`. etcd ignores the field of another target. */
+/**
+ * The field that holds the value to compare with, for each `CompareTarget` in order. etcd ignores a
+ * value that is in the field of another target.
+ */
 const targetFields = ["version", "createRevision", "modRevision", "value", "lease"] as const
 
 const toCompare = (compare: Compare): StoreCompare => {

@@ -25,7 +25,7 @@ export const unavailable = ({ message }: Pick<SubscriptionFailed, "message">): E
 /** The pause before watches that are still behind are asked again, in milliseconds. */
 const retryMs = 100
 
-/** The attempts that follow each other without a pause. */
+/** The number of attempts that are made without a pause, before `retryMs` applies. */
 const promptAttempts = 20
 
 export class WatchProgress {
@@ -39,7 +39,7 @@ export class WatchProgress {
   /** The revision of the latest event of all watches. */
   #latest = 0
 
-  /** `group` is the one to which the watches belong. */
+  /** `group` is the id of the subscription group that the stream's watches belong to. */
   constructor(node: Call["node"], group: string, watches: () => Iterable<Reached>) {
     this.#node = node
     this.#group = group
@@ -88,7 +88,10 @@ export class WatchProgress {
     })
   }
 
-  /** Watches may have begun during an attempt, or delivered events that others still lack. */
+  /**
+   * Checks all watches again after an attempt. In the meantime a new watch may have begun, or one
+   * may have delivered events of a revision that the others have not reached.
+   */
   #isReachedByAll(revision: number): boolean {
     return [...this.#watches()].every(({ reached }) => reached >= revision)
   }
@@ -102,7 +105,10 @@ export class WatchProgress {
     })
   }
 
-  /** Returns the revision. The caller must send it before any other fiber can send an event. */
+  /**
+   * Finds the revision to report as progress. The caller must send it before any other fiber can
+   * send an event.
+   */
   readonly find: Effect.Effect<number, EtcdError> = Effect.suspend(() => {
     this.isAsked = true
     return this.#search(1)

@@ -30,7 +30,7 @@ export type WatchResponse = Given<TypeOf<typeof Messages.WatchResponse>>
 /** The id in responses that belong to no watch. */
 const noWatch = -1n
 
-/** In the order of `FilterType`. */
+/** The values of etcd's enum `FilterType`. */
 const withoutPuts = 0
 const withoutDeletes = 1
 
@@ -55,13 +55,13 @@ const toSubscribed = (request: Messages.WatchCreateRequest): Subscribed => ({
   ...(request.filters.includes(withoutDeletes) ? { only: "put" } : {})
 })
 
-/** Returns true if the filters leave nothing. */
+/** Returns true if the watch filters out both puts and deletes, and so gets no events. */
 const isSilent = ({ filters }: Messages.WatchCreateRequest): boolean =>
   filters.includes(withoutPuts) && filters.includes(withoutDeletes)
 
 interface Watch extends Reached {
   reached: number
-  /** True if the client got a response since the watches were last told the revision. */
+  /** True if this watch has sent a response since the last periodic progress report. */
   isActive: boolean
   readonly id: bigint
   readonly request: Messages.WatchCreateRequest
@@ -74,8 +74,9 @@ interface Watch extends Reached {
 }
 
 /**
- * Returns true if progress up to `revision` would move a watch back, because its client knows a
- * later revision than this server. etcd then leaves the request unanswered too.
+ * Returns true if a watch begins later than the revision after `revision`, because its client knows
+ * a later revision than this server. Reporting `revision` as progress would move that watch back.
+ * etcd leaves a request for progress unanswered in this case too.
  */
 const beginsAfter = ({ request }: Watch, revision: number): boolean =>
   request.startRevision > 0n && toFirstRevision(request.startRevision) > revision + 1

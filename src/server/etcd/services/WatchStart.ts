@@ -36,7 +36,7 @@ export const keptEvents = (
     if (result._tag !== "Got" || result.more) return undefined
     return [...deletions, ...result.items.map((item) => toEvent({ _tag: "Put", item }, revision))]
   }).pipe(
-    // Another compaction has followed.
+    // The history was compacted again in the meantime, so the events can't be determined.
     Effect.catchTag("Compacted", () => Effect.undefined),
     Effect.mapError(Errors.from)
   )

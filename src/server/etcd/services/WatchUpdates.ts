@@ -66,7 +66,10 @@ export class WatchUpdates {
     this.#hasFragments = hasFragments
   }
 
-  /** A message has either changes or one other event. */
+  /**
+   * Decodes one message of the subscription, and returns the updates to send. A message has either
+   * changes or one other event, so returning the changes first keeps the order.
+   */
   take(message: Uint8Array): ReadonlyArray<Update> {
     const updates: Array<Update> = []
     for (const event of WatchFrames.decode(message)) {
@@ -91,7 +94,10 @@ export class WatchUpdates {
     this.reached = revision
   }
 
-  /** Clients without fragments get all events of a revision together. */
+  /**
+   * Removes and returns the events that can be sent. A client that accepts no fragments gets a
+   * revision's events only when all of them have arrived.
+   */
   #takeEvents(): ReadonlyArray<Update> {
     const isComplete = this.#complete === this.#events.length
     const events = this.#hasFragments ? this.#events : this.#events.slice(0, this.#complete)
