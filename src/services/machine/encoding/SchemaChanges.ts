@@ -22,8 +22,9 @@ const isScalar = (node: Node): node is Extract<Node, { readonly _tag: "Leaf" | "
   node._tag === "Leaf" || node._tag === "Literals"
 
 /**
- * Returns advice for a union member that seems to be gone, because one of its literal fields has
- * gained a second literal and so no longer counts as a tag.
+ * Returns advice if a union member only seems to be gone. That happens when one of its fields had a
+ * single literal and now allows a second one, because the field then no longer counts as part of
+ * the member's tag.
  */
 const literalAdvice = (key: string, { members }: Union): string =>
   members.some((member) => member.key.split(", ").every((tag) => key.split(", ").includes(tag)))
@@ -35,11 +36,14 @@ class Comparison {
   misread: string | undefined
   lost: string | undefined
   refused: string | undefined
-  /** A required field that the writer lacks, outside of any union. */
+  /** Describes a required field that the writer lacks, outside of any union. */
   missing: string | undefined
   /** Describes a required field that the writer lacks, even one within a member of a union. */
   missingAnywhere: string | undefined
-  /** A `SortedMap` in the place of another collection, or the reverse. It is also misread. */
+  /**
+   * Describes a `SortedMap` that replaces another collection, or the reverse. Such a change also
+   * counts as `misread`.
+   */
   reordered: string | undefined
   #unionDepth = 0
   readonly #from: SchemaLayout
@@ -175,7 +179,10 @@ export const between = (from: SchemaLayout, to: SchemaLayout, name: string, root
   return { lost, misread, refused }
 }
 
-/** Returns a change that makes the reader misread values, or refuse the usual ones. */
+/**
+ * Describes a change that keeps the reader from reading ordinary values: one that it would misread,
+ * or a missing required field outside of any union.
+ */
 export const obstacle = (from: SchemaLayout, to: SchemaLayout, name: string): string | undefined => {
   const comparison = new Comparison(from, to)
   comparison.compare(0, 0, name, false)

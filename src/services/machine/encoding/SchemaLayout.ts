@@ -50,9 +50,10 @@ export const SchemaLayout = Schema.Struct({ nodes: Schema.Array(Node), checks: S
 export type SchemaLayout = typeof SchemaLayout.Type
 
 /**
- * A pseudo-check in the layout of a machine whose program has replaced `apply`. Its leader can't
- * check commands, and this records that in the log. A server without the wrapper then runs the
- * checks itself, instead of trusting the leader (`LeaderTrust.ts`).
+ * A marker that is listed among the checks of a layout if the program has replaced the machine's
+ * `apply`. The leader of such a machine can't check commands, and the marker records that in the
+ * log. A server without the wrapper then runs the checks itself, instead of trusting the leader
+ * (`LeaderTrust.ts`).
  */
 export const behindWrapper = "behind a wrapper"
 
@@ -335,8 +336,9 @@ export const hasTagsOf = (
   })
 
 /**
- * Narrows the top of a layout to the members of a union whose tags an encoded value has. If the
- * value `isComplete`, fields that it lacks are left out too. `root` is the narrowed node.
+ * Returns the part of a layout that an encoded value uses. A union at the top keeps only the
+ * members whose tags match the value. With `isComplete`, a struct there keeps only the fields that
+ * the value has. `root` is the index of the narrowed top node.
  */
 export const partFor = (
   whole: SchemaLayout,

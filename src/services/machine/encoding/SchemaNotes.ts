@@ -41,13 +41,13 @@ const Notes = Schema.Struct({
   writers: Schema.Array(Writer),
   /** The state schema of the program that last ran here. */
   state: Schema.optionalKey(SchemaLayout.SchemaLayout),
-  /** The same for each later version of the machine that has run here. */
+  /** The state schema of each later version of the machine that has run here. */
   laterStates: Schema.optionalKey(Schema.Record(Schema.String, SchemaLayout.SchemaLayout)),
   /** The encoded state before the first entry. */
   initial: Schema.optionalKey(Schema.Uint8ArrayFromBase64),
   /**
-   * True from when this server joins a cluster until a leader declares its schema. Earlier leaders
-   * may have used another one.
+   * True from when this server joins a cluster until a leader declares its schema. In that time,
+   * this server doesn't know which schemas the leaders have used.
    */
   isUnsure: Schema.Boolean,
   /**
@@ -103,7 +103,7 @@ export const withWriter = (writers: ReadonlyArray<Writer>, writer: Writer): Read
 }
 
 /**
- * Removes the writers that can have written no entry after `index`. `running` is the machine's
+ * Removes the writers that can't have written any entry after `index`. `running` is the machine's
  * version at that index.
  */
 export const since = (writers: ReadonlyArray<Writer>, index: LogIndex, running = 1): ReadonlyArray<Writer> => {

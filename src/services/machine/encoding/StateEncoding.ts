@@ -23,11 +23,11 @@ export interface Encoding {
   readonly notesLosses?: true | undefined
   /**
    * Sorts keys and omits optional fields that are `undefined`. The bytes serve only for hashes.
-   * `keepsUnfit` and `isPrecise` don't count; see `ExactState.sorter`.
+   * `keepsUnfit` and `isPrecise` are then ignored; see `ExactState.sorter`.
    */
   readonly sorts?: "ExceptJsonText" | "All"
   /**
-   * These filters don't count when a value is tested against its schema. A release may edit them,
+   * Schema filters to ignore when a value is tested against its schema. A release may edit them,
    * and servers with the old and the new filter must still compute the same hash.
    */
   readonly excused?: InputFilters | undefined

@@ -14,8 +14,9 @@ const lazy = <T>(schema: Schema.Codec<T, unknown>): Codec<T> => {
 }
 
 /**
- * A log index. This isn't `Schema.Int`, because with any check in a message, Effect's parser would
- * visit and copy all of its events. Both give the same bytes up to 48 bits, which an index fits.
+ * A log index. This isn't `Schema.Int`, because that has a check, and any check in a message makes
+ * Effect's parser visit and copy all the message's events. Both schemas give the same bytes for
+ * numbers of up to 48 bits, which is enough for an index.
  */
 const Index = Schema.Number
 
@@ -29,7 +30,8 @@ export const emitted: Codec<ReadonlyArray<Emitted>> = lazy(Schema.Array(Emitted)
 const Request = Schema.Union([
   Schema.TaggedStruct("Events", { after: Schema.Int }),
   /**
-   * `from` is the least index of an answer. With `isExact`, the index matches the state exactly.
+   * Answers come from the state at log index `from` or later. With `isExact`, each answer reports
+   * exactly the index of the state that it was computed from.
    */
   Schema.TaggedStruct("Watch", {
     query: Schema.Uint8Array,

@@ -11,7 +11,10 @@ import { startsWith } from "../../../support/Bytes.ts"
 
 const mark = new TextEncoder().encode("\0titan time ")
 
-/** A command that no machine can read. */
+/**
+ * Bytes that no machine can read. A leader appends them in place of a refused command that still
+ * needs a log entry, such as one in a session.
+ */
 export const voided: Uint8Array = mark
 
 export const encode = (timeMs: number): Uint8Array => {
@@ -41,6 +44,8 @@ export interface MachineClock {
   readonly timeMs: () => number
   /** Returns the time of the earliest timer, or `Infinity`. */
   readonly dueMs: () => number
-  /** Returns the commands of a few due timers. Repeated calls go through all of them. */
+  /**
+   * Returns the commands of a few timers that are due. Repeated calls cycle through all due timers.
+   */
   readonly sampleDue: (timeMs: number) => ReadonlyArray<Uint8Array>
 }

@@ -130,7 +130,8 @@ export interface Codecs<C, R, Q, A> {
 
 /**
  * Changes of timers, by their names. A timer applies its command once, when the time of the machine
- * has reached `atMs`. It replaces a timer of the same name, and `null` cancels that one.
+ * has reached `atMs`. Setting a timer replaces an existing one of the same name, and `null` cancels
+ * it.
  *
  * @category models
  * @since 0.3.0
@@ -148,7 +149,10 @@ export type TimerChanges<C> = Readonly<
 export interface Applied<S, C, R, E = unknown> {
   readonly state: S
   readonly result: R
-  /** Needs the option `usesTime`. A `Map` keeps the order of names that are numbers. */
+  /**
+   * Needs the option `usesTime`. Use a `Map` if the order matters and names are numbers, because an
+   * object would sort those.
+   */
   readonly timers?: TimerChanges<C> | ReadonlyMap<string, TimerChanges<C>[string]> | undefined
   /** Needs the option `event`. */
   readonly events?: ReadonlyArray<E> | undefined

@@ -62,7 +62,10 @@ export class UnknownParts {
   readonly #covered = new Map<number, boolean>()
   #isPruning = false
 
-  /** Check first that `to` doesn't misread the values of `from`, since this doesn't detect that. */
+  /**
+   * The caller must check first that `to` doesn't misread the values of `from`, because this class
+   * doesn't detect that.
+   */
   constructor(from: SchemaLayout, to: SchemaLayout) {
     this.#from = from
     this.#to = to

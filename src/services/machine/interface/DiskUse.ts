@@ -11,7 +11,10 @@ export type Demand = "Growth" | "Reserve" | "None"
 export interface Footprint {
   /** The size of the machine's part of a snapshot that is taken now. */
   readonly snapshotBytes: number
-  /** The part of `snapshotBytes` that needs no new space if snapshots share database pages. */
+  /**
+   * The part of `snapshotBytes` that takes no new space if a snapshot can reuse stored database
+   * pages.
+   */
   readonly sharedBytes?: number
   /** The size of the files that `vacate` deletes, once they are complete. */
   readonly replaceableBytes?: number
@@ -19,7 +22,7 @@ export interface Footprint {
   readonly isRebuilding?: boolean
   /** The free space that the machine needs in order to delete its data. */
   readonly reserveBytes: number
-  /** The room that `release` would make. */
+  /** The space that `DiskUser.release` would free. */
   readonly looseBytes: number
   /** True during a large transaction, whose parts a snapshot would have to copy too. */
   readonly isChanging: boolean
@@ -41,7 +44,10 @@ export interface DiskUser {
   readonly footprint: (historyBytes: number) => Footprint
   /** Shortens the history, and empties working files. */
   readonly release: (historyBytes: number) => Effect.Effect<void>
-  /** Deletes files that a snapshot can replace, and makes them again after `until`. */
+  /**
+   * Frees space by deleting files that can be rebuilt from a snapshot, and rebuilds them after
+   * `until` has ended.
+   */
   readonly vacate?: (until: Effect.Effect<void>) => Effect.Effect<void>
   /**
    * Returns an effect to wait for if the snapshot that is due would be cheaper afterwards. The node
@@ -62,7 +68,7 @@ export interface Budget {
   readonly reserveBytes: number
   /** True if no growth is allowed. */
   readonly isFull: boolean
-  /** True if a part of `heldBytes` is in use, and only deleting data can free that space. */
+  /** True if a part of `heldBytes` is in use, even after the node has tried to make room. */
   readonly isOverdrawn: boolean
 }
 

@@ -28,17 +28,26 @@ export interface EarlyCommand {
   readonly answer: (ending: Ending) => void
 }
 
-/** The node asks for the sizes of commands above this length, and gives them less of its memory. */
+/**
+ * Above this length, a command counts as large. The node then checks its size with `sizesOf`, and
+ * allows such commands only a part of its memory for early work.
+ */
 export const smallBytesMax = 1 << 20
 
 export interface EarlyWork {
   /** Returns the feature level that a command needs, or `undefined` if the log gets it as it is. */
   readonly levelFor: (command: Uint8Array) => number | undefined
-  /** Returns a command for the same machine that no version of it can read. */
+  /**
+   * Returns a placeholder to append instead of a refused command. It is addressed to the same
+   * machine, but no version of the machine can read it.
+   */
   readonly voided: (command: Uint8Array) => Uint8Array
   /** Rewords the reply to a command whose level is not in force, for clients that misread it. */
   readonly tooNew?: (command: Uint8Array, reply: Uint8Array) => Uint8Array
-  /** Returns the limit of a command, and the size of its part that the log gets as it is. */
+  /**
+   * Returns the size of the command's part that goes into the log unchanged (`loggedBytes`), and
+   * the size limit for the rest (`bytesMax`).
+   */
   readonly sizesOf?: (command: Uint8Array) => { readonly bytesMax: number; readonly loggedBytes: number } | undefined
   /** Returns true if a command continues work for which other commands may be waiting. */
   readonly isContinuation?: (command: Uint8Array) => boolean

@@ -88,7 +88,7 @@ export interface OwnFiles {
    * to another cluster, so it returns 0.
    */
   readonly reopen?: (isInLog: (entry: EntryId) => boolean) => Effect.Effect<LogIndex>
-  /** Runs after a snapshot has failed, whose stream may never have begun. */
+  /** Runs after a snapshot has failed. The snapshot's stream may never have started. */
   readonly onSnapshotFailed?: Effect.Effect<void>
   /** Dies with a `StorageError` once the machine can't trust its files. The node then stops. */
   readonly halted?: Effect.Effect<never>
@@ -196,11 +196,11 @@ export interface SubscriptionContext {
   /** The id of this server's cluster. A position in the stream is valid only in this cluster. */
   readonly clusterId: string
   /**
-   * Returns a stream that ends when the timeline of this cluster has begun in the state of this
-   * server, or when a connected member has to be upgraded first. If `isNeeded` is false, it does
-   * not wait in a cluster that was upgraded from a version without timelines. If it has to wait, it
-   * first emits an empty message, so that the client learns that its subscription is open. Nodes
-   * always provide it.
+   * Returns a stream with which a subscription waits for the cluster's timeline (see `Timelines`).
+   * It ends when the timeline has begun in the state of this server, or when it can't begin until a
+   * connected member is upgraded. If `isNeeded` is false, it does not wait in a cluster that was
+   * upgraded from a version without timelines. If it has to wait, it first emits an empty message,
+   * so that the client learns that its subscription is open. Nodes always provide it.
    */
   readonly timeline?: (isNeeded: boolean) => Stream.Stream<Uint8Array>
 }
@@ -311,8 +311,8 @@ export interface Levels {
    */
   readonly neededFor: (command: Uint8Array) => number
   /**
-   * Raises the level only when a command needs it, so that the previous program can come back until
-   * then. A new cluster starts at the highest level all the same.
+   * If true, the leader raises the level only when a command needs it, so that a rollback to the
+   * previous program stays possible until then. A new cluster still starts at the highest level.
    */
   readonly risesOnDemand?: boolean
   /**

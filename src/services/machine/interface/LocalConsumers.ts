@@ -13,7 +13,7 @@ export interface LocalConsumer {
   readonly version: number
   /** Opens when the machine applies an entry that registers or drops the consumer. */
   readonly changed: Latch.Latch
-  /** True from the start of its deliveries on this leader until their end, or a drop. */
+  /** True while this server, as the leader, delivers events to the consumer. A drop ends that. */
   isRunning: boolean
   /**
    * True if it was dropped while it ran here. Other drops don't count, because a server that

@@ -9,8 +9,8 @@ export interface Words {
 }
 
 /**
- * Returns the words for a machine. It takes only the machine's name, because most messages are
- * about a machine that this server lacks.
+ * Returns the words that messages use for a machine. It takes a name and not a machine, because
+ * most messages are about a machine that this server lacks.
  */
 export type WordsFor = (machine: string) => Words
 

@@ -9,9 +9,12 @@ export interface MemoryUser {
   readonly bytes: () => number
   /** Returns true if the machine has had commands since that snapshot. */
   readonly hasChanged?: () => boolean
-  /** Estimates the further heap that writing or reading a snapshot takes, from the state alone. */
+  /** Estimates from the state alone how much extra heap writing or reading a snapshot takes. */
   readonly copyBytes: () => number
-  /** Returns the part of `copyBytes` by which the copy may be larger than the state. */
+  /**
+   * Returns the part of `copyBytes` that a copy may need beyond the size of the state, because it
+   * has an array for each entry of a map.
+   */
   readonly pairBytes?: () => number
   /** Returns a running count of new entries in sorted maps, which may include temporary ones. */
   readonly addedEntries?: () => number
@@ -19,7 +22,10 @@ export interface MemoryUser {
   readonly bufferBytes?: () => number
   /** Frees the state. No read begins until its next `restore` has ended. */
   readonly drop?: () => void
-  /** Called only when room is short. `bytesMax` is the limit for all states together. */
+  /**
+   * Returns the room that a command needs. Called only when room is short. `bytesMax` is the limit
+   * for all states together.
+   */
   readonly demandOf?: (command: Uint8Array, bytesMax: number) => Demand
   /** Returns the number of a machine's idempotency keys. */
   readonly keys?: () => number

@@ -15,7 +15,10 @@ import { CurrentRead, type ReadContext } from "./Requests.ts"
 /** Returns an `Exit` if the answer is complete, and otherwise the rest of the work. */
 export type PromptQuery = (query: Uint8Array, read: ReadContext | undefined) => Effect.Effect<Uint8Array>
 
-/** A node also passes the head of the envelope, if that came apart from the query. */
+/**
+ * A prompt query as a node calls it. It also gets the head of the client's envelope
+ * (`Envelope.ts`), if that was passed separately from the query.
+ */
 export type ReceivedQuery = (
   query: Uint8Array,
   read: ReadContext | undefined,
@@ -31,7 +34,7 @@ export const make = (ask: PromptQuery): Query => {
   return query
 }
 
-/** Gives `wrapper`, which changes no query and no answer, the prompt query of `inner`. */
+/** Copies the prompt query of `inner` to `wrapper`, which must change no query and no answer. */
 export const like = (inner: Query, wrapper: Query): Query => Marks.copy(inner, wrapper, [Marks.promptForm])
 
 /** Returns the function that asks a machine: its prompt query, or else `query`. */

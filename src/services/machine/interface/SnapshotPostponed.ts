@@ -1,7 +1,7 @@
 import { SnapshotFailed } from "../../errors/RaftErrors.ts"
 
 /**
- * The defect with which a machine fails a snapshot's content for a cause that the machine will
- * remove by itself.
+ * A machine dies with this while it writes a snapshot, if the obstacle is temporary and the machine
+ * will remove it by itself.
  */
 export class SnapshotPostponed extends SnapshotFailed {}

@@ -30,7 +30,8 @@ export interface ReplayHashing {
 }
 
 /**
- * Gives the node the bytes that it hashes, and compares with those of the other servers.
+ * Gives a node the bytes of a state. The node hashes them, and compares the hash with those of the
+ * other servers.
  *
  * **Gotchas**
  *

@@ -20,13 +20,14 @@ export interface UpgradeHooks {
   /** The first version that doesn't state its number. */
   readonly unnumbered?: number | undefined
   /**
-   * The latest version that lacks `isKnown` although the previous one's schema accepts any command.
-   * Nothing then tells which new commands the previous version may apply.
+   * The latest version that needs `isKnown` but lacks it. It needs it if the previous version's
+   * schema accepts any command, because nothing else then tells which new commands the previous
+   * version may apply.
    */
   readonly withoutIsKnown?: number | undefined
   /** Returns the version of the applied state. A log begins at 1, even if the program lacks it. */
   readonly running: () => number
-  /** Returns the schemas of a version. Commands must not go to the `apply` of the result. */
+  /** Returns the schemas of a version. Never call the `apply` of the returned `Format`. */
   readonly formatOf: (version: number) => Format | undefined
   /**
    * Converts the present state and timers to the next version as a test, and changes nothing. It

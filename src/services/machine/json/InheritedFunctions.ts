@@ -10,7 +10,10 @@ interface Lent {
   readonly before: ReadonlyMap<string | symbol, PropertyDescriptor | undefined>
 }
 
-/** The functions that the running command or query has read. */
+/**
+ * The inherited functions that the running command or query has read, with their earlier
+ * properties.
+ */
 let lent: Map<object, Lent> | undefined
 
 /** Remembers the properties of a function that a draft is about to return for `name`. */
@@ -21,7 +24,10 @@ export const lend = (name: string, inherited: object): void => {
   lent.set(inherited, { name, before })
 }
 
-/** Returns true if anything had changed. Uses no function of `Object`, which may be overwritten. */
+/**
+ * Restores a function's properties, and returns true if any had changed. Uses no function of
+ * `Object`, because the machine may have overwritten those.
+ */
 const restore = (inherited: object, { before }: Lent): boolean => {
   const changed = [...new Set([...Reflect.ownKeys(inherited), ...before.keys()])].filter((key) => {
     const old = before.get(key)

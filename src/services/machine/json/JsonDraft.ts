@@ -149,8 +149,8 @@ export const settled = (value: object): object => drafts.get(value)?.finished ??
 /** The changes of one object or array. The draft that a function gets is a proxy in front of it. */
 class Changes {
   /**
-   * The draft's own copy of the object. It stays empty until an operation does more than read a
-   * single property, and has all properties from then on.
+   * The draft's own copy of the object. It stays empty as long as the function only reads single
+   * properties. Any other operation first copies all properties into it.
    */
   readonly own: object
   finished: object | undefined
@@ -273,7 +273,7 @@ export const make = (base: object, isLegacy = false): object => {
     get: (_, key) => changes.read(key),
     has: (_, key) => changes.has(key),
     getOwnPropertyDescriptor: (own, key) => {
-      // A proxy requires that the length of an array belongs to `own`.
+      // A proxy must report an array's `length` as its target `own` has it, so make the copy first.
       if (changes.isLength(key)) return Reflect.getOwnPropertyDescriptor(changes.copy(), key)
       if (changes.holder !== own) return Object.hasOwn(base, key) ? data(changes.read(key)) : undefined
       changes.read(key)

@@ -13,7 +13,8 @@ import type * as SchemaAST from "effect/SchemaAST"
 export type Filled = ReadonlyArray<string>
 
 /**
- * The notes stay outside of the payloads, where checks such as `isMaxProperties` can't see them.
+ * The filled fields of each payload. They are kept outside of the payload, so that checks such as
+ * `isMaxProperties` don't see them.
  */
 const notes = new WeakMap<object, Filled>()
 

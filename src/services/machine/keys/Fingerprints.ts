@@ -26,7 +26,10 @@ let hashing: Pick<typeof Crypto, "hash"> | undefined
 export const hashOf = (data: string | Uint8Array): string =>
   (hashing ??= process.getBuiltinModule("node:crypto")).hash("sha256", data, "binary")
 
-/** The most field names whose subsets `possible` tries. Each further name would double its work. */
+/**
+ * `possible` tries every subset of at most this many fields. Each further field would double its
+ * work.
+ */
 const namesMax = 4
 
 type Fields = Readonly<Record<PropertyKey, unknown>>

@@ -13,7 +13,10 @@ const problemOf = (tag: string): string =>
   + `with the same primaryKey both run. Give the timer a procedure without a primaryKey, and let both handlers `
   + "check in the state whether the work is done"
 
-/** Must never throw, because it runs when the command has already changed the timers. */
+/**
+ * Describes the changed timers whose commands have a key. Must never throw, because it runs when
+ * the command has already changed the timers.
+ */
 export const problemsOf = <C>(changes: Changes<C>, keyedTags: ReadonlySet<string>): ReadonlyArray<string> => {
   const timers: ReadonlyArray<unknown> = changes instanceof Map ? [...changes.values()] : Object.values(changes ?? {})
   return timers.flatMap((timer) => {

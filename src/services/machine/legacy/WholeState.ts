@@ -20,12 +20,15 @@ import { isRecursive } from "../encoding/SchemaLayout.ts"
 import { type Codec, codec, textProblem } from "../encoding/ValueCodec.ts"
 import * as DeepJson from "../json/DeepJson.ts"
 
-/** No value in SchemaBinary begins with the byte 0. */
+/**
+ * The prefix of the JSON form. It is unambiguous, because no value in SchemaBinary begins with the
+ * byte 0.
+ */
 const mark = new TextEncoder().encode("\0json ")
 
 /**
- * The most levels of a state whose schema contains itself. Decoding uses the stack, which must also
- * suffice in a process that has just started.
+ * The deepest nesting of a state with a recursive schema. Decoding is recursive, and its stack must
+ * suffice even in a process that has just started.
  */
 const depthMax = 1000
 

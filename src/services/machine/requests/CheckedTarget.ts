@@ -58,8 +58,9 @@ const withOwnMemory = <A>(send: (request: Uint8Array, options?: object) => A, se
 
 export const make = (versionSchemas: VersionSchemas): Connect => {
   const find = finder(versionSchemas)
-  // From version 2 on, always send an envelope, because a server takes a request without one for
-  // the oldest version. At version 1, send one only through Titan's own functions.
+  // From version 2 on, always send an envelope, because a server assumes that a request without one
+  // comes from the oldest version. At version 1, send one only if the target's function is Titan's
+  // own, because a program's function may transform the bytes.
   const isChecked = nearest(versionSchemas, Infinity).version > 1 ? () => true : Envelope.isPassing
   return <E1, E2, E3, E4>(target: Target<E1, E2, E3, E4>, machine: string | undefined): Channel<E1, E2, E3, E4> => {
     const service = bound(target)

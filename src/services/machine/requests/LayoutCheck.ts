@@ -36,14 +36,17 @@ type Conflict = (changes: SchemaChanges.Changes) => string | undefined
 
 const misread: Conflict = (changes) => changes.misread
 
-/** Within one version, a server may ignore a new field of a query. Across versions, it may not. */
+/**
+ * The test for a client and a server of different versions, where a field that the server would
+ * ignore is a conflict too. Within one version, a server may ignore a new field of a query.
+ */
 const misreadOrLost: Conflict = (changes) => changes.misread ?? changes.lost
 
 interface Direction {
   readonly name: string
   readonly from: SchemaLayout
   readonly to: SchemaLayout
-  /** The client's schema, which shows the part of `from` that a value uses. */
+  /** The client's schema. It decodes a value, to find out which part of `from` the value uses. */
   readonly schema: Layouts.AnySchema
   readonly maker: CodecMaker
 }

@@ -1,7 +1,9 @@
 /**
- * The client's side of envelopes. A client expects the layouts that it heard last, and at first
- * its own, so equal programs need no handshake. A server with other layouts answers a query anyway,
- * and the client checks the answer. A command is applied only under the layouts that it names.
+ * The client's side of envelopes (`Envelope.ts`), in which a request names the layouts of the
+ * schemas that it expects of the server. A client expects the layouts that it heard last, and at
+ * first its own, so equal programs need no handshake. A server with other layouts answers a query
+ * anyway, and the client checks the answer. A command is applied only if the server has the layouts
+ * that the command names.
  */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
@@ -187,7 +189,7 @@ export class LayoutNegotiation {
           if (reply[0] === Reply.unreadable[0]) return onReply(explained(command, reply))
           if (Reply.isKeyReused(reply) && reply.length > 1) return keyKnown<A>() as Effect.Effect<A, E>
           const repeated = Reply.repeatedIn(reply)
-          // Every node and client has `OutcomeUnknown` among its errors.
+          // The cast is safe, because `E` includes `OutcomeUnknown` for every node and client.
           if (repeated !== undefined) return this.#repeated(running, repeated, onReply) as Effect.Effect<A, E>
           const problem = LayoutCheck.replyProblem(running, reply)
           const read = problem === undefined ? readResult(reply, onReply) : Effect.fail(resultUnreadable(problem))
@@ -196,11 +198,15 @@ export class LayoutNegotiation {
         const actual = this.#learn("command", noticed?.layouts ?? this.#comparisons("command").oldest.encoded)
         const problem = actual.fitting(command) === undefined ? actual.request(command) : undefined
         if (problem !== undefined) return this.#refuse("command", actual, problem)
-        // Decide whether to send the command again. A reply without layouts comes from a server
-        // that knows no envelopes. No later version can then have applied an earlier attempt, so
-        // retry as version 1. If the reply has other layouts than expected, retry with those. If it
-        // has the expected ones, retry once, because the session may have repeated an earlier
-        // leader's refusal.
+        // The server couldn't read the command. Send it again in three cases:
+        //
+        // If the reply has no layouts, the server knows no envelopes. No later version can then
+        // have applied an earlier attempt, so it is safe to retry as version 1.
+        //
+        // If the reply has other layouts than expected, retry with those.
+        //
+        // If it has the expected layouts, retry once, because the session may only have repeated an
+        // earlier leader's refusal.
         const mayWork = noticed === undefined
           ? expected.version > 1 && actual.version === 1
           : actual !== expected || attempt === 1

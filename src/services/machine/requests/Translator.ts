@@ -129,7 +129,10 @@ export class Translator {
       : client === 1 && running.version === 1 && !this.#seesClientBytes[kind]
   }
 
-  /** Returns the roles that later versions require, because a request may wait through a switch. */
+  /**
+   * Returns the roles that later versions of the machine require for a request. They count too,
+   * because the machine may switch to such a version while the request waits.
+   */
   laterRoles(kind: RequestKind, bytes: Uint8Array): ReadonlyArray<Role | undefined> {
     const { version } = this.#running
     return this.#withRoles.filter(({ versionSchema }) => versionSchema.version > version).map((
@@ -173,14 +176,15 @@ export class Translator {
       ? undefined
       : reader.limits?.command?.ofBytes(CommandLevels.read(sent).content)
     if (isUnchecked && tooLong === undefined) return { command: sent }
-    // Replace a command with too long a number. The check of roles decodes even a refused command,
-    // and would stall on it.
+    // If the command has too long a number, replace it with unreadable bytes. The check of roles
+    // decodes even a refused command, and would stall on that number.
     const command = tooLong === undefined ? sent : voided
     const offer = this.#offer("command", running, reader)
     if (client !== undefined && !Envelope.hasFingerprint(head, offer.fingerprint)) {
-      // The client may expect the layouts of an earlier version, and that version may have applied
-      // an earlier attempt. The client can read that stored result with the layouts that it has. So
-      // tell such a client the new layouts only if the reply is a refusal.
+      // The client may expect the layouts of an earlier version, which may already have applied an
+      // earlier attempt of this command. The session then returns that attempt's result, which has
+      // the earlier layouts. With the new layouts, the client could misread it. So tell such a
+      // client the new layouts only if the reply is a refusal.
       const wasRight = this.#expectsEarlier(head, client, running)
       return { command, refusal: Reply.unreadable, finish: wasRight ? offer.tellIfUnreadable : offer.tell }
     }
@@ -241,7 +245,8 @@ export class Translator {
   }
 
   /**
-   * A switch interrupts the subscription. Its client resumes it under the new layouts and roles.
+   * Serves a subscription. A switch of versions interrupts it, and its client then resumes it under
+   * the new layouts and roles.
    */
   subscribe(bytes: Uint8Array, serve: (request: Uint8Array) => Messages): Messages {
     const running = this.#running

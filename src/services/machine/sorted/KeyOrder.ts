@@ -61,7 +61,10 @@ const compareTuples = (a: ReadonlyArray<unknown>, b: ReadonlyArray<unknown>): nu
   return a.length - b.length
 }
 
-/** Takes only checked keys, and the ends of prefixes. */
+/**
+ * Compares two keys. Each must have passed `checked`, or be a bound from `endOfTuple` or
+ * `endOfText`.
+ */
 export const compare = (a: unknown, b: unknown): number => {
   if (typeof a === "number" && typeof b === "number") return a < b ? -1 : a > b ? 1 : 0
   if (typeof a === "string" && typeof b === "string") return a < b ? -1 : a === b ? 0 : 1

@@ -98,7 +98,7 @@ export const areEqual = <K, V>(
 export const tally: { entries: number } = { entries: 0 }
 
 export interface Builder<K, V> {
-  /** Takes only a checked key. */
+  /** Adds an entry. The caller must have validated the key. */
   readonly add: (key: K, value: V) => void
   /** Returns the problem with an invalid or repeated key, because decoding must drop no entry. */
   readonly addNew: (key: K, value: V) => string | undefined
@@ -119,8 +119,9 @@ export const builder = <K, V>(replaced = 0): Builder<K, V> => {
 }
 
 /**
- * Returns the problem with a key that a handler has modified after reading it from the map. Such a
- * map must reach no snapshot, which would restore another order, or be unreadable.
+ * Returns a problem if `key` is invalid or doesn't come after `previous`. That happens if a handler
+ * has modified a key after reading it from the map. Such a map must not reach a snapshot, which
+ * would restore another order, or be unreadable.
  */
 export const disorderAt = (key: unknown, previous: unknown): string | undefined =>
   isKey(key) && (previous === undefined || compare(previous, key) < 0)

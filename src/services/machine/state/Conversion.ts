@@ -41,7 +41,7 @@ export const expected = (what: string): Refusal => new Refusal(() => `Expected $
 
 /** The facts that a `Run` collects about the state or the tree that it converts. */
 interface Findings {
-  /** Grows when the schema does not know a property of the state or of the stored tree. */
+  /** Counts the properties of the state or of the stored tree that the schema does not know. */
   dropped: number
   /**
    * Counts the dropped properties of the stored tree that held data, that is, were neither
@@ -50,7 +50,9 @@ interface Findings {
   lost: number
   /** True once a field is marked as a default (`Defaults.ts`). */
   hasDefaults?: boolean
-  /** Grows with each part that is stored without its schema (`ExactState.ts`). */
+  /**
+   * Counts the parts that their schema refuses, and that are stored without it (`ExactState.ts`).
+   */
   unfit: number
   /** True once a part has failed only the `excused` filters. */
   hasExcused?: boolean

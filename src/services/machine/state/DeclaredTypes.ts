@@ -210,7 +210,9 @@ const collection = (compiler: Compiler, ast: SchemaAST.Declaration, type: string
   })
 }
 
-/** Puts an encoded value into a box, or takes it out. */
+/**
+ * Wraps an encoded value in a `Box` that names its type when writing, and unwraps it when reading.
+ */
 export const boxing = ({ isWriting }: Compiler, type: string): Convert =>
   isWriting
     ? (value) => new Box(type, value)
@@ -251,7 +253,10 @@ const choice = (compiler: Compiler, ast: SchemaAST.Declaration, type: string, { 
   })
 }
 
-/** SchemaBinary would lose the scale of a decimal and the unit of a duration. */
+/**
+ * Encodings for types without parts. Decimals and durations are stored in forms of their own,
+ * because SchemaBinary would lose the scale of a decimal and the unit of a duration.
+ */
 const scalars: Readonly<Record<string, (isSorted: boolean) => Scalar>> = {
   Date: () => ({ encode: (date: Date) => date.getTime(), decode: (ms: number) => new Date(ms) }),
   DateTimeUtc: (isSorted) => Times.dateTime(Schema.DateTimeUtc, isSorted),

@@ -51,8 +51,9 @@ export type Test = (value: unknown, tree: unknown, run: Run) => boolean
 /** Returns a function that tells whether a field of this type gets the mark. */
 export const test = (writer: Compiler, type: SchemaAST.AST): Test => {
   if (!SchemaAST.isOptional(SchemaAST.toEncoded(type))) return () => false
-  // An optional field that is `undefined` needs no mark. But `optionalKey` refuses `undefined`,
-  // which is then stored in a box (`ExactState.ts`), and that box needs the mark.
+  // An optional field that is `undefined` normally needs no mark. But `optionalKey` refuses
+  // `undefined`, so the tree has a `Box` in its place (`ExactState.ts`). That looks like data, and
+  // so needs the mark.
   if (type.encoding === undefined) return (value, tree) => value === undefined && tree !== undefined
   let known: { tree: unknown } | undefined
   return (_, tree, run) => {

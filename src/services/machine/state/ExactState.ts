@@ -68,8 +68,8 @@ const refusalFor = (cause: unknown): Refusal => {
 }
 
 /**
- * True if a schema may refuse to read what it has written. The JSON of an object can be a string,
- * and the text of a zone has room for only two digits of hours.
+ * True if a schema may refuse to read what it has written. For example, an object may turn into a
+ * string in JSON, and the text of a time zone has room for only two digits of hours.
  */
 const mayBeUnreadable = (ast: SchemaAST.AST): boolean =>
   (ast.encoding !== undefined && !RawValues.isClass(ast)) || ast._tag === "ObjectKeyword" || typeOf(ast) === "TimeZone"

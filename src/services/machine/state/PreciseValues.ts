@@ -185,12 +185,15 @@ const isKept = (name: string, value: unknown): boolean => {
   }
 }
 
-/** Returns the raw form of a value, or `absent` if its tree needs no box. */
+/**
+ * Returns the exact form of a value if reading `tree` back would change it. Returns `absent` if
+ * `tree` alone is enough.
+ */
 function* lostValue(ast: SchemaAST.AST, raw: Convert, value: unknown, tree: unknown, run: Run): Work {
   const precise = yield* complete(raw, value, run)
   if (isUntyped(ast) && ast.encoding === undefined) return Object.is(precise, value) ? absent : precise
   const copy = yield* attempt(strict.Reading.of(ast), yield* copyOf(tree, true), run)
-  // `ExactState.ts` keeps a value whose tree is unreadable.
+  // If the tree is unreadable, `ExactState.ts` stores the value, so nothing is needed here.
   if (copy instanceof Refusal || Object.is(copy, value)) return absent
   if (copy instanceof Error) return precise
   return (yield* isExact(value, copy, run)) ? absent : precise
@@ -259,8 +262,9 @@ const watched = (ast: SchemaAST.AST, convert: Convert): Convert => {
     if (tree instanceof Refusal) return tree
     try {
       const copy = yield* attempt(reader.of(ast), yield* copyOf(tree, isLenient), { ...run, ...aside(run) })
-      // Leave an unreadable tree to `ExactState.ts`. That module reads a tree back strictly,
-      // unless `run.readBack` says that this is done. So set that only after a strict read.
+      // `ExactState.ts` handles an unreadable tree. It finds one by reading each tree back
+      // strictly, and skips that if `run.readBack` is set. So set `run.readBack` only if this read
+      // was strict too.
       if (copy instanceof Refusal) return tree
       if (!isLenient) run.readBack = ast
       // If the value is restored exactly, forget the losses that were noted on its encoded side.

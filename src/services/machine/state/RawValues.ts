@@ -61,7 +61,8 @@ const instance = (compiler: Compiler, ast: SchemaAST.AST): Convert => {
     const object = value as Properties
     const keys = [...Object.keys(object), ...names].filter((key) => names.includes(key) && key in object)
     const fields = Object.fromEntries(keys.map((key) => [key, object[key]]))
-    // A constructor that refuses the fields would make the snapshot unreadable.
+    // Test the constructor now. If it refused the fields at a restore, the snapshot would be
+    // unreadable.
     const copy = construct({ ...fields }, run)
     return copy instanceof Refusal ? copy : fields
   }

@@ -42,8 +42,9 @@ const array = (compiler: Compiler, ast: SchemaAST.Arrays): Convert => {
       const { unfit } = run
       let result = convert(item, run)
       if (result instanceof Task) result = yield result
-      // If the schema refuses a hole, refuse the whole array. Storing only that item as unfit would
-      // turn the hole into `undefined`.
+      // A hole is a missing index of a sparse array. If the schema refuses one, refuse the whole
+      // array. Storing only that item without its schema (`ExactState.ts`) would turn the hole into
+      // `undefined`.
       if (run.unfit > unfit && !(i in items)) result = expected("an element")
       if (result === absent && required[i] !== false) result = new Refusal(() => "Missing key")
       if (result instanceof Refusal) return result.at(i)
@@ -123,7 +124,8 @@ const declaration = (compiler: Compiler, ast: SchemaAST.Declaration): Convert =>
   if (known !== undefined) return known
   const link = compiler.isStored ? findLink(ast, ast.typeParameters) : undefined
   if (link === undefined) return hasTransformation(ast) ? atOnce(compiler, ast) : verifying(atOnce(compiler, ast))
-  // The link converts the parts, so the declaration only has to recognize the value.
+  // `link` converts the parts of the value to their encoded side, so the declaration only has to
+  // recognize the value itself.
   const shell = changed(ast, { typeParameters: ast.typeParameters.map(() => SchemaAST.unknown) })
   const convert = transformed(compiler, shell, [link])
   return generics.has(type) ? chain(compiler, [convert, boxing(compiler, type)]) : convert
@@ -131,7 +133,7 @@ const declaration = (compiler: Compiler, ast: SchemaAST.Declaration): Convert =>
 
 const primitive = (type: string): Convert => (value) => typeof value === type ? value : expected(type)
 
-/** Another process can't restore a local symbol. */
+/** Accepts only symbols from `Symbol.for`, because another process can't restore any other. */
 const registered: Convert = (value) =>
   typeof value === "symbol" && Symbol.keyFor(value) !== undefined ? value : expected("a symbol of Symbol.for")
 
@@ -209,7 +211,9 @@ const lazily = (compiler: Compiler, ast: SchemaAST.AST): Convert => {
   return (value, run) => value === absent ? value : (convert ??= checked(compiler, ast))(value, run)
 }
 
-/** Replaces the conversion of a stored part. */
+/**
+ * A hook that can wrap or replace the conversion of each part of a schema that goes into a tree.
+ */
 export type Around = (ast: SchemaAST.AST, convert: Convert) => Convert
 
 const unchanged: Around = (_, convert) => convert

@@ -57,9 +57,10 @@ export interface StateContent<S> {
   ) => Effect.Effect<S, E>
   /**
    * Writes the bytes by which servers compare their states: it copies the state through `encoding`,
-   * and writes the copy sorted. A restarted server has only what a snapshot keeps, so without the
-   * copy it could differ from a healthy one. `observe` is certain to run only if a part of the
-   * state doesn't fit its schema.
+   * and writes the copy sorted. The copy has only what a snapshot keeps. Without it, a server that
+   * has restarted from a snapshot could differ from one that hasn't, although both are healthy.
+   * `observe` always runs if a part of the state doesn't fit its schema, and may be skipped
+   * otherwise.
    */
   readonly writeSortedCopy: (state: S, encoding: Encoding, observe?: Observer) => Stream.Stream<Uint8Array>
 }
@@ -116,7 +117,10 @@ export const unorderedJson = (value: unknown): Uint8Array =>
 
 const inOneLine = (text: string): string => text.slice(0, 1000).replace(/\s+/g, " ").toWellFormed()
 
-/** Finds the first unfit part that a run has met. `failure` says why the run has failed. */
+/**
+ * Describes the first part of a state that doesn't fit its schema, if the run has met one. Pass
+ * `failure` if the run has failed, to include its reason.
+ */
 function* finding(
   schema: Schema.Constraint,
   state: unknown,

@@ -48,7 +48,8 @@ export const dateTime = (schema: Schema.Codec<DateTime.DateTime, unknown>, isSor
   const regular = codec(schema)
   return {
     encode: (time: DateTime.DateTime, run: Run) => {
-      // The sorted form is only hashed. Whole numbers must keep the hashes of 0.4.0.
+      // The sorted form is only hashed and never restored, so the range doesn't matter there. Whole
+      // numbers must keep the hashes that they had in 0.4.0.
       if (Number.isInteger(time.epochMilliseconds) && (isSorted || isInRange(time))) return regular.encode(time)
       run.hasIrregularTimes = true
       return toIrregular(time)

@@ -73,8 +73,9 @@ export class KeyLists {
 export type TreeSize = Record<"objectBytes" | "textBytes" | "pairBytes", number>
 
 /**
- * Returns the entry of a stack with which to compare a new entry. If the value has a cycle, the two
- * will sooner or later be equal (Brent's algorithm).
+ * Helps to detect a cycle while walking a value. Returns the one entry of the stack that the caller
+ * must compare with each new entry. If the value has a cycle, the two will sooner or later be equal
+ * (Brent's algorithm).
  */
 export const landmark = <A>(stack: ReadonlyArray<A>): A | undefined =>
   stack.length < 64 ? undefined : stack[(1 << (31 - Math.clz32(stack.length))) - 1]

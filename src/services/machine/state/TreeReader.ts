@@ -52,7 +52,7 @@ export class TreeReader {
       this.lists.keep(object, items as Array<string>)
       this.#add(object)
     } else if (code === Code.Box) this.#add(new Box(String(items[0]), items[1]))
-    // Unlike `join`, adding texts copies nothing.
+    // Concatenate with `+`, because unlike `join`, that copies no characters.
     else if (code === Code.LongText) this.#add(items.reduce((text: string, part) => text + String(part), ""))
     // Copy a short array to save memory: one that has grown by `push` keeps room for 16 more items.
     else this.#add(items.length < 64 ? items.slice() : items)

@@ -9,7 +9,10 @@ import { Box, containsItself, jsonType, type KeyLists, landmark, type Properties
 /** A piece ends at this size. Each token counts as its content plus 8 bytes. */
 const pieceSize = 64 << 10
 
-/** An object with more keys is taken for a record. Its keys seldom repeat, so they get no codes. */
+/**
+ * An object with more keys than this counts as a record. A record's keys seldom repeat, so they
+ * aren't abbreviated to codes (`Code.Name`).
+ */
 const fieldsMax = 64
 
 /** A value whose tokens have begun. */
@@ -48,7 +51,9 @@ class Writer {
   readonly #orders = new Map<string | undefined, Record<"keys" | "sorted", ReadonlyArray<string>>>()
   /** The keys of the object that has just begun, if they still have to be sorted in slices. */
   #unsorted: ReadonlyArray<string> | undefined
-  /** All pieces use this array, because growing a new one would allocate three times its size. */
+  /**
+   * Reused for all pieces, because growing a new array would allocate three times its final size.
+   */
   readonly #tokens: Array<Token> = []
   #count = 0
   #bytes: Array<Uint8Array> = []

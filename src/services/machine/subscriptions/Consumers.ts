@@ -25,8 +25,8 @@ export class Consumers {
   readonly #history: EventHistory
   #all = new Map<string, Progress>()
   /**
-   * Maps each dropped consumer to the index of its drop. A program may still have the consumer and
-   * register it again, and it must not then begin with the oldest event.
+   * Maps each dropped consumer to the index of its drop. If a program still has the consumer and
+   * registers it again, it resumes at that index instead of at the oldest event.
    */
   #dropped = new Map<string, LogIndex>()
   /** The number of drops that this process has applied. */
@@ -136,7 +136,10 @@ export class Consumers {
     return [stored.encode({ format, all: [...this.#all], dropped: [...this.#dropped] })]
   }
 
-  /** Call this before the history is restored, which needs the positions to keep their events. */
+  /**
+   * Call this before the history is restored. The history needs the consumers' positions to know
+   * which events it must keep.
+   */
   restore([piece]: ReadonlyArray<Uint8Array>): void {
     const { all = [], dropped = [] } = piece === undefined ? {} : stored.decode(piece)
     this.#all = new Map(all)

@@ -30,7 +30,10 @@ export class EventIds {
     return this.#spans.findLast(({ from }) => from <= index) ?? beforeIds
   }
 
-  /** Called for each entry with events. The history has no events up to `floor`. */
+  /**
+   * Records the term of an entry with events. `floor` is the index up to which the history has
+   * dropped its events.
+   */
   add(index: LogIndex, term: Term, floor: LogIndex): void {
     const last = this.#spans.at(-1) ?? beforeIds
     if (last.term === term && last.shift === 0) return

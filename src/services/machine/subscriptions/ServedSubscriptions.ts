@@ -96,8 +96,8 @@ const sharedAnswers = ({ changed, history, inTurn, shared }: Parts, request: Wat
       position: request.from - 1,
       sent: undefined
     }
-    // Ask for the first answer at once. Later ones come from the sweeps that all watches share
-    // (`WatchSweeps.ts`), and a new subscriber should not wait for the next of these.
+    // Ask for the first answer at once. Later ones come from a loop that asks the queries of all
+    // watches (`WatchSweeps.ts`), and a new subscriber should not wait for its next pass.
     const first = Effect.andThen(history.passed(watch.position), inTurn(() => watch.ask(request.from)))
     const later = Effect.flatMap(
       changed(watch),

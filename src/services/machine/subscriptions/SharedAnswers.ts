@@ -10,7 +10,7 @@ import type { EventHistory } from "./EventHistory.ts"
 export interface Run {
   /** The position of the state that the query has seen. */
   readonly index: LogIndex
-  /** See `PromptQuery`. */
+  /** The answer, or the effect that still has to run to get it. See `PromptQuery`. */
   readonly begun: Effect.Effect<Uint8Array>
 }
 
@@ -37,7 +37,10 @@ export class SharedAnswers {
     this.#history = history
   }
 
-  /** `run` must not depend on its caller. */
+  /**
+   * Adds a watch of `query`. All watches of a query share one `run`, so it must not depend on its
+   * caller.
+   */
   join(query: Uint8Array, run: () => Run["begun"]): Share {
     const key = Base64.encode(query)
     const shared = this.#all.get(key) ?? { watches: 0, latest: undefined }

@@ -35,7 +35,7 @@ const pauseMsMax = 100
 const pauseMsAfter = (asked: number, workMs: number): number =>
   Math.floor(Math.min((asked - unpacedMax) * pauseMsPerWatch, pausePerWork * workMs, pauseMsMax))
 
-/** See `PromptQuery`. */
+/** An answer, or the effect that still has to run to get it. See `PromptQuery`. */
 type Begun = Effect.Effect<Uint8Array>
 
 export interface Watch {

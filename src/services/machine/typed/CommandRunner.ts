@@ -76,8 +76,8 @@ const reportUnreadable = (indices: ReadonlyArray<LogIndex>): Effect.Effect<void>
 const done = Reply.success(new Uint8Array())
 
 /**
- * These are warnings and not errors, because existing programs may return fields named `timers` or
- * `events` for their own purposes.
+ * Warnings about a program's mistakes. `timers` and `events` aren't errors, because existing
+ * programs may return fields with these names for their own purposes.
  */
 const warnings = {
   timers: "the state machine sets timers, which never fire: give it usesTime: true",
@@ -213,8 +213,8 @@ export class CommandRunner<S, C, R> {
         : history.encode(next.events)
       if (next.events !== undefined && !history.hasEvents) this.#warnings.add(warnings.events)
       if (next.timers !== undefined && !usesTime) this.#warnings.add(warnings.timers)
-      // Keep this the last step that can throw. `change` makes all of its changes or none, so a
-      // failed command leaves nothing behind.
+      // Keep this the last step that can throw. `timers.change` makes all of its changes or none,
+      // so a failed command leaves nothing behind.
       if (next.timers !== undefined && usesTime) timers.change(next.timers)
       if (next.timers !== undefined && usesTime && keyedTags?.size) {
         for (const problem of KeyedTimers.problemsOf(next.timers, keyedTags)) this.#warnings.add(problem)

@@ -108,7 +108,10 @@ export interface RowCoder extends Coder {
   readonly reset: () => void
 }
 
-/** Effect stops looking for repeated texts in a field if it begins with more different ones. */
+/**
+ * Effect stops looking for repeated texts in a field once it has seen more than this many different
+ * ones without any repeat.
+ */
 const differentTextsMax = 64
 
 /** Limits the texts that are remembered, because the search for a repeat is linear. */
@@ -141,7 +144,10 @@ export const repeatedText = (text: Part): RowCoder => {
   }
 }
 
-/** A row notes its present fields in one bit each. Effect has another format for wider rows. */
+/**
+ * The most fields of a row, which has one bit for each to say whether it is present. Effect has
+ * another format for wider rows.
+ */
 export const fieldsMax = 30
 
 /** Returns the coder for the structs in an array. `fields` must be in their encoded order. */

@@ -26,7 +26,7 @@ const schemaWith = (count: Schema.Codec<number>): Schema.Codec<unknown, unknown>
     Schema.Null
   ])
 
-/** These have every kind of value, and every form of a field. */
+/** Sample values that cover every kind of value, and every way to encode a field. */
 const samples: ReadonlyArray<unknown> = [
   { tag: "a", count: -300, price: 0.00000001, isOpen: true },
   { tag: "a", count: 2 ** 48 - 1, price: 0.000000001, isOpen: false },
@@ -47,8 +47,8 @@ const samples: ReadonlyArray<unknown> = [
 ]
 
 /**
- * Arrays with repeated texts. The last two have 64 and 65 different texts, because Effect stops
- * looking for repeats between these numbers.
+ * Arrays with repeated texts. The last two have 64 and 65 different texts, to test both sides of
+ * the limit at which Effect stops looking for repeats.
  */
 const rowSamples = (): ReadonlyArray<unknown> => [
   [{ text: "a", texts: ["a", "b"] }, { text: "a" }, { text: "b", texts: ["b"] }],

@@ -15,7 +15,10 @@ import * as Option from "effect/Option"
 import { isObject } from "effect/Predicate"
 import type { Reader, Writer } from "./Cursor.ts"
 
-/** The result for a value, or for bytes, that only Effect's codec can judge. */
+/**
+ * Returned for a value or for bytes that this codec doesn't handle. The caller then uses Effect's
+ * codec.
+ */
 export const declined: unique symbol = Symbol("declined")
 
 export const forms = { sized: 0, integer: 1, float: 2, false: 3, true: 4, decimal: 5 } as const
@@ -36,7 +39,7 @@ export const kinds = {
 }
 
 export interface Coder {
-  /** Returns false to decline. */
+  /** Returns false if this codec doesn't handle the value (see `declined`). */
   readonly write: (writer: Writer, value: unknown) => boolean
   /** The caller checks that it has read exactly up to `end`. */
   readonly read: (reader: Reader, end: number) => unknown
@@ -44,14 +47,14 @@ export interface Coder {
 
 export interface Part extends Coder {
   readonly kind: number
-  /** Returns the form of the field. */
+  /** Writes the value as a field of a struct, and returns which of `forms` it has used. */
   readonly writeField: (writer: Writer, value: unknown) => number | typeof declined
   readonly readField: (reader: Reader, form: number, end: number) => unknown
 }
 
 export type Check = (value: unknown) => boolean
 
-/** Returns a part that has a length in front of it in a struct. */
+/** Returns a part whose value is preceded by its length when it is a field of a struct. */
 export const sized = (kind: number, write: Part["write"], read: Part["read"]): Part => ({
   kind,
   write,

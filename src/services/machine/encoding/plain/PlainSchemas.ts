@@ -1,4 +1,7 @@
-/** Decides which schemas are plain, and composes their parts. */
+/**
+ * Decides which schemas are *plain*, that is, supported by the fast `PlainCodec.ts`, and builds
+ * their coders from `Parts.ts`.
+ */
 import * as SchemaBinary from "effect/encoding/SchemaBinary"
 import * as Schema from "effect/Schema"
 import * as SchemaAST from "effect/SchemaAST"
@@ -19,7 +22,7 @@ const withLength = (text: string): ReadonlyArray<number> => {
   return [...[0, 8, 16, 24].map((shift) => bytes.length >> shift & 0xff), ...bytes]
 }
 
-/** The hash of a tag numbers these types from 1. */
+/** The hash of a tag includes the type of its literal, as its position in this list plus 1. */
 const literalTypes = ["string", "number", "boolean"] as const
 
 const hashOfTag = ({ literal, name }: Parts.Tag): number => {
@@ -103,7 +106,7 @@ const isPlain = (ast: AST): boolean => {
   if (ast._tag === "Declaration") {
     return declarations.has(findRepresentation(ast)?.id) && ast.typeParameters.every(isPlain)
   }
-  // The literal 0 also accepts -0.
+  // Leave the literal 0 to Effect, because it also accepts -0.
   if (ast._tag === "Literal") return typeof ast.literal !== "bigint" && ast.literal !== 0
   if (ast._tag !== "Objects") return ast._tag === "Null" || ast._tag === "Undefined" || ast._tag === "Void"
   return ast.indexSignatures.length === 0 && ast.propertySignatures.length > 0
@@ -125,7 +128,10 @@ const checkOf = (ast: AST): Parts.Check => {
 interface Compiler {
   /** The order of decoded keys, which `apply` can see. */
   readonly order: "Bytes" | "Schema"
-  /** Nested schemas that share their members would otherwise take exponential time. */
+  /**
+   * Caches the compiled parts. Without it, nested schemas that share their members would take
+   * exponential time to compile.
+   */
   readonly known: Map<AST, Parts.Part>
 }
 
