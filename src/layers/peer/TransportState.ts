@@ -17,19 +17,20 @@ import type { PeerLimits } from "./PeerLimits.ts"
 
 export interface TransportState extends PeerRegistry.PeerRegistry {
   readonly connect: PeerConnection.Connect
-  /**
-   * The limits of the options; those that the options leave out follow from the node's settings.
-   */
+  /** The limits in force. Those that the options leave out are derived from the node's settings. */
   limits: PeerLimits
   /** The node's settings; `undefined` until the node has passed them on. */
   settings: Settings | undefined
-  /** The milliseconds that the node adds to its timeouts at present. */
+  /**
+   * The extra time, in milliseconds, that the node currently adds to its timeouts because it has
+   * seen delays (`DelayMonitor.ts`).
+   */
   graceMs: number
   readonly tls: PeerTls | undefined
   readonly isNews: (key: string, text: string, nowMs: number) => boolean
   readonly deliver: (event: Inbound) => void
   /**
-   * Peers to whose address clients must not be redirected, because of a refusal at the last call.
+   * Peers whose last call ended in a refusal. Clients must not be redirected to their addresses.
    */
   readonly refusedBy: Set<NodeId>
   readonly contacts: ContactStatus

@@ -31,7 +31,7 @@ import * as WholeFile from "./wal/WholeFile.ts"
 const magic = "TITANDSK"
 const version = 1
 const fixedBytes = 20
-/** More bytes than the disks of any cluster take. */
+/** The limit on the size of the file. No cluster's list of disks reaches it. */
 const bytesMax = 4 << 20
 
 const name = "disks"
@@ -92,8 +92,8 @@ const decode = Effect.fnUntraced(function*(path: string, bytes: Buffer) {
 })
 
 /**
- * Reads the file in the directory of `identity`, which is `undefined` for a directory without a
- * segment.
+ * Reads the file in `directory`, which must belong to the log with this `identity`. `identity` is
+ * `undefined` if the directory has no segment.
  */
 export const read = Effect.fnUntraced(function*(directory: string, identity: Identity | undefined) {
   const bytes = yield* WholeFile.read(directory, name, bytesMax)

@@ -7,7 +7,7 @@ import * as Path from "node:path"
 import { StorageError } from "../../services/Storage.ts"
 import { isSegmentName } from "./wal/Segment.ts"
 
-/** Only tools use these names. */
+/** Folder names that only build tools and package managers use. */
 const toolNames: ReadonlySet<string> = new Set([
   ".amplify-hosting",
   ".angular",
@@ -41,7 +41,7 @@ type Risk = "Certain" | "Possible"
 const riskOf = (folder: string): Risk | undefined => {
   const name = Path.basename(folder)
   const has = (...parts: ReadonlyArray<string>): boolean => existsSync(Path.join(folder, ...parts))
-  // Next.js writes these two files into its folder, whose name is a setting.
+  // Recognize the build folder of Next.js by these two files, because its name can be configured.
   if (toolNames.has(name) || (has("BUILD_ID") && has("required-server-files.json"))) return "Certain"
   if (name === ".cache") return has("..", "package.json") ? "Certain" : "Possible"
   return outputNames.has(name) && has("..", "package.json") ? "Possible" : undefined
@@ -76,11 +76,14 @@ const search = (given: string): Found | undefined => {
   const temporary = real(Path.resolve(tmpdir()))
   const found = [...ancestry(path), ...ancestry(given)].flatMap((folder): ReadonlyArray<Found> => {
     const risk = riskOf(folder)
-    // A link may lead out of the folder, and the folder may itself be a link.
+    // Compare real paths. The data is safe if a link leads out of the folder, and the folder may
+    // itself be a link.
     if (risk === undefined || !isWithin(real(folder), path)) return []
-    // Some test runners have their temporary folder in a cache.
+    // Allow the system's temporary folder even if it is inside this folder. Some test runners put
+    // it into a cache.
     if (isWithin(temporary, path) && isWithin(real(folder), temporary)) return []
-    // A volume that is mounted there usually belongs to a container, in which no build runs.
+    // Only warn if the directory is on another device than the folder. A volume that is mounted
+    // there usually belongs to a container, in which no build runs.
     return [{ folder, path, risk: deviceOf(folder) === deviceOf(path) ? risk : "Possible" }]
   })
   return found.find(({ risk }) => risk === "Certain") ?? found[0]
@@ -112,8 +115,9 @@ const betterPath = ({ folder, path }: Found): string => {
 }
 
 /**
- * Returns the reason why no data may be created in `directory`, which is the value of `setting`.
- * Existing data in `serverDirectory` is accepted.
+ * Returns an error message if `directory` is in a folder that tools certainly delete. `setting` is
+ * the option that the message names. There is no error if `serverDirectory` already has a log, so
+ * that an existing server still starts.
  */
 export const problem = (directory: string, setting: string, serverDirectory = directory): string | undefined => {
   const found = find(directory)
@@ -136,7 +140,10 @@ export const warn = (directory: string): Effect.Effect<void> =>
     )
   })
 
-/** True while a restore or a recovery writes files that it then moves into place. */
+/**
+ * True while a restore or a recovery writes files that it later moves into place. `check` then does
+ * nothing.
+ */
 export const IsStaging: Context.Reference<boolean> = Context.Reference("titan/layers/storage/IsStaging", {
   defaultValue: () => false
 })

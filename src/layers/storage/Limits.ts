@@ -35,7 +35,7 @@ export const fullPauseMs = 1000
  */
 export const lockHolderMs = 10_000
 
-/** A snapshot that is being written is synced each time it has grown by so much. */
+/** A snapshot that is being written is synced each time it has grown by this many bytes. */
 export const unsyncedBytesMax = 4 << 20
 
 /**

@@ -244,7 +244,10 @@ export const misuse = (disk: MemoryDisk, reason: StorageError["reason"], message
 
 const hungPollMs = 50
 
-/** Waits for a sync of the layer that opened the disk as `holder`, then runs `makeDurable`. */
+/**
+ * Simulates one sync: waits for `syncDelayMs`, and then runs `makeDurable`. `holder` identifies the
+ * layer that has the disk open.
+ */
 export const sync = Effect.fnUntraced(function*(disk: MemoryDisk, holder: object, makeDurable: () => void) {
   while (disk.syncDelayMs === Infinity && disk.holder === holder) yield* Effect.sleep(hungPollMs)
   if (disk.syncDelayMs > 0) yield* Effect.sleep(disk.syncDelayMs)

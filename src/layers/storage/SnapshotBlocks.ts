@@ -22,7 +22,8 @@ import * as File from "./wal/File.ts"
  * The ways in which a storage verifies its snapshot:
  *
  * - `Whole`: all of it, at the start and before each use. The storage keeps no checksums of blocks.
- * - `Blocks`: each block when it is read. `recover` then misses most damage, and a restore fails.
+ * - `Blocks`: each block when it is read. `recover` then misses most damage. It shows only later,
+ *   when restoring the state from the snapshot fails.
  * - `BlocksAfterWhole`: the same, but `recover` verifies all of it.
  */
 export type Verifying = "Whole" | "Blocks" | "BlocksAfterWhole"

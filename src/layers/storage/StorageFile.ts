@@ -91,8 +91,8 @@ export interface Options {
 const segmentBytesMin = Segment.headerBytes + 1024
 
 /**
- * Without a synced directory, a power loss could remove a new or renamed file, and with it votes
- * and acknowledged writes.
+ * The error message on Windows, which can't sync a directory. Without that sync, a power loss could
+ * remove a new or renamed file, and with it votes and acknowledged writes.
  */
 const withoutDirectorySync =
   "servers do not run on Windows, which cannot make the names of files durable: run them in WSL 2 or in a Linux container. Clients run everywhere"
@@ -107,7 +107,10 @@ const interruptedRestore = (directory: string): StorageError =>
 
 type Wanted = Omit<Identity, "diskId">
 
-/** Stores the cluster id of the options while the log has no vote and no entry. */
+/**
+ * Replaces the stored cluster id by the one in the options, but only if the log has no vote and no
+ * entry yet.
+ */
 const correctCluster = Effect.fnUntraced(function*(
   directory: string,
   segments: ReadonlyArray<string>,
@@ -310,8 +313,9 @@ const advance = (
 }
 
 /**
- * Runs one write at a time. A write that waits for room lets others go ahead, because on a full
- * disk one that still fits may be the one that frees space.
+ * Returns a function that runs writes one at a time, and retries each until it is durable. A write
+ * that waits for disk room lets others go ahead, because a write that still fits may be the one
+ * that frees space.
  */
 const makeWritingThen = (writing: Semaphore.Semaphore) => {
   const writingThen = (

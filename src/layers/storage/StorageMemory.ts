@@ -282,7 +282,10 @@ class Session {
   readonly discardSnapshot = (last: EntryId): Effect.Effect<void, StorageError> =>
     this.#whileOpen(() => Effect.sync(() => void this.#received.delete(snapshotName(last))))
 
-  /** Durable at once. If a real compaction were lost in a crash, the log would only be longer. */
+  /**
+   * Compacts the log, durably at once. No crash needs to be simulated here, because losing a
+   * compaction would only leave the log longer.
+   */
   readonly compact = ({ configuration, prev }: Start): Effect.Effect<void, StorageError> =>
     this.#whileOpen(() => {
       const disk = this.#disk

@@ -30,7 +30,10 @@ export class FairReads implements ReadTurns {
     return !this.isEmpty && this.#now() < this.#dueUntilMs
   }
 
-  /** The apply loop has done other work since `sinceMs`. The reads get the same time now. */
+  /**
+   * Records that the apply loop has done other work since `sinceMs`. Rounds of reads now continue
+   * for the same length of time.
+   */
   waitedSince(sinceMs: number): void {
     const nowMs = this.#now()
     this.#dueUntilMs = nowMs + (nowMs - sinceMs)

@@ -46,8 +46,8 @@ export const teamOf = (holder: Holder | undefined): Team =>
   holder !== undefined && isLimited(holder) ? holder.name : undefined
 
 /**
- * Returns the refusal for a token that lacks a role. For a limited token it always has a `part`, by
- * which clients can tell it from the refusal of an invalid token.
+ * Returns the refusal for a token that lacks a role. For a limited token, the refusal always has
+ * the field `part`, so that clients can tell it from the refusal of an invalid token.
  */
 export const lacksRole = (holder: Holder | undefined, needed: Role): Forbidden =>
   holder === undefined || !isLimited(holder)
@@ -120,7 +120,10 @@ const attempt = (decide: Decide, request: Uint8Array): Uint8Array | Exit.Exit<ne
 
 type Answers<E> = ReadonlyArray<Exit.Exit<Uint8Array, E>>
 
-/** Sends the permitted requests with their positions, and answers the others with `Forbidden`. */
+/**
+ * Checks a batch. Sends the permitted requests with their positions in it, and answers the others
+ * with `Forbidden`. `send` gets `undefined` if all requests are permitted unchanged.
+ */
 const several = <E>(
   decide: Decide,
   requests: ReadonlyArray<Uint8Array>,

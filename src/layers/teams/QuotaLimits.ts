@@ -6,5 +6,5 @@ export const quotaWarnFrom = 0.8
 /** Returns the name of the limit for the quota of a part, such as `shop/`. */
 export const quotaLimitName = (part: string): string => `quota:${part}-bytes`
 
-/** Returns the part of the store, if this is its quota. */
+/** Returns the name of the part of the store if the limit is a quota, and otherwise `undefined`. */
 export const partLimitedBy = ({ name }: Limit): string | undefined => /^quota:(.+)-bytes$/.exec(name)?.[1]

@@ -17,13 +17,22 @@ import { inSlices } from "../../services/scheduling/Slices.ts"
 import { LinkedSet } from "../../support/LinkedMap.ts"
 import { Shares } from "./Teams.ts"
 
-/** The window of a team, in bytes. A larger command goes alone. */
+/**
+ * The most bytes of unapplied commands that a team may have in the log. A larger command is
+ * proposed only when the team has no other one there.
+ */
 const windowBytes = 2 << 20
 
-/** A command counts as so many bytes besides its own, which limits the number of short ones. */
+/**
+ * The bytes that are added to the size of each command, so that the window also limits the number
+ * of short commands.
+ */
 const commandBytes = 512
 
-/** The most late commands that are refused before yielding, which takes a few milliseconds. */
+/**
+ * The most commands that are refused for waiting too long between two yields. Refusing this many
+ * takes a few milliseconds.
+ */
 const refusedMax = 1000
 
 const sizeOf = ({ bytes }: Proposal): number => commandBytes + bytes.length
@@ -99,7 +108,10 @@ export class WritePacing {
     for (const [team, queue] of this.#queues) this.#advance(state, team, queue)
   }
 
-  /** A server that does not lead passes all commands on, and the core refuses them. */
+  /**
+   * Proposes a team's waiting commands while they fit into its window. A server that does not lead
+   * passes all of them on, and the Raft core refuses them.
+   */
   #advance(state: NodeState, team: string, queue: LinkedSet<Proposal>): void {
     const { offer, requests } = this.#parts
     const growth = this.#growthIn(state)
@@ -137,9 +149,9 @@ export class WritePacing {
   }
 
   /**
-   * Returns what each team has added to the log during the present snapshot. The room in the log is
-   * divided between teams only while a snapshot is written, because its end is sure to make new
-   * room.
+   * Returns what each team has added to the log since the snapshot that is being written began, or
+   * `undefined` if there is none. Teams are limited to a share of the log's room only during a
+   * snapshot, because its completion is sure to make new room for those that wait.
    */
   #growthIn({ isTakingSnapshot, snapshot }: NodeState): Growth | undefined {
     if (!isTakingSnapshot) this.#growth = undefined

@@ -16,7 +16,10 @@ export const countBytes = (pieces: ReadonlyArray<Uint8Array>): number => {
   return size
 }
 
-/** Returns an allocator whose results share their memory, which it does not clear. */
+/**
+ * Returns an allocator that hands out the same memory each time, without clearing it. A result is
+ * therefore valid only until the next call.
+ */
 export const reusedMemory = (): (length: number) => Buffer => {
   let memory = Buffer.alloc(0)
   return (length) => {

@@ -174,8 +174,8 @@ const warning = (inbox: PeerInbox["Service"]) => {
 
 export const make = (inbox: PeerInbox["Service"]): InboundPeers => {
   const warn = warning(inbox)
-  // Oldest first. One conversation per peer, so the number of members and strangers bounds both
-  // maps.
+  // Each peer has at most one token, so the number of members and strangers bounds both maps. The
+  // oldest token comes first.
   const tokenOf = new Map<NodeId, string>()
   const callers = new Map<string, Caller>()
   const fragments = new Fragments.Joiner()

@@ -17,8 +17,8 @@ interface Asked {
 type Limits = Pick<ConnectOptions, "answerIntervalMs" | "graceMs" | "pingIntervalMs" | "pingTimeoutMs">
 
 /**
- * The answers that a caller waits for, oldest first, and the time at which the peer counts as
- * silent.
+ * Tracks the unanswered pings and batches of one connection, and computes when to ping the peer or
+ * give up on it.
  */
 export class KeepAlive {
   readonly #limits: Limits
@@ -41,8 +41,8 @@ export class KeepAlive {
   }
 
   /**
-   * The time of the next ping, or the time to give up if an answer is due. While messages flow,
-   * their answers arrive before a ping is due.
+   * The time of the next ping or, while an answer is outstanding, the time to give up on the peer.
+   * While messages flow, their acknowledgements arrive before a ping is due.
    */
   get dueMs(): number {
     const { answerIntervalMs, graceMs, pingIntervalMs, pingTimeoutMs } = this.#limits

@@ -35,7 +35,10 @@ export interface PeerConnection {
   readonly broken: Deferred.Deferred<never, unknown>
 }
 
-/** The wall clock of a peer, and this server's before the question and after the answer. */
+/**
+ * One reading of a peer's wall clock, with this server's wall clock just before the request and
+ * just after the answer.
+ */
 export interface ClockReading {
   readonly askedMs: number
   readonly theirMs: number
@@ -87,9 +90,9 @@ const lookup: LookupFunction = (hostname, options, callback) =>
     : Dns.lookup(hostname, options, callback)
 
 /**
- * Options of the HTTP agent that calls the peer: its TLS options, and how long Node tries one
- * address of a host before the next. With Node's own 250 ms, a host with several addresses could
- * not be reached over a longer round trip.
+ * Returns the options of the HTTP agent that calls the peer: its TLS options, and how long Node
+ * tries one address of a host before the next. With Node's default of 250 ms, a host with several
+ * addresses would be unreachable whenever the round trip takes longer than that.
  */
 export const agentOptions = ({ connectTimeoutMs, hello, tls }: ConnectOptions) => ({
   lookup,

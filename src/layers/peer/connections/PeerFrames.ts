@@ -22,7 +22,7 @@ export const protocol = "titan-raft"
 
 export const kinds = { hello: 0, welcome: 1, refused: 2, messages: 3, asking: 4, heard: 5 } as const
 
-/** Returns the body of a frame `heard`. */
+/** Encodes a time as the body of a frame of the kind `heard`. */
 export const encodeTime = (timeMs: number): Uint8Array => {
   const body = new Uint8Array(8)
   new DataView(body.buffer).setFloat64(0, timeMs)
@@ -35,7 +35,9 @@ export const decodeTime = (body: Uint8Array): number | undefined =>
 /** The longest body before both sides have been introduced. */
 export const introductionBytesMax = 64 << 10
 
-/** Reads frames whose bodies may be kept. */
+/**
+ * Reads frames. The caller may keep their bodies without holding much other memory (see `owned`).
+ */
 export class Reader extends Frames.Reader {
   override read(chunk: Uint8Array): ReadonlyArray<Frames.Frame> | { readonly problem: string } {
     const frames = super.read(chunk)

@@ -75,12 +75,13 @@ export class PeerInbox extends Context.Service<PeerInbox, {
    * accepted. `diskId` comes from its `Hello`.
    */
   readonly greet: (hello: Greeting, diskId: DiskId) => Effect.Effect<Welcome, Refused>
-  /** Refuses a caller that has the id of this server and has called another one. */
+  /** Refuses a caller that has this server's own id, and meant to call a server with another id. */
   readonly refuseOwnId?: (hello: Greeting) => Refused
   /**
-   * Returns the check that must succeed before messages of `from` with that disk are accepted.
-   * There is none, unless `from` became a member after it called, was met with another disk since,
-   * or supports only a feature level that has become too low. `level` comes from its `Hello`.
+   * Returns a check that must succeed before messages from `from` with that disk are accepted, or
+   * `undefined` if none is needed. One is needed if `from` became a member after it called, has
+   * since been met with another disk, or supports only a feature level that has become too low.
+   * `level` comes from its `Hello`.
    */
   readonly beforeHearing: (
     from: NodeId,
@@ -109,8 +110,8 @@ export class PeerInbox extends Context.Service<PeerInbox, {
    */
   readonly diskRefused: Effect.Effect<never, DiskRefused>
   /**
-   * Returns the id of an existing cluster once this server is new and a server of its list belongs
-   * to that cluster, with an id other than this server's.
+   * Waits until this server, while it is new, finds that a server of its list already belongs to a
+   * cluster with another id. Returns that cluster.
    */
   readonly otherCluster?: Effect.Effect<OtherCluster>
 }>()("titan/layers/PeerRpc/PeerInbox") {}

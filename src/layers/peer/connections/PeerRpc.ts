@@ -54,13 +54,13 @@ export class Refused extends Schema.TaggedError<Refused>()("Refused", {
     "NotRemembered",
     "UnknownToken",
     "NotAdded",
-    // Never sent, because earlier programs don't know it.
+    // Used only locally, and never sent, because earlier versions don't know this reason.
     "Level"
   ]),
   message: Schema.String,
   /**
-   * The cluster id and standing of the called server, and whether it counts the caller among its
-   * members, if the ids differ.
+   * Present if the two cluster ids differ: the called server's cluster id, its standing
+   * (`MemberState`), and whether it counts the caller among its members.
    */
   clusterId: Schema.optionalKey(Schema.String),
   standing: Schema.optionalKey(MemberState),
@@ -72,7 +72,10 @@ export class Refused extends Schema.TaggedError<Refused>()("Refused", {
    * if the caller is the copy.
    */
   isCopy: Schema.optionalKey(Schema.Boolean),
-  /** If the caller's disk is refused: the log index since which its id has the known disk. */
+  /**
+   * Present if the caller's disk is refused: the log index since which, as far as the called server
+   * knows, the caller's id has belonged to another disk.
+   */
   since: Schema.optionalKey(Schema.Int),
   /** If the caller's disk is refused: true if the called server leads. */
   isLeader: Schema.optionalKey(Schema.Boolean)

@@ -32,7 +32,8 @@ const answersPerReading = 10
 const readClocks = (time: Effect.Effect<number, unknown>, { answerIntervalMs, onClock }: ConnectOptions) =>
   Effect.gen(function*() {
     const askedMs = yield* Clock.currentTimeMillis
-    // Detached, because an interrupted call would wait for a peer that may not listen.
+    // Run the call in a detached fiber. An interrupted RPC call tries to tell the peer, and would
+    // wait if the peer isn't listening.
     const theirMs = yield* Fiber.join(yield* Effect.forkDetach(time))
     onClock?.({ askedMs, theirMs, answeredMs: yield* Clock.currentTimeMillis })
     yield* Effect.sleep(answersPerReading * answerIntervalMs)
@@ -71,8 +72,8 @@ export const connect = Effect.fnUntraced(function*(options: ConnectOptions) {
   const client = yield* RpcClient.make(PeerRpc.PeerRpcs, { disableTracing: true }).pipe(
     Effect.provideService(RpcClient.Protocol, protocol)
   )
-  // Waits for the connection before the first call. A call that is interrupted earlier waits for a
-  // connection on which to send the interrupt, which would delay a shutdown.
+  // Wait for the connection before the first call. If a call were interrupted before then, it would
+  // wait for a connection on which to tell the peer, and so delay a shutdown.
   yield* Deferred.await(settled)
   const { hasTime, token, ...welcome } = yield* client.Hello(options.hello)
   if (hasTime === true) yield* Effect.forkScoped(readClocks(client.Time(), options))

@@ -48,7 +48,7 @@ class Unexpected extends Data.TaggedError("Unexpected")<{ readonly message: stri
 
 type Handling = Effect.Effect<void, unknown> | undefined
 
-/** Handles a frame, at once or with the effect that it returns. */
+/** Handles a frame. Returns `undefined` if it is done, or an effect that finishes the work. */
 type Handle = (frame: PeerFrames.Frame) => Handling
 
 /** The frames of a connection that have arrived and are not handled. */
@@ -93,9 +93,9 @@ const write = (writer: Socket.Writer, kind: number, body: ReadonlyArray<Uint8Arr
     : writer.writeAll(PeerFrames.encode(kind, ...body))
 
 /**
- * Reads and writes frames on a connection for as long as the scope lasts, and no longer. Bytes that
- * are unsent by then are useless, and a peer that does not read could keep them in memory
- * indefinitely.
+ * Reads and writes frames on a connection, and closes it when the scope ends. It doesn't wait for
+ * unsent bytes then, because they are useless, and a peer that does not read could keep them in
+ * memory indefinitely.
  */
 const framed = Effect.fnUntraced(function*(socket: Socket.Socket, bodyBytesMax: number) {
   const pull = yield* Socket.readerBytes(socket)
@@ -123,8 +123,9 @@ const framed = Effect.fnUntraced(function*(socket: Socket.Socket, bodyBytesMax: 
       return Effect.map(search, () => found)
     }),
     /**
-     * Passes the frames to `handle` one after the other, until the connection ends. `stream` is the
-     * stream behind the socket, for a connection with many frames.
+     * Passes the frames to `handle` one after the other, until the connection ends. For a
+     * connection with many frames, pass the Node stream behind the socket as `stream`, to read from
+     * it directly.
      */
     forEach: (handle: Handle, stream?: Duplex) =>
       Effect.whileLoop({
@@ -160,7 +161,10 @@ const open = Effect.fnUntraced(function*(options: ConnectOptions) {
   return { socket: yield* response.upgrade, stream }
 })
 
-/** Writes a short frame without a fiber, if nothing waits before it. Returns whether it did. */
+/**
+ * Writes a short frame directly to the stream, without a fiber, unless earlier bytes are still
+ * unsent. Returns true if it wrote the frame.
+ */
 const writeAtOnce = (stream: Duplex | undefined, kind: number, body: ReadonlyArray<Uint8Array>): boolean => {
   if (stream?.writable !== true || stream.writableLength > 0) return false
   if (countBytes(body) > PeerFrames.joinedBytesMax) return false

@@ -9,8 +9,8 @@
  * - Each has `introductionMsMax` to introduce itself, and may send only as many bytes as an
  *   introduction takes.
  *
- * A caller that is known and then falls silent is gone, whatever state its connection is in,
- * because a server sends something about every second.
+ * This module also closes the connection of an identified caller that falls silent. A running
+ * server sends something about every second, so that caller must be gone.
  */
 import * as Effect from "effect/Effect"
 import type { Socket } from "node:net"
@@ -23,7 +23,8 @@ import * as PeerFrames from "./PeerFrames.ts"
 const lookMs = 250
 
 /**
- * Twice the longest introduction, which leaves room for the little that HTTP and WebSockets add.
+ * The most bytes that an unidentified caller may send. It is twice the longest introduction, which
+ * leaves room for the overhead of HTTP and WebSockets.
  */
 const bytesMax = 2 * PeerFrames.introductionBytesMax
 
@@ -73,8 +74,9 @@ export class UnidentifiedPeers {
   }
 
   /**
-   * Serves the connection on `stream` when its turn comes. If it is closed for a reason,
-   * `logStranger` gets the reason.
+   * Runs `serve` for the connection on `stream`, under the limits above. If the connection is
+   * closed because the caller sent too much or did not introduce itself in time, `logStranger` gets
+   * the reason.
    */
   serving<A, E, R>(
     stream: Socket,

@@ -104,9 +104,9 @@ export class Addresses {
   }
 
   /**
-   * Adopts a new configuration. An address that is new in it is tried first, unless this process
-   * has its own view of the network. Keeps the address of a removed server, so that the server can
-   * still be told of its removal.
+   * Adopts a new configuration. A member's new address in it is tried first, unless this process
+   * was started with an address for that member that differs from the previous configuration's.
+   * Keeps the address of a removed server, so that the server can still be told of its removal.
    */
   reconfigure(next: Configuration.Configuration): void {
     const before = this.configuration
@@ -135,9 +135,9 @@ export class Addresses {
   }
 
   /**
-   * Returns true if the server has moved to `url`. If this process was started with another address
-   * than the configuration's, that is its own view of the network, and the first report of `id`
-   * does not change it.
+   * Returns true if the reported `url` means that the server has moved. The first report of `id` is
+   * no move if this process was started with an address for `id` that differs from the
+   * configuration's, because this process may have to reach it by that other route.
    */
   #isMove(id: NodeId, url: string): boolean {
     const given = this.#urls.get(id)

@@ -19,8 +19,8 @@ type Gate = "open" | "asking" | "shut"
 export class Admission {
   readonly #id: NodeId
   /**
-   * True if this disk had never taken part when this process began. Such a disk is useless if the
-   * others know another one.
+   * True if this disk had never taken part in the cluster when this process began. Such a disk
+   * can't be used if the others know another disk under this server's id.
    */
   readonly isFirstLife: boolean
   #gate: Gate = "open"

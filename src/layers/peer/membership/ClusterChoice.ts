@@ -62,8 +62,9 @@ export class ClusterChoice {
   readonly list: Configuration.Configuration
 
   /**
-   * `needsAll`: this server has found an existing cluster before, so an absent voter may hold that
-   * cluster's data.
+   * With `needsAll`, a new cluster never begins without some of the listed voters, even after the
+   * grace period. It is set if this server has found an existing cluster before, because an absent
+   * voter may hold that cluster's data.
    */
   constructor(id: NodeId, list: Configuration.Configuration, needsAll: boolean) {
     this.#id = id
@@ -83,7 +84,8 @@ export class ClusterChoice {
       case undefined: {
         if (isMember === undefined) return "Waits"
         if (!isMember) return "IsElsewhere"
-        // The peer's members have changed since its first answer, so its cluster has begun.
+        // The peer is too old to report its standing. If it did not count this server as a member
+        // at first and does now, its cluster has already begun and has added this server.
         const before = this.#answers.get(peer)
         return before === "IsElsewhere" || before === "CountsThis" ? "CountsThis" : "Agrees"
       }

@@ -51,7 +51,10 @@ export const additions = (before: Configuration.InForce, after: Configuration.In
       .map((id) => [id, previous.index] as const)
   }))
 
-/** Returns true if `id` waits to be added, with `Configuration.unknown` or a list of the others. */
+/**
+ * Returns true if `id` waits to be added to a cluster: its log is empty, and its configuration is
+ * `Configuration.unknown` or lists only other servers.
+ */
 export const isJoining = (id: NodeId, { configurations, lastIndex }: NodeView): boolean =>
   lastIndex === 0 && !Configuration.isMember(configurations.latest, id)
 

@@ -17,10 +17,11 @@ interface Known {
 }
 
 /**
- * Returns true if `peer`, a member that does not vote yet and already takes part in a cluster, must
- * have begun another cluster of the same id: this server does not know its disk, and the two have
- * met no other server in common. That `peer` has met this server proves nothing, because `peer`
- * counts every server on its list.
+ * Returns true if `peer` must have begun another cluster with the same id. It is called for a
+ * member that doesn't vote here yet, but already takes part in some cluster. The evidence is that
+ * this server doesn't know its disk, and that no disk in its report (`others`) is one that this
+ * server knows. It proves nothing that `peer` has met this server, because `peer` counts every
+ * server on its list.
  */
 const isMemberOfOther = ({ disks: { known } }: Known, peer: NodeId, others: ReadonlyMap<NodeId, DiskId>): boolean =>
   !known.has(peer) && ![...others].some(([one, its]) => known.get(one) === its)
@@ -30,8 +31,9 @@ const isMemberOfOther = ({ disks: { known } }: Known, peer: NodeId, others: Read
  * `undefined`. That is the case if three things hold: both servers take part in a cluster, one of
  * them does not count the other among its voters, and they have never met although `peer` has met
  * other servers. The logs of such clusters contradict each other, so no message may pass between
- * them: one cluster would lose its data. A peer whose program reports no standing may be about to
- * begin such a cluster, so it must have met a server that this one knows.
+ * them: one cluster would lose its data. A peer that is too old to report its standing may be about
+ * to begin such a cluster. Unless it is a member here, it is therefore checked as if it already
+ * took part in one.
  */
 export const foreignProblem = (
   known: Known,

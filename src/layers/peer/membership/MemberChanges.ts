@@ -18,10 +18,10 @@ interface Changed {
 }
 
 /**
- * Returns true if a name still stands for the same server: it was not removed for good, nor removed
- * and added again (the removal was committed first). A member that stayed may have moved. If the
- * log does not show the changes in between, a different address means that the name was removed and
- * added again.
+ * Returns true if the id `one` still stands for the same server after a change. It doesn't if the
+ * id was removed for good, or was removed and added again (the removal was committed first). A
+ * member that the log shows to have stayed is the same server, even at a new address. If the log
+ * doesn't show the changes in between, a new address means that the id was removed and added again.
  */
 const isSameServer = (one: NodeId, { before, committed, next, stayed }: Changed): boolean => {
   if (stayed.includes(one)) return true

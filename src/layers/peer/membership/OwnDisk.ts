@@ -26,7 +26,10 @@ export interface Objection {
   readonly message: string
   /** Present if the disk has forgotten entries, or if another process has it. */
   readonly isCopy?: boolean | undefined
-  /** The log index since which the objecting server believes this id to have the other disk. */
+  /**
+   * The log index since which, as far as the objecting server knows, this server's id has belonged
+   * to the other disk.
+   */
   readonly since?: LogIndex | undefined
   /** `undefined` if the other server's program is too old to report it. */
   readonly isLeader?: boolean | undefined
@@ -45,7 +48,7 @@ interface Own {
 export class OwnDisk {
   readonly #own: Own
   readonly #refused = Deferred.makeUnsafe<never, DiskRefused>()
-  /** An objection that waits for the answers of the other servers. */
+  /** An objection that is not judged until the other servers have answered. */
   #pending: Objection | undefined
   #isAccepted = false
 

@@ -37,9 +37,10 @@ export class OtherDisk extends Data.TaggedError("OtherDisk")<{
 }> {}
 
 /**
- * Returns the id that is remembered in place of a disk that has forgotten entries. It is a valid
- * id, so earlier versions read it as another disk. It keeps half of the disk's id, so that a late
- * report does not replace a later disk of the same server.
+ * Returns the *tombstone* of a disk that has forgotten entries: an id that is remembered in place
+ * of the disk's. It is a valid disk id, so earlier versions simply see another disk. It keeps half
+ * of the original id, so that a tombstone in a late report can't replace a later disk of the same
+ * server.
  */
 export const tombstoneOf = (diskId: DiskId): DiskId => `deaddeaddeaddead${diskId.slice(16)}`
 
@@ -77,13 +78,15 @@ export class PeerDisks {
   readonly #isNew: () => boolean
   readonly #tentative = new Set<NodeId>()
   /**
-   * For each disk that was known before a snapshot replaced log entries: the index of the last
-   * configuration that the log had shown. The snapshot may hide that its id was added again.
+   * For each disk that was known when a snapshot replaced log entries: the index of the last
+   * configuration that the log had shown until then. After that index, the disk's server may have
+   * been removed and added again without this server seeing it.
    */
   readonly #shownUntil = new Map<DiskId, LogIndex>()
   #known: KnownDisks
   /**
-   * This server's own `since`, from its first snapshot. It counts even before it is on the disk.
+   * This server's own `since` (`DiskReports.ts`), taken from its first snapshot. It is in force
+   * even before it is durable.
    */
   #joinedAt = 0
 
@@ -109,7 +112,10 @@ export class PeerDisks {
     return this.#known.disks
   }
 
-  /** The index from which the disk of each id counts, this server's too. */
+  /**
+   * For each id, including this server's, the log index since which the id has had its present disk
+   * (`DiskReports.ts`).
+   */
   get since(): ReadonlyMap<NodeId, LogIndex> {
     const since = new Map(this.#known.since)
     return this.#joinedAt > (since.get(this.#id) ?? 0) ? since.set(this.#id, this.#joinedAt) : since
@@ -230,16 +236,19 @@ export class PeerDisks {
     this.#oneByOne(() => this.isAdmitted ? Effect.void : this.#remember({ ...this.#known, isAdmitted: true }))
   )
 
-  /** Records that this server's disk counts from `index`, at once and even if the write fails. */
+  /**
+   * Records that this server's id has had its disk since `index`. That takes effect at once, even
+   * if the write fails.
+   */
   join(index: LogIndex): Effect.Effect<void, StorageError> {
     this.#joinedAt = index
     return this.#oneByOne(() => this.#remember({ ...this.#known, since: this.since }))
   }
 
   /**
-   * Forgets the disks of all servers except those for which `isKept` returns true, and the former
-   * disks of the `added` ones. If the write fails, they are known again after a restart, unless the
-   * names are gone from the configuration for good by then.
+   * Forgets the disk of each server for which `isKept` returns false. Also forgets the former disk
+   * of each id in `added`. If the write fails, a restart brings the forgotten disks back, unless
+   * their ids have left the configuration for good by then.
    */
   forget(
     isKept: (id: NodeId) => boolean,

@@ -30,7 +30,10 @@ export interface Reached {
 /** The longest wait for this server's first call to a peer that says it has moved. */
 const firstCallMsMax = 500
 
-/** A refused copy stops at once, so it is reported for long enough that an operator sees it. */
+/**
+ * How long this server goes on reporting a copy that it has refused. The copy stops at once, so an
+ * operator would otherwise never see it.
+ */
 const copyReportMs = 15 * 60_000
 
 /** Returns true if the process answers a ping that is sent now. */

@@ -232,7 +232,10 @@ const rememberCaller = Effect.fnUntraced(function*(known: Known, hello: PeerRpc.
   })
 })
 
-/** Refuses a caller that knows another disk under this server's name, except a former one. */
+/**
+ * Refuses a caller that knows another disk under this server's id. Accepts it if that disk is
+ * merely outdated: it had the id before this server was added.
+ */
 const checkOwnDisk = (known: Known, hello: PeerRpc.Greeting): PeerRpc.Refused | undefined => {
   const { disks, id, identity: { diskId } } = known
   const report = reportIn(hello)
@@ -250,8 +253,8 @@ const greet = (known: Known): PeerRegistry["greet"] =>
     const { addresses, identity, levels } = known
     const { from } = hello
     const problem = foreignProblem(known, findMemberState(known), from, diskId, hello)
-    // Refuses before the peer's disk is remembered. Otherwise the next call would come from a known
-    // disk.
+    // Refuse before the peer's disk is remembered. Otherwise its next call would come from a known
+    // disk, and would pass this check.
     if (problem !== undefined && addresses.isMember(from)) return yield* refuse("ClusterId", problem)
     yield* rememberCaller(known, hello, diskId)
     const ownProblem = checkOwnDisk(known, hello)
@@ -297,7 +300,8 @@ const onFailure = (known: Known): PeerRegistry["onFailure"] => (peer, refusal) =
     known.processes.called(peer)
     if (refusal?.reason === "CallerDisk") onOwnDiskRefused(known, peer, refusal)
     if (refusal?.reason === "ClusterId") known.discovery.recordOtherCluster(peer, refusal)
-    // If the peer knows a later disk under this server's id, this server must have been removed.
+    // If the peer says that another disk has had this server's id since a later index, this server
+    // must have been removed.
     return Effect.andThen(known.removal.record(peer, refusal?.since), onCalled(known, peer, false))
   })
 

@@ -1,6 +1,6 @@
 /**
- * Tells a server that its cluster has removed it while it was down or cut off. Its own log never
- * will, because no leader sends it entries any more.
+ * Tells a server that its cluster has removed it while it was down or cut off. It can't learn that
+ * from its own log, because no leader sends it entries any more.
  *
  * Another server names a committed index at which this server's disk was no member. That proves a
  * removal only if it is beyond this server's latest configuration. So a server that was just added

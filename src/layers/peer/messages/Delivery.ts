@@ -1,6 +1,6 @@
 /**
- * Hands events from peers to the node. A node that starts to receive late still learns which
- * cluster this server belongs to.
+ * Hands events from peers to the node. Events are lost while the node isn't listening, except for
+ * `Begins`, which tells it its cluster: that one is kept, and delivered when it starts to listen.
  */
 import * as Effect from "effect/Effect"
 import type { Configuration } from "../../../domain/Configuration.ts"

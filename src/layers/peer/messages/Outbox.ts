@@ -22,8 +22,8 @@ export interface Outbox {
   /** Opens when the peer should be called immediately, without waiting for the next attempt. */
   readonly retryNow: Latch.Latch
   /**
-   * Open this latch to end the connection, for example because the peer's preferred address is no
-   * longer `first`.
+   * Open this latch to end the connection, for example because the peer's preferred address has
+   * changed. `first` is the address that was preferred when the connection was made.
    */
   readonly moved: Latch.Latch
   first: string | undefined

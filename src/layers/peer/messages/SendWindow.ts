@@ -38,7 +38,8 @@ export class SendWindow {
   }
 
   /**
-   * Always true while no acknowledgement is pending, because the next batch may then ask for one.
+   * True if another batch may be sent. It is always true while no acknowledgement is pending,
+   * because only another batch can ask for the acknowledgement that frees the window.
    */
   get hasRoom(): boolean {
     const { unansweredBatchesMax, unansweredBytesMax } = this.#limits

@@ -25,7 +25,10 @@ import { annotations, logNews, reportLoss, type TransportState } from "../Transp
 import { compareAddresses } from "./AddressChecks.ts"
 import * as MessageSender from "./MessageSender.ts"
 
-/** The peer has a new address, can't follow the cluster any more, or needs a new `Hello`. */
+/**
+ * Ends a connection on purpose, because the peer has a new address, can't follow the cluster any
+ * more, or needs a new `Hello`.
+ */
 class Moved extends Data.TaggedError("Moved")<{ readonly message: string }> {}
 
 /** Returns true for refusals after which clients must not be redirected to that address either. */

@@ -91,7 +91,7 @@ export const sendAll = Effect.fnUntraced(
         ? logNews(state, outbox, Effect.logWarning, tooOld, `entry ${message.prev.index + 1}`)
         : send(frame, frames.length === 0 ? 1 : 0, countBytes(frame))
     }
-    // A message is written at once, during the node's call of `send`.
+    // This loop is eager: it writes a message at once, still within the node's call of `send`.
     const sendBatches = outbox.sender.run((): Effect.Effect<unknown, unknown> | undefined => {
       if (outbox.waiting.length === 0 || !window.hasRoom || !state.isAdmitted(outbox.peer)) return undefined
       const oversized = outbox.waiting[0]?.oversized

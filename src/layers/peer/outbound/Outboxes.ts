@@ -89,7 +89,10 @@ export const make = (state: TransportState, scope: Scope.Scope) => {
       if (outbox.level !== undefined && state.levels.isTooLow(outbox.level)) outbox.moved.openUnsafe()
     }
   }
-  /** Only `Hello` reports disks, so every peer is called again. */
+  /**
+   * Tells all peers about the known disks. Only `Hello` carries them, so this reconnects to each
+   * peer.
+   */
   const reportDisks = Effect.sync(() => {
     for (const outbox of outboxes.values()) {
       outbox.moved.openUnsafe()

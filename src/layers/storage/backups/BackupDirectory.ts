@@ -5,9 +5,10 @@
  * titan-n1-20261225T030000Z-3fa94c07-128.snapshot      server · time · disk · number
  * ```
  *
- * The number orders the backups, because the clock can be set back. The disk is the beginning of
- * the id of the data directory. A server deletes only files with its own name and disk. So servers
- * can share the directory, and a server that starts empty or restored keeps all earlier backups.
+ * The number orders the backups, because the clock can be set back. The part "disk" is the first
+ * characters of the data directory's id. A server deletes only files with its own name and disk. So
+ * servers can share the directory, and a server that starts empty or restored keeps all earlier
+ * backups.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"

@@ -10,7 +10,10 @@ export interface Need {
   readonly directory: string
   readonly dataDirectory: string | undefined
   readonly sizeBytes: number
-  /** The room for the server's next snapshots. It is computed only if the disk is the same. */
+  /**
+   * The room for the server's next snapshots. It is computed only if `directory` and
+   * `dataDirectory` are on the same disk.
+   */
   readonly snapshotRoomBytes: Effect.Effect<number, StorageError>
   /** Names the new file, such as "the backup". */
   readonly subject: string
@@ -21,7 +24,7 @@ export interface Need {
 /** Fails if a new file doesn't fit, or would take the room that the server needs for its data. */
 export const check = Effect.fnUntraced(function*(need: Need): Effect.fn.Return<void, StorageError> {
   const { dataDirectory, directory, sizeBytes } = need
-  // The calls run one after another, so that a share that hangs blocks only one thread.
+  // The calls run one after another, so that a network share that hangs blocks only one thread.
   const { bavail, blocks, bsize, isShared } = yield* BackupFile.attempt("examine", directory, async () => ({
     ...await statfs(directory),
     isShared: dataDirectory !== undefined && (await stat(directory)).dev === (await stat(dataDirectory)).dev

@@ -100,7 +100,10 @@ export type Found =
   | { readonly _tag: "Interrupted"; readonly directory: string; readonly backup: string; readonly held: Held }
 
 export interface Options extends Pick<StorageFile.Options, "segmentBytes"> {
-  /** Replaces the gap that `Succession.ts` chooses. It must not be below `Succession.gap`. */
+  /**
+   * The number of indices to skip, instead of the number that `Succession.ts` chooses. It must not
+   * be below `Succession.gap`.
+   */
   readonly skippedIndices?: number | undefined
 }
 
@@ -217,7 +220,7 @@ export const examine = Effect.fnUntraced(function*(
 /** The size of one write to the new log, in bytes. */
 const batchBytes = 1 << 20
 
-/** Yields the entries after index `after` in batches, without changes of the configuration. */
+/** Yields the entries after index `after` in batches. Configuration entries become no-ops. */
 export function* batchesOf(entries: ReadonlyArray<Entry>, after: LogIndex): Generator<ReadonlyArray<Entry>> {
   let batch: Array<Entry> = []
   let bytes = 0

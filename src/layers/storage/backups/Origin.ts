@@ -11,9 +11,12 @@ import * as WholeFile from "../wal/WholeFile.ts"
 
 const Origin = Schema.Struct({
   version: Schema.Literal(1),
-  /** The restored cluster. The directory may later belong to another one. */
+  /**
+   * The id of the restored cluster. It is recorded because the directory may later belong to
+   * another cluster.
+   */
   clusterId: Schema.String,
-  /** The folder that had the state. */
+  /** The folder in the archive from which the state was restored. */
   history: Schema.String,
   revision: Schema.Int
 })

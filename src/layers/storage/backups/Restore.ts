@@ -172,8 +172,9 @@ export const planBeginning = (
 }
 
 /**
- * Returns true if 0.2.0 and earlier can't start from a backup of this level. Without `levelMin`,
- * the machine is a user's, and counts its own levels.
+ * Returns true if Titan 0.2.0 and earlier can't start from a backup of this level. A `levelMin` of
+ * 0 means that the state machine is a user's. Such a machine numbers its own levels, so this checks
+ * Titan's part of the level instead.
  */
 const needsLevel5 = (level: number | undefined, levelMin: number): boolean =>
   (levelMin > 0 ? Levels.ofMachine(level) : Levels.ofTitan(level)) >= firstLevel.ownMachines
@@ -194,8 +195,10 @@ export const deriveClusterId = (
   const isNew = log !== undefined || needsLevel5(snapshot.level?.level, levelMin)
   const state = isNew ? [(log ?? snapshot).last.index, folder ?? ""] : []
   const what = ["restored", head.clusterId, last.term, last.index, servers, ...state]
-  // Earlier versions keep the level of the backup, and the servers must agree on it. They
-  // restore no archives, whose backups may have different levels.
+  // If this restore raises the backup's level, hash the new level too. Earlier versions keep the
+  // backup's level, and servers that begin at different levels must not form one cluster. This
+  // doesn't apply to archives: earlier versions can't restore them, and their backups may have
+  // different levels.
   const isRaised = log === undefined && level !== undefined && level !== snapshot.level
   const text = JSON.stringify(isRaised ? [...what, level.level] : what)
   const hash = createHash("sha256").update(text).digest("hex").slice(0, 16)

@@ -35,18 +35,22 @@ import * as RestoredId from "../../wire/RestoredId.ts"
 export const indexMax = 2 ** 47
 
 /**
- * A new, empty cluster begins this far below the clock's index, so that a restore of it leaves a
- * large enough gap even at once. Servers of all versions must agree on the number.
+ * A new, empty cluster begins this far below the clock's index, so that even an immediate restore
+ * of it leaves a large enough gap. Servers of all versions must agree on the number.
  */
 const aboveEmpty = 5 * lostIndicesMax
 
-/** Returns the clock's index: the lowest beginning of a cluster that replaces another. */
+/**
+ * Returns the clock's index: the lowest index at which a cluster that replaces another one at
+ * `timeMs` may begin.
+ */
 export const indexAt = (timeMs: number): LogIndex => firstIndexAt(timeMs) + aboveEmpty
 
 /**
- * The gap after the source. A recovery gives the last old entries numbers halfway through it
- * (`domain/Bootstrap.ts`), which must be `lostIndicesMax` away from both ends. A restore leaves the
- * same gap, because it may follow a recovery of the same cluster.
+ * The number of indices to skip after the source's last one. A recovery renumbers the last old
+ * entries to the middle of this gap (`domain/Bootstrap.ts`), and they must be `lostIndicesMax` away
+ * from both of its ends. A restore leaves the same gap, because it may follow a recovery of the
+ * same cluster.
  */
 export const gap = 3 * lostIndicesMax
 
@@ -54,8 +58,9 @@ export const gap = 3 * lostIndicesMax
 const gapMin = 2.25 * lostIndicesMax
 
 /**
- * While a new cluster's first index is ahead of the clock's index, it rises at this share of the
- * clock's rate, which is 32,768 indices a second. So the clock catches up.
+ * A restore or recovery that has to begin ahead of the clock's index still begins higher the later
+ * it happens. Its first index rises at this share of the clock's rate of 32,768 indices a second,
+ * so that the clock eventually catches up.
  */
 const pace = 1 / 4
 
@@ -66,8 +71,9 @@ export interface Source {
 }
 
 /**
- * Returns the clock's index at the beginning of the source's cluster. Its terms count from that
- * time, but the first snapshot of a restored cluster still has a term of the cluster before.
+ * Returns the clock's index at the time when the source's cluster began. That time normally follows
+ * from its term. For a restored cluster it comes from the cluster id instead, because its first
+ * snapshot still has a term of the previous cluster.
  */
 const clockAtBeginning = ({ clusterId, last }: Source): LogIndex => {
   const restoredAt = RestoredId.timeIn(clusterId)
@@ -101,6 +107,9 @@ export const describeWrongTime = ({ clusterId }: Source, timeMs: number): string
   `or pass --skip-revisions with a number from ${gap} that takes the new cluster above the latest revision of the ` +
   "one that it replaces"
 
-/** Returns the time at which the clock reaches `index`, unless it has done so at `timeMs`. */
+/**
+ * Returns the time at which the clock's index reaches `index`, or `undefined` if it already has at
+ * `timeMs`.
+ */
 export const aheadUntilMs = (index: LogIndex, timeMs: number): number | undefined =>
   index > indexAt(timeMs) ? 1000 * Math.ceil((timeMs + (index - indexAt(timeMs)) / indicesPerMs) / 1000) : undefined

@@ -17,7 +17,7 @@ import { KeptFile } from "./KeptFile.ts"
 import { type PageStore, slicePages } from "./PageStore.ts"
 import { pageBytes } from "./Slots.ts"
 
-/** So many slots are looked at between two yields. */
+/** The number of slots that are checked between two yields. */
 const sliceSlots = 16 << 10
 
 /**
@@ -37,7 +37,10 @@ export class Claims {
   /** The kept slots whose pages a leader has sent. The first `#syncedCount` have had their sync. */
   #received: Array<number> = []
   #syncedCount = 0
-  /** `Fresh` if a page was kept since the last `dropIfIdle`. */
+  /**
+   * "None" if no page is kept, "Fresh" if one was kept since the last `dropIfIdle`, and otherwise
+   * "Old".
+   */
   #pins: "None" | "Fresh" | "Old" = "None"
   /** The number of open scopes of `protect`, and the time at which the last one closed. */
   #userCount = 0
@@ -54,7 +57,7 @@ export class Claims {
     const entries = yield* this.#file.read
     if (entries === undefined) return
     yield* this.protect
-    // Opening measures the file.
+    // Open the file for its side effect: that sets `store.fileSlots`, which the loop needs.
     yield* Effect.ignore(store.openToWrite)
     for (const { key, slot } of entries) {
       if (slot >= store.fileSlots || !store.slots.isFree(slot)) continue
@@ -97,7 +100,10 @@ export class Claims {
     })))
   }
 
-  /** See `PageStorage.claim`. Without its file, a server has no pages. */
+  /**
+   * Tells a leader which of these pages are here, and keeps them for its transfer (see
+   * `PageStorage.claim`). If the file `pages` can't be opened, the answer is that none are here.
+   */
   claim(transfer: string, keys: Uint8Array): Effect.Effect<Uint8Array> {
     const store = this.#store
     const has = new Uint8Array(Math.floor(keys.length / keyBytes))
@@ -168,7 +174,7 @@ export class Claims {
     return this.#userCount > 0 || atMs < this.#usedAtMs + pauseMsMax
   }
 
-  /** Frees all kept pages, unless a transfer runs, or has kept one since this last ran. */
+  /** Frees all kept pages, unless a transfer is running, or a page was kept since this last ran. */
   readonly dropIfIdle: Effect.Effect<void> = Effect.flatMap(nowMs, (atMs) => {
     if (this.#pins !== "Fresh") return this.#isRunning(atMs) ? Effect.void : this.dropAll
     this.#pins = "Old"

@@ -27,7 +27,10 @@ export class Cutter<Kind> {
     return this.#plan.next(whole).value ?? this.#rest
   }
 
-  /** Yields views that are valid until the next one. A piece that is one part is yielded itself. */
+  /**
+   * Yields each part in `piece` with its kind. The bytes are a view that is valid only until the
+   * next yield. If the piece is exactly one part, the same array object is yielded.
+   */
   *cut(piece: Uint8Array): Generator<readonly [Kind, Uint8Array]> {
     for (let at = 0; at < piece.length;) {
       const { bytes, isWhole, kind } = this.#part
@@ -42,7 +45,10 @@ export class Cutter<Kind> {
     }
   }
 
-  /** Returns the bytes of a whole part that has not ended. */
+  /**
+   * Returns the bytes collected so far for a part that must be yielded whole (`isWhole`), but has
+   * not arrived completely.
+   */
   get unfinished(): Uint8Array {
     return this.#collected?.subarray(0, this.#doneBytes) ?? nothing
   }

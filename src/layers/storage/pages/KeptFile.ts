@@ -25,7 +25,7 @@ const head = Buffer.from("TITANKPT\0\0\0\x01")
 const entryBytes = 4 + keyBytes
 const bytesMax = 1 << 30
 
-/** One write has so many entries. */
+/** The number of entries in one write. */
 const sliceEntries = 4096
 
 interface Entry {

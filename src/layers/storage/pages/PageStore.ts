@@ -18,7 +18,7 @@ import { pageBytes, Slots } from "./Slots.ts"
 
 export const fileName = "pages"
 
-/** So many pages are handled between two system calls, which takes about a millisecond. */
+/** The number of pages that are handled between two system calls. They take about a millisecond. */
 export const slicePages = 64
 
 /**
@@ -54,7 +54,10 @@ export class PageStore {
   #unsynced: Array<number> = []
   /** The error of the latest sync that has failed. */
   failedSync: StorageError | undefined
-  /** Keeps `truncate` from cutting off a write, and lets each sync know exactly its pages. */
+  /**
+   * Serializes writes, syncs and `truncate`, so that `truncate` never cuts off a write in progress,
+   * and each sync knows exactly which pages it covers.
+   */
   readonly #writing = Semaphore.makeUnsafe(1)
 
   constructor(directory: string) {
@@ -67,7 +70,10 @@ export class PageStore {
 
   readonly openToRead: Effect.Effect<number, StorageError, Scope.Scope> = Effect.suspend(() => this.#open("r"))
 
-  /** Creates the file if necessary. The pages beyond its end count as damaged from then on. */
+  /**
+   * Opens the file for writing, and creates it if necessary. Also measures it, and marks slots in
+   * use beyond its end as damaged.
+   */
   readonly openToWrite: Effect.Effect<number, StorageError, Scope.Scope> = Effect.gen({ self: this }, function*() {
     const fd = yield* this.#open(constants.O_RDWR | constants.O_CREAT)
     yield* this.#writing.withPermit(Effect.map(File.fileSize(fd, this.path), (bytes) => {

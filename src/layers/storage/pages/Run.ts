@@ -70,7 +70,10 @@ export interface Filling {
   readonly fd: number
   /** Pages in this slot or a higher one are written again, to a lower one. */
   readonly limit: number
-  /** Returns the slot in which a page was before, if it hasn't changed. That saves its SHA-256. */
+  /**
+   * Returns the slot that held the page at this position before, if the page hasn't changed. The
+   * slot's key is then reused, which saves computing a SHA-256.
+   */
   readonly earlierSlot?: ((page: number) => number | undefined) | undefined
 }
 
@@ -88,7 +91,7 @@ const fillSlice = Effect.fnUntraced(function*(run: Run, pages: ReadonlyArray<Uin
   yield* store.verify(fd, found.flatMap(({ slot }) => slot ?? []))
   const fresh = new Map<number, { readonly page: Uint8Array; readonly key: Buffer }>()
   for (const { key, page } of found) {
-    // The slot may have turned out damaged, or may have been freed meanwhile.
+    // Look the page up again. During `verify`, its slot may have turned out damaged, or been freed.
     const known = store.slots.find(key, limit)
     if (known !== undefined && store.slots.stateOf(known) === "Verified") run.add(known)
     else {

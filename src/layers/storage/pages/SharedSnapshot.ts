@@ -1,6 +1,7 @@
 /**
- * A snapshot whose runs are in the file `pages`. Its own file has version 3 of `SnapshotFormat.ts`,
- * and only exists on a server's disk. Readers get the snapshot as it was saved.
+ * A *shared* snapshot: one whose database pages are stored as runs (`Run.ts`) in the file `pages`.
+ * Its own file has version 3 of `SnapshotFormat.ts`, and only exists on a server's disk. Readers
+ * get the original snapshot, with the runs put back in.
  *
  * ```
  * file  = plain · table · trailer                                                      (big-endian)
@@ -35,7 +36,7 @@ export interface Shared {
   readonly opening: Uint8Array
   readonly plainBytes: number
   readonly runs: ReadonlyArray<Placed>
-  /** Each slot of the runs once. */
+  /** All slots that the runs use, without duplicates. */
   readonly slots: Uint32Array
 }
 
@@ -44,13 +45,13 @@ export const sizeOf = ({ plainBytes, runs }: Shared): number =>
 
 export const hold = ({ runs }: Pick<Shared, "runs">): void => runs.forEach(({ run }) => run.hold())
 
-/** So many runs are handled between two yields. */
+/** The number of runs that are handled between two yields. */
 const sliceRuns = 128
 
 export const release = ({ runs }: Pick<Shared, "runs">): Effect.Effect<void> =>
   Effect.uninterruptible(eachInSlices(runs.length, sliceRuns, (i) => runs[i]?.run.release()))
 
-/** Returns `Shared.slots`. */
+/** Lists the slots that the runs use, without duplicates, for `Shared.slots`. */
 export const slotsOf = Effect.fnUntraced(function*(runs: Shared["runs"], { end }: Slots) {
   const isListed = new Uint8Array(end)
   const listed = new Uint32Array(end)
@@ -106,7 +107,7 @@ export type Bytes = Encoded<StorageError>
 export interface Joined extends Bytes {
   /** Returns the end of the part that has this byte. */
   readonly endOfPart: (offset: number) => number
-  /** Returns the position of that part. */
+  /** Returns the number of the part that has this byte, from 0. */
   readonly partAt: (offset: number) => number
 }
 

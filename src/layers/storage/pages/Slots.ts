@@ -116,7 +116,7 @@ export class Slots {
     return undefined
   }
 
-  /** Notes the page of an empty slot that is in use. */
+  /** Records which page an allocated, empty slot now has, so that `find` can find it. */
   fill(slot: number, key: Buffer, state: "Unverified" | "Listed" | "Verified"): void {
     const first = this.#first ??= new Uint32Array(buckets)
     this.#groupOf(slot).keys.set(key, keyAt(slot))
@@ -173,7 +173,7 @@ export class Slots {
     while (this.#end > 0 && this.isFree(this.#end - 1)) this.#end--
   }
 
-  /** Holds the lowest free slot. */
+  /** Takes the lowest free slot for the caller, and returns it. */
   allocate(): number {
     while (!this.isFree(this.#lowestFree)) this.#lowestFree++
     this.hold(this.#lowestFree)
@@ -189,7 +189,7 @@ export class Slots {
     this.#set(slot, fields.pin, transfer)
   }
 
-  /** Ends the pin of a slot, if it is for a transfer before this one. */
+  /** Unpins a slot if it was pinned for a transfer with a lower number than `transfer`. */
   unpinBefore(slot: number, transfer: number): void {
     const pin = this.#get(slot, fields.pin)
     if (pin === 0 || pin >= transfer) return

@@ -51,8 +51,8 @@ export const membersOf = (store: PageStore, latest: () => Shared | undefined): O
 }
 
 /**
- * Returns `Storage.pages` for a storage whose implementation of it exists only after recovery.
- * Until then, `members` returns `undefined`, and the functions do nothing.
+ * Returns a `Storage.pages` that forwards to the real implementation, which exists only after
+ * recovery. Until then, `members` returns `undefined`, and the functions do nothing.
  */
 export const pagesOnceOpen = (members: () => Members | undefined): PageStorage => ({
   isDifference,

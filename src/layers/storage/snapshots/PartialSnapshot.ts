@@ -58,7 +58,10 @@ export class PartialSnapshot {
   readonly #runs: Array<SharedSnapshot.Placed> = []
   /** Present from the first run on. `crc` covers the bytes written so far. */
   #sharing: { readonly opening: Uint8Array; crc: number } | undefined
-  /** False once the file was deleted or renamed. Its new owner then releases the runs. */
+  /**
+   * False once the file was deleted or renamed. After a rename, the runs belong to the renamed
+   * snapshot, and this object must not release them.
+   */
   isThere = true
 
   constructor({ isInBlocks, path, store }: Options, fd: number, scope: Scope.Scope) {
@@ -114,13 +117,16 @@ export class PartialSnapshot {
     })
   }
 
-  /** Adds a run, which this snapshot then holds in place of the caller. */
+  /** Adds a run. This snapshot takes over the caller's hold on it, and will release it. */
   addRun(run: Run): Effect.Effect<void, StorageError> {
     this.#runs.push({ plainAt: this.#position + this.#collectedBytes, run })
     return this.#sharing === undefined ? this.#beginSharing() : Effect.void
   }
 
-  /** Changes the version in the head, and computes the checksums again. */
+  /**
+   * Switches the file to the shared format (`SharedSnapshot.ts`) when it gets its first run. That
+   * changes the version in the head, so the checksums of the bytes so far are computed again.
+   */
   readonly #beginSharing = Effect.fnUntraced(function*(this: PartialSnapshot) {
     yield* this.flush
     const begun = yield* File.read(this.#fd, this.path, Math.min(this.#position, SnapshotFormat.headBytesMax))
@@ -144,7 +150,10 @@ export class PartialSnapshot {
     return run
   })
 
-  /** Adds the next bytes of the snapshot. `addPages` gets the frames with pages among them. */
+  /**
+   * Adds the next bytes of the snapshot. The parts that contain database pages go to `addPages`,
+   * which by default stores each as a new run.
+   */
   readonly add = Effect.fnUntraced(function*(
     this: PartialSnapshot,
     bytes: Uint8Array,

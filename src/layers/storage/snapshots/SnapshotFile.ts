@@ -52,7 +52,7 @@ import * as SnapshotReceiving from "./SnapshotReceiving.ts"
 import { failed, fileStem, type Found, isOlder, type Layout, remove } from "./SnapshotRecovery.ts"
 import * as SnapshotSaving from "./SnapshotSaving.ts"
 
-/** A complete snapshot file. It holds its pages. */
+/** A complete snapshot file. Its slots in the file `pages` stay in use until it is released. */
 interface Complete {
   readonly snapshot: Snapshot
   readonly layout: Layout | undefined
@@ -121,9 +121,15 @@ interface State {
   readonly store: PageStore
   readonly claims: Claims
   readonly known: SnapshotSaving.KnownRuns | undefined
-  /** Closes gaps after an installation. Readers wait for it, because they need the room. */
+  /**
+   * The fiber that closes the gaps in the file `pages` after an installation. Readers of the
+   * snapshot wait for it, because they need the disk room that it frees.
+   */
   shrinking?: Fiber.Fiber<void>
-  /** Held by `shrink`, because the gaps have room for only one copy. */
+  /**
+   * Lets only one `shrink` run at a time, because the gaps have room for only one copy of the pages
+   * that are moved.
+   */
   readonly closingGaps: Semaphore.Semaphore
 }
 
@@ -253,13 +259,17 @@ const shrink = (state: State): Effect.Effect<void> =>
 /** See `PageStorage.shrink`. */
 const shrinkOnRequest = Effect.fnUntraced(function*(state: State) {
   const { claims, partials, store } = state
-  // Opening measures the file, which an earlier process may have left too long.
+  // Open the file `pages` to learn its length, because an earlier process may have left it too
+  // long.
   if (partials === 0 && store.slots.end > 0) yield* Effect.ignore(Effect.scoped(store.openToWrite))
   yield* claims.dropIfIdle
   yield* shrink(state)
 })
 
-/** Frees the room that a new snapshot leaves. Returns the fiber that finishes this. */
+/**
+ * Frees the pages and the disk room that are no longer needed after a new snapshot. Returns the
+ * fiber that finishes this.
+ */
 const tidy = Effect.fnUntraced(function*(state: State, kind: "Own" | "Installed") {
   const { claims, directory, latest, scope, store } = state
   const shared = latest?.layout?.shared
@@ -286,7 +296,10 @@ const openLatest = (state: State): Snapshots["open"] =>
     })))
   )
 
-/** Checks the snapshot that the start has found, for as long as it is the latest one. */
+/**
+ * Returns `Snapshots.check`. If the start did not verify the whole snapshot, that does so, but only
+ * for as long as the snapshot is the latest one.
+ */
 const checkFound = (state: State): Snapshots["check"] => {
   const found = state.latest
   if (found?.layout?.isUnchecked !== true) return Effect.undefined
@@ -303,7 +316,8 @@ const checkFound = (state: State): Snapshots["check"] => {
 const receive = (state: State): Snapshots["receive"] =>
   Effect.fnUntraced(function*(snapshot) {
     yield* state.claims.protect
-    // The files get a scope of their own, so that they are still open for the last sync.
+    // The files get a scope of their own, so that they close only after the finalizer below has
+    // synced the received pages.
     const file = yield* Scope.provide(begin(state, snapshot.last), yield* Scope.fork(yield* Effect.scope))
     yield* Effect.addFinalizer(() =>
       file.pagesFd === undefined ? Effect.void : inBackground(state, state.claims.record(file.pagesFd))

@@ -46,7 +46,10 @@ const reading = (file: Opened, sizeBytes: number): Read =>
     })
   })
 
-/** `endOfPiece` says where the piece ends that begins at a byte. */
+/**
+ * Streams the bytes from `from` to `end` in pieces. `endOfPiece` gets the offset at which a piece
+ * begins, and returns the offset at which it ends.
+ */
 const between = (
   read: Read,
   from: number,
@@ -80,7 +83,8 @@ export const openSource = Effect.fnUntraced(function*(
 ) {
   const file = yield* opened(path)
   yield* Effect.acquireRelease(Effect.sync(() => SharedSnapshot.hold(shared)), () => SharedSnapshot.release(shared))
-  // Callers know a snapshot by its own path.
+  // Report an error of the file `pages` under the snapshot's path, by which callers identify the
+  // snapshot.
   const { fd } = yield* Effect.mapError(
     opened(store.path),
     ({ message, reason }) => new StorageError({ reason, message, path })

@@ -215,7 +215,8 @@ export const examine = Effect.fnUntraced(function*(directory: string, identity: 
   const all = yield* File.list(directory)
   const names = all.filter((name) => parseIndex(name) !== undefined)
   const problems: Array<string> = []
-  // With several snapshots, verify the whole latest one, because the start then deletes the others.
+  // If there are several snapshots, verify all of the latest one. The start then deletes the
+  // others, so none would be left to fall back on.
   const careful = inBlocks !== undefined && names.length > 1 ? { maySkip: () => false } : inBlocks
   let latest: Omit<Examined, "head"> | undefined
   let incomplete: Incomplete | undefined

@@ -22,7 +22,10 @@ let unread: ArrayBuffer | undefined
 class Reusing implements SharedPages.Reuse {
   readonly #file: PartialSnapshot
   readonly #known: KnownRuns | undefined
-  /** The stand-ins that have not arrived yet. Their runs are held. */
+  /**
+   * The stand-ins that the state machine was given, but has not yielded yet. Their runs are held,
+   * so that they aren't freed meanwhile.
+   */
   readonly awaited = new Map<Uint8Array, Run>()
   readonly #names = new WeakMap<Uint8Array, object>()
   readonly #replacements = new WeakMap<Uint8Array, SharedPages.Replacement>()
@@ -93,7 +96,8 @@ export const save = Effect.fnUntraced(function*(
   const encoder = SnapshotFormat.encoder(head)
   const reusing = new Reusing(file, known)
   yield* Effect.addFinalizer(() => Effect.sync(() => reusing.awaited.forEach((run) => run.release())))
-  // This notices a file that was deleted or cut, before any of its pages is reused.
+  // Open the file `pages` before any page is reused. If the file was deleted or truncated, that
+  // marks the missing pages as damaged.
   if (file.store.slots.usedCount > 0) yield* file.openPages
   yield* file.add(encoder.head)
   const writing = Stream.runForEach(content, (bytes) => {

@@ -262,8 +262,8 @@ const flock = Effect.fnUntraced(function*(directory: string, fd: number, holder:
 })
 
 /**
- * Opens the file `lock`. Returns none if the disk is full, because a server that already has data
- * can still start.
+ * Opens the file `lock`. If the disk is too full to create it, returns none instead of failing, so
+ * that a server that already has data can still start.
  */
 const openLockFile = (directory: string) =>
   Effect.acquireRelease(
@@ -317,7 +317,10 @@ const lockOtherSystems = (directory: string) => {
 export const lock = (directory: string): Effect.Effect<void, StorageError, Scope.Scope> =>
   process.platform === "linux" ? lockLinux(directory) : Effect.asVoid(lockOtherSystems(directory))
 
-/** Finds the holder on other systems, where only an attempt to lock the directory shows it. */
+/**
+ * Finds the holder on systems other than Linux, where only an attempt to lock the directory shows
+ * that there is one.
+ */
 const probeHolder = (directory: string): Effect.Effect<Option.Option<Holder>> =>
   Effect.match(Effect.scoped(lockOtherSystems(directory)), {
     onSuccess: () => Option.none(),

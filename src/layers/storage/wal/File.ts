@@ -19,8 +19,9 @@ type Failure = NodeJS.ErrnoException | null
 const advice = "The node must stop: the contents of the disk are unknown until the next start reads them"
 
 /**
- * Returns the text for a failed system call. Deno's error for a missing permission already has
- * advice, so it gets none. The NUL in the address of the lock socket is shown as `@`.
+ * Returns the text for a failed system call, followed by `advice`. Deno's error for a missing
+ * permission has advice of its own, so none is added. That error may quote the address of the lock
+ * socket, whose NUL character is shown as `@`.
  */
 const explain = ({ message, name }: Error): string =>
   name === "NotCapable" ? `Deno denies it: ${message.replaceAll("\0", "@")}` : `${message}. ${advice}`
@@ -286,8 +287,9 @@ export const syncDirectory = (directory: string): Effect.Effect<void, StorageErr
   )
 
 /**
- * Makes the name of a directory durable, in case an earlier process crashed after creating it. That
- * can't be the case if the directory is a mount point, or if its parent can't be opened.
+ * Makes the name of a directory durable by syncing its parent, in case an earlier process crashed
+ * right after creating it. Does nothing if the directory is a mount point, or if its parent can't
+ * be opened, because a server can't have created it then.
  */
 export const syncOwnName = (directory: string): Effect.Effect<void, StorageError> =>
   isMountPoint(directory).pipe(

@@ -56,8 +56,8 @@ export interface Log {
    */
   readonly movesTo: LogIndex | undefined
   /**
-   * In order of index, as the last record with that index has them. Some may be missing because of
-   * damage.
+   * The entries in order of index. If several records have an entry with the same index, the last
+   * one counts. Some entries may be missing because of damage.
    */
   readonly entries: ReadonlyArray<Entry>
   readonly damages: ReadonlyArray<Damage>
@@ -113,7 +113,8 @@ const readRecords = (state: State, path: string, bytes: Buffer, isLast: boolean)
     const later = Record.findLater(bytes, at + Record.markBytes, mark, state.sequence + 1)
     if (later !== -1) {
       damaged(at, `${found.problem}, but the later record at byte ${later} proves that a durable record was here`)
-      // The missing records are already reported.
+      // Continue the numbering at the later record, so that the records in between, which were just
+      // reported, are not reported again as missing.
       state.sequence = bytes.readUIntBE(later + Record.markBytes, 6) - 1
       at = later
       continue
@@ -144,7 +145,8 @@ const readFile = Effect.fnUntraced(function*(state: State, path: string) {
     File.close
   )
   const made = bytes.length < Segment.headerBytes ? sizeBytes : bytes.readUIntBE(16, 6)
-  // A truncated copy still has all earlier bytes, so read it although its length is wrong.
+  // Check the header against the size that it states itself, not the file's. A truncated copy is
+  // then still read as far as it goes.
   const header = yield* Effect.result(Segment.decodeHeader(path, bytes, made))
   if (header._tag === "Failure") state.damages.push({ path, at: 0, problem: describeDamage(header.failure) })
   else if (made !== sizeBytes) {

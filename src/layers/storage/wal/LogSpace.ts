@@ -14,7 +14,10 @@ const sizesOf = async (directory: string): Promise<{ totalBytes: number; freeByt
   return blocks > 0 ? { totalBytes: blocks * bsize, freeBytes: bavail * bsize } : undefined
 }
 
-/** Returns smaller segments for a small disk, because the log frees only whole ones. */
+/**
+ * Returns the size of a segment on this disk. It is less than `wantedBytes` on a small disk,
+ * because the log can free only whole segments.
+ */
 export const segmentBytesOn = (directory: string, wantedBytes: number): Effect.Effect<number> =>
   Effect.map(orUndefined(() => sizesOf(directory)), (sizes) => {
     const units = Math.floor((sizes?.totalBytes ?? Infinity) / segmentsPerDiskMin / smallSegmentBytes)

@@ -128,8 +128,8 @@ export class NextSegment {
   }
 
   /**
-   * Waits until the system reports enough free space, because each attempt temporarily fills the
-   * disk.
+   * Waits until the system reports enough free space for the file. Simply retrying would fill the
+   * disk for a moment with each attempt.
    */
   readonly #waitForRoom = Effect.fnUntraced({ self: this }, function*(this: NextSegment, sizeBytes: number) {
     do yield* Effect.sleep(fullPauseMs)

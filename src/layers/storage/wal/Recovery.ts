@@ -60,7 +60,10 @@ export interface Found {
   /** The last segment, and the offset of the end of its nonzero bytes. */
   readonly stored: Stored
   readonly end: number
-  /** The segment before the last one, if the last one has no records yet. It may not be closed. */
+  /**
+   * The segment before the last one, if the last one has no records yet. A crash may then have come
+   * before that segment was marked as closed (`Segment.close`), so `settle` marks it.
+   */
   readonly toClose: Stored | undefined
   /** Segments that are no longer needed. The caller deletes them. */
   readonly stale: ReadonlyArray<string>
@@ -158,7 +161,8 @@ const replay = (state: Replay, { configuration, entries, hardState, start }: Rec
   if (first.index <= state.prev.index) {
     return `its first entry has index ${first.index}, but the log begins after ${state.prev.index}`
   }
-  // If this truncates the log within the missing entries, the term before the cut is unknown.
+  // This record may truncate the log at an entry of a deleted segment. The term of the entry before
+  // the cut is then unknown, so use 0.
   if (first.index <= state.before.index) state.before = { term: 0, index: first.index - 1 }
   const count = first.index - 1 - state.before.index
   const before = state.entries[count - 1] ?? state.before
@@ -340,8 +344,9 @@ const gap = (state: Replay, { header: { firstSequence } }: Stored): string | und
 }
 
 /**
- * Closes a segment, even if it looks closed, because the bytes that were read may be only in the
- * page cache. The same is true for the name of the next segment, which must be durable first.
+ * Marks a segment as closed, even if it already looks closed, because the mark that was read may be
+ * only in the page cache. So may the name of the next segment, which must be durable before the
+ * mark, so the directory is synced first.
  */
 const closeSegment = Effect.fnUntraced(function*({ header, path }: Stored, next: number) {
   yield* File.syncDirectory(Path.dirname(path))

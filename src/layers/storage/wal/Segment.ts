@@ -76,8 +76,9 @@ const versionWithMove = 5
 const versionWithOwners = 6
 const versionWithoutClosing = 2
 /**
- * The offset of the closing. It has its own sector, so that it is written completely or not at all,
- * and not together with anything else.
+ * The offset of the *closing*: the part of the header that says that a next segment exists. It has
+ * its own sector, so that it is written completely or not at all, and not together with anything
+ * else.
  */
 export const closingAt = headerBytes - 512
 const movesToAt = closingAt - 6
@@ -323,7 +324,10 @@ export const open = Effect.fnUntraced(function*(
   return { path, fd: blank.fd, header } satisfies Segment
 })
 
-/** The bytes of a header that depend on its version. They are in one sector. */
+/**
+ * The number of bytes at the start of a header that are rewritten when its version changes. They
+ * lie in one sector.
+ */
 export const versionEnd = 16
 
 /**

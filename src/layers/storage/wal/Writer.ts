@@ -63,7 +63,10 @@ export interface Writer {
   readonly space: Effect.Effect<Space | undefined>
   /** The entry before the first one of the log. */
   readonly prev: () => EntryId
-  /** Lets writes wait for room on a full disk. Before this call, during a start, they fail. */
+  /**
+   * From this call on, writes wait for room on a full disk. Before it, while the server starts,
+   * they fail instead.
+   */
   readonly begin: () => void
   /** Retries an operation on one file or name until the disk has room for it. */
   readonly whileFull: WhileFull
@@ -286,8 +289,8 @@ const failWith = (state: State) => (error: StorageError): Effect.Effect<never, S
 }
 
 /**
- * Waits before retrying on a full disk. An interrupt leaves an operation half done, so nothing may
- * be written after it.
+ * Returns the function that waits before a retry on a full disk. If the wait is interrupted, the
+ * operation stays half done, so the writer is marked as failed and writes nothing more.
  */
 const makePause =
   ({ directory }: Options, state: State, room: DiskSpace) => (error: StorageError): Effect.Effect<void> =>
@@ -326,7 +329,10 @@ const raisesLevel = ({ payload }: Entry): boolean => payload._tag === "Level"
 
 const hasOwner = ({ payload }: Entry): boolean => payload._tag === "OpenSession" && payload.owner !== undefined
 
-/** Lets `tryAppend` write entries that raise the feature level, or that name an owner. */
+/**
+ * Wraps `tryAppend` so that it first raises the segment's version if an entry needs that: one that
+ * raises the feature level, or opens a session with an owner.
+ */
 const raisingVersion =
   (state: State, whileFull: WhileFull, tryAppend: Writer["tryAppend"]): Writer["tryAppend"] => (change) =>
     !state.segment.header.hasOwners && change.entries.some(hasOwner)
