@@ -46,8 +46,9 @@ const openingProblem = (
   const advice = "Start this server with the program that the other servers run"
   const { builtIn, kind, name: known } = parts.wordsFor(name)
   if (part === undefined && builtIn !== undefined) {
-    // Leave out the field `problem`. The replay of a restored log would then show only that field
-    // and its own advice, but the advice in this message is correct for a replay too.
+    // Leave out the field `problem`. If it were set, the replay of a restored log would show it
+    // with the replay's own advice in place of this message, whose advice is correct for a replay
+    // too.
     const message =
       `the cluster has the ${kind} ${known} since entry ${index}, and this server does not have it. Start it with `
       + `${builtIn.setting}. A ${kind} can't be removed or renamed, because its ${builtIn.commands} are in the log`
@@ -82,8 +83,9 @@ interface Share {
 class Shares {
   readonly results: Array<Uint8Array>
   /**
-   * The machine whose commands contain commands for the store. Its share is applied last, so that
-   * those come after the store's own commands, as they do in the log.
+   * The name of the machine whose commands in this batch carry store commands inside them. Its
+   * share is applied last, so that the carried commands follow the store's own, as they do in the
+   * log.
    */
   joined: string | undefined
   readonly #all = new Map<string | undefined, Share>()
@@ -218,7 +220,7 @@ const noMachine = ({ wordsFor }: Parts, request: Uint8Array): string => {
   return builtIn === undefined ? problem : `${problem}. Check the name, or start every server with ${builtIn.setting}`
 }
 
-/** Runs the work of a machine as leader, once the machine is open. */
+/** Runs a machine's `whileLeading` task on the leader, once the machine is open. */
 const whileLeading = ({ machine, name, ready }: NamedMachine, leader: Leader): ReadonlyArray<Effect.Effect<never>> => {
   const { whileLeading } = machine
   if (whileLeading === undefined) return []

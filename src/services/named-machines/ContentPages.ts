@@ -8,7 +8,10 @@ import { firstLevel } from "../../support/Features.ts"
 import * as SessionContent from "../snapshot-content/SessionContent.ts"
 import * as NamedContent from "./NamedContent.ts"
 
-/** Ends after the last pages, or at content of another format. */
+/**
+ * Marks the parts of the content that are database pages. Stops after the last of them, or as soon
+ * as the content turns out to have another format.
+ */
 export function* findPages(sizes: NamedContent.FrameSizes): Plan<"Plain" | "Pages"> {
   const level = yield* SessionContent.skipSessions()
   if (level !== undefined && level >= firstLevel.sharedPages) yield* NamedContent.findPages(sizes)

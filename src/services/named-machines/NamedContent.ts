@@ -101,7 +101,10 @@ export const write = (
     return hasPages.includes(true) ? Stream.concat(parts, Stream.sync(() => encodeSizes(sizes.slice(1)))) : parts
   })
 
-/** The sizes of the frames that a storage can share. It holds no larger part in memory. */
+/**
+ * The range of frame sizes that a storage can share between snapshots. The storage holds no more
+ * than `bytesMax` in memory at once.
+ */
 export interface FrameSizes {
   readonly bytesMin: number
   readonly bytesMax: number
@@ -109,7 +112,10 @@ export interface FrameSizes {
 
 const decodeNames = Schema.decodeOption(Schema.fromJsonString(Schema.Array(Schema.Struct({ name: Head.fields.name }))))
 
-/** Marks the frames with pages. It never throws, because its bytes may not be verified yet. */
+/**
+ * Marks the frames that hold database pages, so that the storage can share them between snapshots.
+ * It never throws, because the snapshot's bytes may not be verified yet.
+ */
 export function* findPages({ bytesMax, bytesMin }: FrameSizes): Plan<"Plain" | "Pages"> {
   const beginning = yield look(mark.length + 1)
   if (!hasMark(beginning) || beginning[mark.length] !== format) return
@@ -162,9 +168,9 @@ const jump = Effect.fnUntraced(function*<E>(end: SnapshotSeek.ContentEnd<E>, pos
 })
 
 /**
- * Passes the content of the store and those of the machines to `receive`, in the order of the
- * snapshot. `begin` first gets the machines. If `content` allows it (`SnapshotSeek.ts`), the bytes
- * that a receiver leaves are not read.
+ * Passes the content of the store and that of each machine to `receive`, in the order of the
+ * snapshot. Before that, it calls `begin` with the list of machines. If `content` supports seeking
+ * (`SnapshotSeek.ts`), the bytes that `receive` doesn't consume are skipped without being read.
  */
 export const read = <E>(
   content: Stream.Stream<Uint8Array, E>,

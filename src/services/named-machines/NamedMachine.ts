@@ -1,4 +1,7 @@
-/** One of the state machines that share a log with the key-value store. */
+/**
+ * One of the state machines that share a log with the key-value store. The leader *opens* a machine
+ * by a log entry, an *opening*, which sets its feature level and declares its schema.
+ */
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 import * as References from "effect/References"
@@ -57,8 +60,8 @@ const isFirstOpening = (before: Opened | undefined, version: number): boolean =>
 
 /**
  * Returns the commands of one machine, each with the schema that it was written with. Earlier
- * versions of Titan declared no schema for a wrapped machine. Such commands are assumed to have the
- * next schema that the log declares, if there is one.
+ * versions of Titan declared no schema for a machine that the program had wrapped. Such commands
+ * are assumed to have the next schema that the log declares, if there is one.
  */
 const storedFor = (
   name: string,
@@ -93,16 +96,16 @@ export class NamedMachine implements Hosted {
   readonly #reader: CommandGuard.Reader | undefined
   readonly #beforeApply: Check | undefined
   #opened: Opened | undefined
-  /**
-   * The version for which the log has declared this program's schema, if it has. That happens in an
-   * *opening*, the entry by which a leader creates a machine or states its schema anew.
-   */
+  /** The version for which an opening in the log has declared this program's schema, if any. */
   #declaredVersion: number | undefined
   /**
-   * Up to this index, the server stops if it can't decode a command whose schema the log doesn't
-   * declare. Usually there is no limit, because leaders append only commands that decode. But a
-   * leader can't check commands if the program wraps `apply`. The index is then the end of the log
-   * when the server started, so that a client's malformed command can't stop the server.
+   * Applies to commands whose schema the log doesn't declare. If such a command doesn't decode and
+   * its index is at most this one, the server stops.
+   *
+   * Usually this is `Infinity`, because leaders append only commands that decode. But a leader
+   * can't check commands if the program wraps `apply`. It is then the last index in the log when
+   * the server started, so that a malformed command that a client sends later can't stop the
+   * server.
    */
   #assumedIndex: LogIndex
   #snapshotBytes = 0
@@ -300,8 +303,9 @@ export class NamedMachine implements Hosted {
   }
 
   /**
-   * Checks stored commands for a machine with a wrapper, where the bytes in the log don't show what
-   * the inner machine gets (`Rehearsal.ts`). Pass all commands after the present state.
+   * Checks the commands in the log if the program has wrapped the machine. The wrapper may change
+   * them, so the log's bytes don't show what the inner machine gets (`Rehearsal.ts`). Pass all
+   * commands that follow the current state.
    */
   rehearse(commands: ReadonlyArray<Committed>): Effect.Effect<string | undefined> {
     if (this.#reader === undefined || this.#reader.checks.seesClientBytes) return Effect.undefined
@@ -314,12 +318,15 @@ export class NamedMachine implements Hosted {
     return this.#reader?.mayMisread(this.#opened?.writers ?? []) ?? false
   }
 
-  /** See `StartupCheck.Schemas.refusalOf`. */
+  /**
+   * Returns the reply with which the leader refuses an unreadable command instead of appending it,
+   * or `undefined` if it doesn't refuse the command.
+   */
   refusalOf(command: Uint8Array): Uint8Array | undefined {
     if (this.#format === undefined || this.#format.isReadable(command)) return undefined
-    // A command that waits for an opening is usually not refused here. But refuse one that fails
-    // the checks: once it follows the opening in the log, servers trust that the leader has checked
-    // it.
+    // If the command still waits for an opening, refuse it only if it fails its schema's checks.
+    // That can't be left until later: once the command follows the opening in the log, servers
+    // trust that the leader has checked it.
     const failsChecks = (): boolean => this.#running?.lenient?.reread(command) !== undefined
     return this.isReadyFor(this.levelFor(command)) || failsChecks() ? Reply.unreadable : undefined
   }

@@ -64,7 +64,10 @@ export const earlyWorkOf = (machines: ReadonlyMap<string, NamedMachine>): NodeHo
   }
 }
 
-/** A machine is compared once it is open, because only then do all servers have the same start. */
+/**
+ * Adds the hashes of the named machines to the store's. A machine is included only once a log entry
+ * has opened it, because only then do all servers start from the same state.
+ */
 export const hashingOf = (
   { stateHashing }: Machine,
   parts: ReadonlyMap<string, NamedMachine>

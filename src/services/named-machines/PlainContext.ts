@@ -64,7 +64,8 @@ export const make = (
     events ??= []
     events.push(JsonDraft.finish(copied(event), "event"))
   }
-  // The functions are not enumerable, because released programs may store or return this object.
+  // The functions are not enumerable, because existing programs may store this object in their
+  // state or return it, and so expect it to hold only data.
   const at = timeMs === undefined ? Object.defineProperty({ index }, "timeMs", missingTime) : { index, timeMs }
   Object.defineProperty(at, "setTimer", { value: setTimer })
   Object.defineProperty(at, "cancelTimer", { value: (name: string) => change(name, null) })

@@ -157,9 +157,10 @@ const oneVersionOf = (given: PlainMachine, version: number | undefined, mode: Mo
   StateMachine.make({
     ...schemas,
     version,
-    // Below the feature level `strictDrafts`, writing a state that still contains a draft
-    // (`JsonDraft.ts`) must fail, as in earlier releases. If it succeeded, a server that started
-    // from that snapshot would answer later commands differently than the others.
+    // Below the feature level `strictDrafts`, writing a state that still contains a draft (a proxy
+    // from `JsonDraft.ts`) must fail, as in earlier releases. If it succeeded, a server that
+    // started from that snapshot would hold a plain value where the others hold the draft, and
+    // would answer later commands differently.
     state: jsonBy((state) => DeepJson.stringify(state, !mode.isLegacy)).annotate(asJsonText) as Schema.Codec<
       object,
       string
@@ -214,7 +215,10 @@ const inJson = (
   }
 })
 
-/** Returns a plain object as a reducer, which reads and updates `mode` at each command. */
+/**
+ * Turns a plain machine into a `StateMachine.make` machine. Each command reads `mode.isLegacy`,
+ * which is true below the feature level `strictDrafts`, and sets `mode.hasApplied`.
+ */
 export const reducerOf = (given: PlainMachine, mode: Mode = { isLegacy: false, hasApplied: false }): JsonMachine => {
   const from: Origin | undefined = Reflect.get(given, origin)
   const newest = oneVersionOf(given, (from ?? given).version, mode)
@@ -283,9 +287,9 @@ const makeLayer = (given: PlainMachine): Layer.Layer<StateMachine.StateMachine> 
   const onStoreLevel = ({ format }: StateMachine.StateMachine["Service"], level: number): void => {
     if (!mode.isLegacy || level < firstLevel.strictDrafts) return
     mode.isLegacy = false
-    // Below this level, handlers may have left values in the state that a snapshot changes, such as
-    // NaN. Encode and decode the state once, so that all servers go on with the same state, whether
-    // or not they have started from a snapshot.
+    // Below the level `strictDrafts`, handlers may have left values in the state that don't survive
+    // a snapshot, such as NaN. Encode and decode the state once, so that all servers go on with the
+    // same state, whether or not they have started from a snapshot.
     const encoded = mode.hasApplied ? format?.initial?.encoded() : undefined
     if (encoded !== undefined) format?.initial?.replace(encoded)
   }

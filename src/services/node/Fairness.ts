@@ -1,7 +1,8 @@
 /**
  * Interfaces for the rules that share a node fairly between callers. Without such rules, a node has
- * only overall limits, and serves requests in the order of arrival. Each request may carry the
- * rules with it, so a port that accepts limited tokens needs no option on the node.
+ * only overall limits, and serves requests in the order of arrival. The rules reach the node with
+ * each request, in its `Origin`. So a port that accepts limited tokens can supply them without any
+ * option on the node.
  */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"

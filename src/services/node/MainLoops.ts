@@ -72,7 +72,8 @@ export const make = Effect.fnUntraced(function*(
   const { machine, replayed: { restored } } = recovered
   const transport = yield* LevelExchange.around(NodeTransport.adapt(given), now)
 
-  // The turn loop owns the state. All others read it, and offer events.
+  // Only the turn loop changes the node's state. Other parts read the state, and send events to
+  // that loop.
   const handoffs = yield* Handoffs.make
   const turns = TurnLoop.make(recovered.state, handoffs)
   const { isStopped, offer, state } = turns

@@ -44,7 +44,7 @@ export interface Service extends NodeRequests {
   readonly openSnapshot: Effect.Effect<SnapshotReader | undefined, StorageError, Scope.Scope>
   readonly status: Effect.Effect<Status>
   /**
-   * The part of the status that periodic checks read.
+   * A subset of the status, for checks that run periodically.
    *
    * @internal
    */
@@ -52,13 +52,13 @@ export interface Service extends NodeRequests {
   /** Measurements since the node started. `Metrics.layer` exports them to Prometheus. */
   readonly measures: Effect.Effect<Measures>
   /**
-   * The `changes` of the state machine.
+   * The change log of the key-value store, for metrics.
    *
    * @internal
    */
   readonly changes?: unknown
   /**
-   * The state of the core, for the archive.
+   * Lets work outside of the node, such as the archive, follow the state of the Raft core.
    *
    * @internal
    */
@@ -111,7 +111,7 @@ export interface Service extends NodeRequests {
    */
   readonly roleFor?: RoleFor
   /**
-   * The `permit` of the state machine.
+   * Checks a request against the rights of a limited token (`NodeHooks.permit`).
    *
    * @internal
    */
@@ -123,13 +123,14 @@ export interface Service extends NodeRequests {
    */
   readonly hosted?: ReadonlyArray<Hosted>
   /**
-   * Returns the requests of a limited token, whose sessions belong to its name.
+   * Returns the request methods to use for the limited token `name`. Sessions that are opened
+   * through them belong to that name.
    *
    * @internal
    */
   readonly ownedBy?: (name: string) => OwnedRequests
   /**
-   * Counts a request beyond the rights of a limited token.
+   * Counts a request that was refused because it exceeds the rights of a limited token.
    *
    * @internal
    */

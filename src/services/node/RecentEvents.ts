@@ -1,6 +1,6 @@
 /**
  * Records what has happened at a server since it started, so that operators can see why the leader
- * has changed. It compares successive outlines of the status.
+ * has changed. It finds the events by comparing successive readings of the status (`Outline`).
  */
 import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
@@ -57,8 +57,9 @@ const findLeader = (before: Outline, now: Outline): ReadonlyArray<Found> => {
 }
 
 /**
- * Finds members that cease to answer, or answer again. `silent` has those that have ceased to. A
- * member that has never answered may not have started yet.
+ * Finds members that have stopped answering, or that answer again. `silent` holds the members that
+ * were already reported as unreachable. A member that has never answered isn't reported, because it
+ * may not have started yet.
  */
 const findContacts = ({ id, leaderId, peers }: Outline, before: Outline, silent: Set<string>): ReadonlyArray<Found> =>
   peers.flatMap((peer): ReadonlyArray<Found> => {
@@ -144,8 +145,8 @@ class Recorder {
 }
 
 /**
- * Records the events of a node until the scope closes. Returns them, and the node with the latest
- * one in its status.
+ * Records the events of a node until the scope closes. Returns the events, and a wrapper of the
+ * node whose status includes the latest event.
  */
 export const record = Effect.fnUntraced(
   function*(node: RaftNode["Service"]): Effect.fn.Return<Recorded, never, Scope.Scope> {

@@ -2,11 +2,13 @@
  * The path of a request into a node. Commands pass these stages as a batch, and a single command is
  * a batch of one:
  *
- * 1. **Hold** until the timeline has begun, and then until a switch of versions has ended.
+ * 1. **Hold** until the id of the timeline is in the log (`Timelines.ts`), and then until any
+ *    switch of versions has ended.
  * 2. **Translate**: check the envelope, and convert the command of an older client.
  * 3. **Admit** or refuse each command.
- * 4. **Register** it as waiting, or give it to a machine that runs it before the log.
- * 5. **Propose** the admitted commands at their origin's pace. Callers in a row share an event.
+ * 4. **Register** it as waiting, or give it to a machine that runs it before it is appended.
+ * 5. **Propose** the admitted commands, paced by origin (`Fairness.ts`). Commands of consecutive
+ *    callers reach the core as one event.
  *
  * Reads are held in the same way. `ReadRequests.ts` admits them, and they are translated only when
  * the state machine is about to answer them.
@@ -59,7 +61,7 @@ const entering = (parts: NodeParts): CommandRequests.Enter => {
   return (commands, resume, sharesMemory, head) => {
     const origin = currentOrigin()
     const batch: CommandRegistration.Batch = { resume, origin, nowMs: now() }
-    // An empty array would grow to 17 places for a single command.
+    // Allocate the exact length. With `push`, V8 would reserve 17 slots for a single command.
     const proposals = Array<CommandRegistration.Registered>(commands.length)
     let admitted = 0
     let at = 0
@@ -73,7 +75,8 @@ const entering = (parts: NodeParts): CommandRequests.Enter => {
     // then keep the whole buffer alive, so such a batch is copied.
     const staysWhole = origin === undefined || admitted === 1
     if (!sharesMemory || !staysWhole || !fillTheirMemory(proposals)) {
-      // The log may send a command again long after the caller has reused its buffer.
+      // Copy the bytes, because the node may still send a command from its log long after the
+      // caller has reused the buffer.
       for (const proposal of proposals) proposal.bytes = copy(proposal.bytes)
     }
     if (origin === undefined) turns.propose(proposals)
@@ -85,11 +88,15 @@ const entering = (parts: NodeParts): CommandRequests.Enter => {
   }
 }
 
-/** Hides the parameter `head`, because `Effect.forEach` would pass an index in its place. */
+/**
+ * Wraps the requests for use by programs. The wrappers drop the internal parameter `head` (the head
+ * of the envelope), because `Effect.forEach(commands, propose)` would pass an index in its place.
+ */
 const forPrograms = (inner: InnerRequests, { machine }: Parts): NodeRequests => {
   const propose: NodeRequests["propose"] = (command) => inner.propose(command)
   const read: NodeRequests["read"] = (query, options) => inner.read(query, options)
-  // The store must see the envelope of a request that lacks a machine's name, to refuse it.
+  // Let callers pass the envelope's head separately only if the node has no store. The store must
+  // see the whole envelope, so that it can refuse a request that lacks a machine's name.
   if (hostedBy(machine).store === undefined) {
     Envelope.takeApart(propose, (head, command) => inner.propose(command, head))
     Envelope.takeApart(read, (head, query, options) => inner.read(query, options, head))

@@ -13,7 +13,10 @@ import type { StateContent } from "../state/StateContent.ts"
 import { type Contract, type Conversions, following } from "./Contract.ts"
 import type { OwnLimit } from "./TypedGrowth.ts"
 
-/** Requires `state` unless every old state is also a new one. */
+/**
+ * The last argument of `upgrade`. It must have a conversion for `state`, unless every value of the
+ * old state type also fits the new one.
+ */
 export type ConversionsArgument<S1, S2, C1, C2, E1, E2> = [S1] extends [S2]
   ? [conversions?: NoInfer<Conversions<S1, S2, C1, C2, E1, E2>>]
   : [conversions: NoInfer<Conversions<S1, S2, C1, C2, E1, E2>> & { readonly state: {} }]
@@ -27,7 +30,7 @@ export interface Definition<S = unknown, C = unknown, R = unknown, Q = unknown, 
   readonly usesTime: boolean
   /**
    * Returns the machine's rules for levels, roles and memory. Each server calls this itself,
-   * because the result keeps the logger of its caller.
+   * because the returned functions log through the logger that was in use during this call.
    */
   readonly declared: () => Pick<Service, "levels" | "roleFor" | "shrinks">
 }

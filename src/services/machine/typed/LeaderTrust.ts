@@ -39,14 +39,20 @@ export class LeaderTrust {
    * arrive here may not be those that the leader has checked.
    */
   isWrapped = false
-  /** False while the commands come from a leader with such a wrapper, which checks nothing. */
+  /**
+   * False while the commands come from a leader whose program has wrapped `apply`. Such a leader
+   * doesn't check commands before it appends them.
+   */
   hasCheckingLeader = true
   /**
    * True while a command runs that this program's checks refuse. Its result, events and timers may
    * then repeat any of its values, so no filter of the command's schema may fail them.
    */
   isTrusting = false
-  /** True once a value has passed although a check refuses it. */
+  /**
+   * True once a value has been accepted although a check refuses it. `CommandRunner` then logs
+   * `excusedWarning`.
+   */
   hasExcused = false
 
   /**

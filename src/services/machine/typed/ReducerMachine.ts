@@ -115,8 +115,8 @@ function* schedule(timers: ReadonlyArray<Timer>): Generator<Uint8Array> {
 /**
  * Captures the state for a comparison with servers whose schemas differ (`StateOutline.ts`). It
  * leaves out the machine's time and the commands of timers, which depend on `usesTime` and on the
- * schema of commands. Raise the number in the outline's context whenever an equal state gets other
- * bytes, or a schema another outline.
+ * schema of commands. Raise the `1` that is passed to `StateOutline.of` below whenever a release
+ * encodes the same state differently, or computes another outline for the same schema.
  */
 const presentValuesOf = <S, C, R, Q, A>(
   { content, schemas, version }: Definition<S, C, R, Q, A>,

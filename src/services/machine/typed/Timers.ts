@@ -79,7 +79,10 @@ export class Timers<C> implements Part {
     return this.#heap.first?.atMs ?? Infinity
   }
 
-  /** See `MachineClock.sampleDue`. */
+  /**
+   * Returns the commands of a few timers that are due. Each call looks at the earliest timer and at
+   * the next slice of the heap, so repeated calls cover all timers.
+   */
   sampleDue(timeMs: number): ReadonlyArray<Uint8Array> {
     const from = this.#sampledUpTo < this.size ? this.#sampledUpTo : 0
     this.#sampledUpTo = from + firedTimersMax

@@ -1,4 +1,4 @@
-/** Lets typed state machines tell the leader which commands need room. */
+/** Lets typed state machines tell the leader which commands to accept or refuse when full. */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"

@@ -46,7 +46,10 @@ const clockOf = (running: RunningVersion, usesTime: boolean): MachineClock => ({
   sampleDue: (timeMs) => running.current.timers.sampleDue(timeMs)
 })
 
-/** A machine with events keeps its clock, so its timers fire even without `usesTime`. */
+/**
+ * Returns the warning for timers that remain in a machine without `usesTime`. If the machine has
+ * events, its time still advances, so the timers still fire.
+ */
 const leftTimers = (hasEvents: boolean): string =>
   (hasEvents
     ? "the state machine has waiting timers, which still fire, but without usesTime no handler gets timeMs or can cancel them. "
@@ -116,9 +119,9 @@ const versionsOf = (running: RunningVersion): UpgradeHooks => ({
 const isKnownKey = ({ keys }: RunningVersion, command: Uint8Array): boolean => isKeyed(command) && keys.has(command)
 
 /**
- * Returns true for the commands that pass although the machine is full. A consumer's position lets
- * the machine drop events. A repeated key stores nothing, and its caller must learn the first
- * reply.
+ * Returns true for the commands that are accepted even when the machine is full. One kind saves a
+ * consumer's position, which lets the machine drop events. The other repeats a known idempotency
+ * key: it stores nothing, and its caller must get the original reply.
  */
 const needsNoRoom = ({ keys }: RunningVersion, command: Uint8Array): boolean =>
   isKeyed(command) ? keys.has(command) : ConsumerEntries.isMarked(command)

@@ -1,7 +1,8 @@
 /**
- * Finds the procedures whose stored keys a program would no longer match, because it has renamed
- * one, or has removed or edited its `primaryKey`. The text of a function changes with its bundler,
- * so this compares the keys of a sample command instead.
+ * Finds the procedures whose stored idempotency keys a new program would no longer match, because
+ * it has renamed the procedure, or has removed or edited its `primaryKey`. Comparing the source of
+ * `primaryKey` wouldn't work, because bundlers change it. So this module compares the keys that the
+ * two programs compute for a sample command.
  */
 import * as Result from "effect/Result"
 import type * as SchemaAST from "effect/SchemaAST"
@@ -63,8 +64,8 @@ const samplesOf = ({ schemas: { command: { ast }, [rule]: keys } }: Contract): R
   })
 
 /**
- * A *mark* is the hash of the key of a procedure's sample command. This value stands in for it if
- * the `primaryKey` throws on the sample, or depends on a clock or random numbers.
+ * The mark of a procedure whose `primaryKey` throws on the sample, or depends on a clock or random
+ * numbers. A *mark* is normally the hash of the key of the procedure's sample command.
  */
 export const unknown = ""
 

@@ -27,8 +27,8 @@ interface Form {
 }
 
 /**
- * Removes the mark "repeated" from a reply. It serves a client that has sent no key, which may be
- * of 0.5.0 and could not read the mark.
+ * Removes the prefix that marks a reply as repeated. This is for a client that has sent no key,
+ * because it may run 0.5.0, which can't read that prefix.
  */
 const unmarking = (version: number) => (reply: Uint8Array): Uint8Array => {
   const repeated = Reply.repeatedIn(reply)
@@ -39,7 +39,8 @@ const incomparable = (reply: Uint8Array): Uint8Array => Reply.isKeyReused(reply)
 
 /**
  * Identifies a command's procedure without decoding it, by the hash of its tag (`plain/Parts.ts`).
- * Returns `undefined` for a command with a prefix for a level or a key.
+ * Returns `undefined` if the command starts with a prefix for a feature level or an idempotency
+ * key.
  */
 const procedureIn = (command: Uint8Array): number | undefined => {
   let at = 0
@@ -77,7 +78,10 @@ export class KeyMatching {
     return found
   }
 
-  /** Returns the command of an earlier version whose conversion gives this one, if it finds any. */
+  /**
+   * Expresses the command in the earlier version `contract`. Returns `undefined` unless converting
+   * the result back to the running version gives the same command.
+   */
   #earlier(contract: Contract, running: Form): Form | undefined {
     const { decode, encode } = contract.codecs.command
     const { codecs, version } = running.contract
@@ -107,8 +111,9 @@ export class KeyMatching {
 
   /** Gives a command the stored fingerprint, if the first call had the same payload. */
   #compared(command: Uint8Array, kept: Kept, running: Form): Matched {
-    // An earlier version may lack a field, so a first call in that version has got the field's
-    // default. If this command gives the field another value, it can't repeat that call.
+    // Skip an earlier form that drops a field whose value isn't the default. A first call in that
+    // version lacked the field and so got the default, which means that this command has another
+    // payload.
     const fits = ({ contract, value }: Form): boolean =>
       contract.version >= kept.version ||
       !fieldsOf(running.contract.schemas.command.ast, running.value, value).some(departs)
@@ -139,9 +144,9 @@ export class KeyMatching {
 
   /**
    * Handles a client whose `primaryKey` function differs from the leader's. `command` already has
-   * the key that the leader has computed. Returns it only if that key is stored, and isn't known to
-   * belong to another payload. Otherwise returns `undefined`, so that the client's own key stays,
-   * which may rightly tell more calls apart.
+   * the key that the leader has computed. Returns the command only if that key is stored, and isn't
+   * known to belong to another payload. Otherwise returns `undefined`, so that the client's own key
+   * stays: it may correctly distinguish calls to which the leader's function gives the same key.
    */
   #rekeyed(command: Uint8Array, running: Form): Matched | undefined {
     if (!this.#keys.has(command) || !this.#isAgreed(running)) return undefined
@@ -160,8 +165,11 @@ export class KeyMatching {
     const isKeyed = KeyEntries.isKeyed(command)
     // For a command without a key, compute one only if its client has a later version. That version
     // may have dropped `primaryKey` by mistake, while the running one still promises to run each
-    // call once. A client from before `primaryKey` was added may instead send the same value, such
-    // as a default, in all its calls. With a key made of that value, only its first call would run.
+    // call once.
+    //
+    // Don't compute one for other clients. A client from before `primaryKey` was added may send the
+    // same value, such as a default, in all its calls. They would all get the same key, and only
+    // the first would run.
     if (!isKeyed && !isOfLaterVersion) return undefined
     const isKnown = isKeyed && this.#keys.has(command)
     if (isKnown && !this.#keys.isReused(command)) return undefined

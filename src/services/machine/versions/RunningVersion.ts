@@ -28,8 +28,8 @@ import * as VersionConversion from "./VersionConversion.ts"
 type Version = ReducerMachine.Version
 
 /**
- * The version number in the snapshot of a machine that has not begun, if the program lacks version
- * 1. Such a snapshot has no state.
+ * The version number in a snapshot that is taken before the log has reached any version that this
+ * program has. That can happen if the program lacks version 1. Such a snapshot has no state.
  */
 const notBegun = 0
 
@@ -100,8 +100,8 @@ export class RunningVersion {
   }
 
   /**
-   * Makes `next` the running version. Call it without a pause after the last change of the event
-   * history, so that subscribers see both changes together.
+   * Makes `next` the running version. Don't yield between the last change of the event history and
+   * this call, so that subscribers see both changes together.
    */
   #enter(next: Version, state: unknown, number: number): void {
     if (next !== this.current) this.current.release()
@@ -130,8 +130,8 @@ export class RunningVersion {
       return yield* Effect.fail(`this program has no upgrade from version ${this.number}`)
     }
     this.discard()
-    // Check the keys only in this test run, and not in the switch itself. Once a switch is in the
-    // log, every server must be able to apply it.
+    // Check for lost idempotency keys only in this trial conversion, and not in the switch itself.
+    // Once a switch is in the log, every server must be able to apply it.
     const lostKeys = this.keys.size === 0 ? undefined : KeyChanges.switchProblem(from.definition, next)
     if (lostKeys !== undefined) return yield* Effect.fail(lostKeys)
     const timers = yield* VersionConversion.timers(from.definition, next, from.timers.all())

@@ -102,13 +102,16 @@ export const timers = (
 ): Effect.Effect<ReadonlyArray<Timer>, string> =>
   explained("the waiting timers cannot be converted", SlicedWork.run(convertingTimers(previous, next, old)))
 
-/** This advice comes before the cause in the message, because the status truncates long ones. */
+/**
+ * The error for a switch that would lose events. It comes before the cause in the message, so that
+ * its advice remains when the status truncates a long message.
+ */
 const unconvertedEvents = "the switch would drop events (give upgrade a function event that converts them, "
   + "or drop them with event: dropEvents, from Machine, StateMachine or titan-raft/promise)"
 
 /**
- * Fails if the switch would lose events. Only the test run before a switch checks that, because
- * every server must be able to apply a switch that is in the log.
+ * Fails if the switch would lose events. Only the trial conversion before a switch checks that,
+ * because every server must be able to apply a switch that is in the log.
  */
 export const tryEvents = (
   { conversions, schemas }: Definition,

@@ -24,8 +24,8 @@ const pauseMs = 1000
 const pausePerHashing = 200
 
 /**
- * Besides the snapshot that the core knows, checksums are kept for this many newer ones. These may
- * be on the disk already, so the next start may begin with any of them.
+ * The number of snapshots, newer than the one in the core's state, for which checksums are also
+ * kept. They may be on the disk already, so the next start may begin with any of them.
  */
 const newSnapshotsMax = 3
 

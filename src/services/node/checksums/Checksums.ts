@@ -5,12 +5,18 @@ import { jsonBytes } from "../../machine/encoding/JsonBytes.ts"
 import { comparable, type ReplayHashing, type StateHashing } from "../../machine/interface/StateHashing.ts"
 import { type Copy, digestOf, type Hashed } from "../comparisons/StateHashes.ts"
 
-/** Only checksums with the same `layout` are compared, because a schema may change compatibly. */
+/**
+ * One checksum for each machine. Two are compared only if they have the same `layout`, because a
+ * compatible change of a schema may give the same data another checksum.
+ */
 const Checksums = Schema.Array(Schema.Struct({ machine: Schema.String, layout: Schema.String, value: Schema.String }))
 export type Checksums = typeof Checksums.Type
 
 const Note = Schema.Struct({
-  /** Raise it when equal results or states get other checksums. Other formats are ignored. */
+  /**
+   * Raise this number when a release computes other checksums for the same results or states. A
+   * note of another format is ignored.
+   */
   format: Schema.Literal(1),
   engine: Schema.String,
   /**

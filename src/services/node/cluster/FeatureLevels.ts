@@ -169,8 +169,8 @@ export class FeatureLevels {
   }
 
   /**
-   * Like `obstacleTo`, but for Titan's own feature level. That differs from the level of a user's
-   * machine that runs alone, without the store.
+   * Like `obstacleTo`, but for Titan's own feature level. The two differ only if a user's machine
+   * runs alone, without the store: the log then counts the machine's level and Titan's separately.
    */
   obstacleToTitanLevel(state: LeaderState, needed: number): Obstacle | undefined {
     return this.obstacleTo(state, needed, this.#titanSupported === 0 ? this.announced : this.#announcedOfTitan)
@@ -203,8 +203,8 @@ export class FeatureLevels {
   /**
    * Returns a function that turns a refusal into "Soon", so that the client tries again, while some
    * member has not announced its level. Otherwise the first commands of a new cluster would fail
-   * only because a member is still connecting. From `absenceMsMax` after the first refusal on, the
-   * function leaves refusals unchanged.
+   * only because a member is still connecting. Once `absenceMsMax` has passed since the first
+   * refusal, the function leaves refusals unchanged.
    */
   patience(now: () => number): (state: LeaderState, refusal: Refusal) => Refusal {
     let untilMs: number | undefined

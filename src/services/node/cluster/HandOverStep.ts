@@ -1,5 +1,6 @@
 /**
- * Decides whether a leader hands over, and to which server. `HandOvers.ts` observes and acts.
+ * Decides whether a leader transfers its leadership (a *handover*), and to which server.
+ * `HandOvers.ts` collects the facts and begins the transfer.
  *
  * A leader whose disk or state machine hangs can't finish a transfer, so the core makes it step
  * down instead (rule L9).
@@ -23,8 +24,8 @@ interface Attempt {
   /** The time until the next attempt for the same reason. */
   readonly pauseMs: number
   /**
-   * True if the reason for this attempt has gone away since. The pause after the next attempt is
-   * then the shortest one.
+   * True if the reason has gone away since this attempt. The pause after the next attempt is then
+   * the shortest one.
    */
   readonly hasEnded?: boolean
 }
@@ -91,8 +92,9 @@ const isDue = (reason: Reason, last: Attempt, { nowMs, state }: Facts): boolean 
   // This server has led without a break since its last attempt, so the leadership is not going in
   // circles, and no pause is needed.
   if (reason._tag === "Machine" && last.term === state.term) return true
-  // Disks of equal size reach their reserves at about the same time. Wait for the longest pause, so
-  // that the leadership passes through the servers only once.
+  // This disk is full except for its reserve. Disks of equal size reach that point at about the
+  // same time, so wait for the longest pause. The leadership then passes through the servers only
+  // once.
   if (reason._tag === "FullDisk" && reason.hasReserve) return elapsedMs >= pauses.FullDisk.max
   return elapsedMs >= last.pauseMs
 }
@@ -130,7 +132,8 @@ const choose = (reason: Reason, { count }: Attempt, facts: Facts): Choice | unde
       return Transfer.isPossible(state, undefined, nowMs) ? { to: undefined } : undefined
     case "Diverged": {
       const fit = voters.filter((id) => Transfer.isPossible(state, id, nowMs))
-      // Before its first comparison, a server doesn't know which others have diverged.
+      // After a comparison of states, use the usual choice of a successor. Before its first one, a
+      // server doesn't know which others have diverged, so each attempt tries the next voter.
       return reason.isCompared && fit.length > 0 ? { to: preferred(facts) } : inTurn(fit, count)
     }
     case "FullDisk": {

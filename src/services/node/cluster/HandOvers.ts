@@ -103,7 +103,10 @@ export class HandOvers {
     return true
   }
 
-  /** Returns true if this follower would have no reason to give leadership away again. */
+  /**
+   * Returns true if this follower is fit to lead: as the leader, it would have no reason to hand
+   * over again.
+   */
   #isHealthy(): boolean {
     const { diskMonitor, hasMemory, isDiskFull, machine, now, progress, applyMonitor } = this.#parts
     const state = this.#parts.state()

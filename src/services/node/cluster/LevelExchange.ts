@@ -109,7 +109,7 @@ class LevelExchange {
     return []
   }
 
-  /** Returns true if a peer sends messages, but has announced nothing. */
+  /** Returns true if a peer sends messages, but hasn't announced which levels it supports. */
   isSilent(id: NodeId): boolean {
     const peer = this.peers.get(id)
     return peer !== undefined && peer.support === undefined && this.#isRecent(peer.heardMs)
@@ -121,7 +121,8 @@ class LevelExchange {
   }
 
   /**
-   * Returns true if the members have just repeated their announcements, and otherwise asks them.
+   * Checks that the members' announcements are current before the leader acts on them. Returns true
+   * if all have just repeated them. Otherwise it asks them, and the caller must call again later.
    * Forgets the announcement of a member that doesn't answer in time.
    */
   confirm(members: Iterable<NodeId>): boolean {

@@ -8,10 +8,11 @@ import { adviceOnHold } from "./UpgradeHold.ts"
 
 export interface Question<A> {
   readonly members: Iterable<NodeId>
-  /** The latest announcement of each server, including this one, unless it is not connected. */
+  /** The latest announcement of each connected server, and this server's own. */
   readonly announced: ReadonlyMap<NodeId, A>
   /**
-   * Returns true if this member supports it. `announcement` is `undefined` if it is not connected.
+   * Returns true if the member supports the new feature. `announcement` is `undefined` if the
+   * member is not connected.
    */
   readonly supports: (announcement: A | undefined, id: NodeId) => boolean
   /** The members with the setting `holdUpgrades`, which blocks anything new (`UpgradeHold.ts`). */
@@ -28,7 +29,10 @@ export interface Obstacle {
 const withoutNotes = "from which messages arrive but no feature level (a Transport without supportedLevels and " +
   "supportedMachines must deliver the field note of messages)"
 
-/** Returns `undefined` if all members support it, and none holds upgrades. */
+/**
+ * Returns the members that block the new feature, with advice. Returns `undefined` if all members
+ * support the feature, and none holds upgrades.
+ */
 export const findObstacle = <A>(
   { exchange }: Pick<Announcing, "exchange">,
   { announced, holders, members, supports }: Question<A>

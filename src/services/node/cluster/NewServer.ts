@@ -39,6 +39,7 @@ export interface NewServer {
 }
 
 /**
+ * Builds the loop that stores a new server's configuration and then starts the server with it.
  * `stored` is the first configuration in the storage. `onAmongOthers` runs before this server takes
  * part in a cluster with others, because they may run another version of the program.
  */

@@ -13,7 +13,10 @@ import type { NodeTransport, Note } from "../../adapters/NodeTransport.ts"
 import { type Applicant, ownPriority } from "./HandOverStep.ts"
 import * as PeerNotes from "./PeerNotes.ts"
 
-/** `healthyMs` is 0 on an unhealthy server. `isHolding` asks the leader to ignore priorities. */
+/**
+ * The content of a follower's note. `healthyMs` is 0 on an unhealthy server. `isHolding` asks the
+ * leader to ignore priorities.
+ */
 const Told = Schema.Struct({
   priority: Schema.Int,
   healthyMs: Schema.Finite,
@@ -155,8 +158,8 @@ export class Priorities {
   }
 
   /**
-   * True if priorities may move the leadership now. That needs a follower with a priority, and no
-   * recent transfer by an operator, which they would undo.
+   * True if priorities may move the leadership now. That needs a follower with a priority. There
+   * must also be no recent transfer by an operator, because a move by priority would undo it.
    */
   get areInForce(): boolean {
     if (this.#stay?.term === this.#parts.state().term && this.#parts.now() < this.#stay.untilMs) return false

@@ -18,8 +18,8 @@ import { duration } from "../../text/Wording.ts"
 const seriousShare = 0.2
 
 /**
- * Predicts which spare will replace which silent voter, and when. Like the core, it serves the
- * voter that has been silent longest first.
+ * Predicts which spare will replace which silent voter, and when. As in the core, the voter that
+ * has been silent longest gets the first spare.
  */
 const outlook = (state: LeaderState, nowMs: number): Required<Pick<KeptVoters, "ready" | "silent">> => {
   const { joining, learners, voters } = state.configuration.latest

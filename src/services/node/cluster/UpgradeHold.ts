@@ -14,7 +14,9 @@ import type { Announcing } from "./LevelExchange.ts"
  */
 const holdName = "titan/hold"
 
-/** The announced value says how the server has started. */
+/**
+ * The value that is announced under `holdName`: whether the server started with or without data.
+ */
 const Start = { Empty: 0, WithData: 1 } as const
 
 export const adviceOnHold = (holders: ReadonlyArray<NodeId>): string =>
@@ -34,9 +36,10 @@ export class UpgradeHold {
   }
 
   /**
-   * Detects that the cluster was founded while this process ran. A server that started empty then
-   * has entries although none is committed. One that joins an existing cluster never does, because
-   * it gets committed entries first. Called after each turn of the node's main loop.
+   * Detects that the cluster was founded while this process ran. The sign is that this server
+   * started empty, and now has entries while none is committed. A server that joins an existing
+   * cluster is never in that state, because it gets committed entries first. Called after each turn
+   * of the node's main loop.
    */
   observe({ commitIndex, log }: NodeState): void {
     this.#isFounder ||= this.#wasEmpty && commitIndex === 0 && log.lastIndex > 0

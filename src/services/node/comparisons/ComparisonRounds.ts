@@ -64,7 +64,7 @@ export class ComparisonRounds {
   #mixed: ReadonlyArray<string> = []
   /** The servers that are not ready until a round has ended. */
   readonly #waiting = new Set<NodeId>()
-  /** Ends a round without the members that are silent. */
+  /** Ends a round when the wait for members that haven't reported is over. */
   readonly timer: Timer.Timer
 
   constructor(parts: Parts) {
@@ -114,8 +114,8 @@ export class ComparisonRounds {
   }
 
   /**
-   * Records a server's hashes. A report that arrives after the end of the round ends it once more,
-   * so that a slow server is compared too.
+   * Records a server's hashes. If a report arrives after its round has ended, the round's result is
+   * computed and sent again, so that a slow server is compared too.
    */
   onReport(round: Round, report: Report): void {
     const { configuration, id, settings } = this.#parts.state()
@@ -138,8 +138,8 @@ export class ComparisonRounds {
     this.#mixed = findMixed(reports)
     const isNewlyMixed = this.#mixed.some((machine) => !round.mixed?.includes(machine))
     if (isNewlyMixed || (this.#hadMismatch && !round.isThorough)) {
-      // Keep what this round has already hashed. Otherwise a thorough round and a mixed one could
-      // call for each other forever.
+      // Repeat the round with the additional hashes, and keep those that this round already asked
+      // for. Otherwise thorough rounds and rounds with `mixed` could alternate forever.
       this.#hadMismatch ||= round.isThorough
       this.#mixed = [...new Set([...this.#mixed, ...round.mixed ?? []])]
       return this.begin()

@@ -4,7 +4,10 @@ import type { NodeId } from "../../../domain/NodeId.ts"
 import { knownLeader, type NodeState } from "../../../domain/NodeState.ts"
 import * as Timer from "../../time/Timer.ts"
 
-/** The pause for each millisecond of hashing, which therefore takes 0.5 % of one core. */
+/**
+ * The milliseconds of pause after each millisecond of hashing, so that hashing takes 0.5 % of one
+ * core.
+ */
 const restPerMs = 200
 
 /**
@@ -35,7 +38,10 @@ interface Parts {
 
 export class ComparisonSchedule {
   readonly #parts: Parts
-  /** The latest state and leader, and how often this server has asked that leader about it. */
+  /**
+   * The latest applied index and leader that this server has seen. `asks` counts its requests for a
+   * comparison since either changed.
+   */
   readonly #seen: { index: LogIndex; leaderId?: NodeId | undefined; asks: number } = { index: -1, asks: 0 }
   #isArmed = false
   #isWanted = false
@@ -58,7 +64,7 @@ export class ComparisonSchedule {
     if (!this.#isArmed) this.#arm(this.#intervalMs)
   }
 
-  /** Notes a follower's request. An urgent one ends the pause. */
+  /** Records a follower's request for a comparison. An urgent request ends the current pause. */
   onWanted(isUrgent: boolean): void {
     this.#isWanted = true
     this.#seen.asks = 0

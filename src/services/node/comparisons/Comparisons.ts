@@ -47,9 +47,9 @@ export const topic = PeerNotes.topic("hashes", Note)
 const hashingMax = 2
 
 /**
- * A follower whose state differs from the leader's only in order replaces it by the leader's
- * snapshot. These are the times for which it waits for that snapshot, one per attempt. There are
- * few attempts, because a machine may produce a different order again and again.
+ * How long a follower waits for the leader's snapshot, one value for each attempt. It asks for that
+ * snapshot if its state differs from the leader's only in order. There are few attempts, because a
+ * machine may produce a different order again and again.
  */
 const replacementsMs = [30_000, 120_000, 600_000]
 
@@ -207,9 +207,10 @@ export class Comparisons implements NodePart {
     this.#phase = { _tag: "Begun", round, previous: lastReported(this.#phase) }
     this.#running?.visit(round.index, (isExact) => {
       const state = this.#parts.state()
-      // Abstain if the state is not that of the round's index. A machine's files may be ahead of
-      // the log. Also, a cluster that is new or comes from `titan recover` may not have jumped to
-      // its first index yet (`domain/Bootstrap.ts`).
+      // Abstain if the state is not exactly that of the round's index. Even if `isExact`, a
+      // machine's own files may hold later changes (`aheadIndex`). Or the cluster is new or comes
+      // from `titan recover`, and its log has yet to jump to its first index
+      // (`domain/Bootstrap.ts`).
       const isFit = isExact && round.index >= state.aheadIndex && !mustMove(state) && this.#hashing < hashingMax
       if (!isFit) return Effect.sync(() => this.#report(leaderId, round, abstention))
       this.#hashing++
@@ -229,7 +230,7 @@ export class Comparisons implements NodePart {
     this.#schedule.onHashed(hashed.costMs)
     if (round !== this.#phase.round) return
     const mayReplace = this.#replacements < replacementsMs.length && !isReplacing(state, nowMs)
-    // A remembered verdict may name a machine that this program no longer compares.
+    // Leave out any machine that the stored verdict names but that this program no longer compares.
     const machines = comparable(this.#parts.hashing)
     const diverged = (this.#parts.verdict.result?.diverged ?? []).filter(({ machine }) =>
       hashed.hashes.length === 0 || machines.has(machine)
@@ -257,7 +258,8 @@ export class Comparisons implements NodePart {
     if (reported === undefined || order(round, reported.round) !== 0 || reports.length <= reported.judged) return
     const isOwn = (report: Report): boolean =>
       Equal.equals(Struct.omit(report, ["runtime", "seniority"]), reported.report)
-    // The round may have ended without this server, or with the report of its previous process.
+    // Judge only if the reports include this process's hashes. The round may have ended without
+    // this server, or with a report from before its restart.
     if (reported.report.hashes.length === 0 || !reports.some(isOwn)) return
     reported.judged = reports.length
     const hasTrial = reports.some(({ seniority }) => seniority?.isOnTrial)

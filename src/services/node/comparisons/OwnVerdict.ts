@@ -87,8 +87,9 @@ export class OwnVerdict {
   }
 
   /**
-   * Adds the stored verdict to the state of a starting server. Drops the verdict if the server has
-   * lost the wrong state anyway, or if it can't take part in a comparison that would clear it.
+   * Adds the stored verdict to the state of a starting server. Drops the verdict if the server is
+   * waiting for a snapshot, which replaces the wrong state anyway. Also drops it if the server
+   * can't take part in comparisons, because nothing could then clear it.
    */
   recall(state: NodeState, hashing: StateHashing | undefined): Effect.Effect<NodeState> {
     return Effect.flatMap(this.#read(), (stored) => {
@@ -102,7 +103,7 @@ export class OwnVerdict {
     }).pipe(Effect.annotateLogs({ node: state.id }))
   }
 
-  /** Takes the result at once, and returns the work that logs and stores it. */
+  /** Updates `result` immediately, and returns the effect that logs and stores it. */
   accept(given: StateComparison, hint?: string): Effect.Effect<void> {
     const before = this.result
     // If this server had diverged already, keep the cause that was found then. A new guess would

@@ -10,9 +10,7 @@ import type { MachineHash } from "./ComparisonVerdict.ts"
 
 export interface Hashed {
   readonly hashes: ReadonlyArray<MachineHash>
-  /**
-   * The cost of hashing in milliseconds, from which the pause before the next comparison follows.
-   */
+  /** The cost of hashing in milliseconds. It determines the pause before the next comparison. */
   readonly costMs: number
 }
 

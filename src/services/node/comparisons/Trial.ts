@@ -121,8 +121,9 @@ export class Trial {
     const { seniority } = this
     const isOpposedByNewcomers = opponents.length > 0 &&
       opponents.every((other) => isSenior(seniority, other.seniority))
-    // If no majority says who is right, a server blames itself only if an opponent is senior. After
-    // a restart of all servers none is, so they stay ready instead of all failing their trials.
+    // If no majority says who is right, a server blames itself only if a server that differs from
+    // it is senior. After a restart of all servers none is senior, so they stay ready instead of
+    // all failing their trials.
     const hasFailed = seniority.isOnTrial && !isOpposedByNewcomers
       && opponents.some((other) => diverged.length > 0 || isSenior(other.seniority, seniority))
     this.#isProlonged = seniority.isOnTrial && (hasFailed || findMixed(reports).length > 0)

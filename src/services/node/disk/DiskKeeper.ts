@@ -51,7 +51,10 @@ export class DiskKeeper implements DiskAccess {
   readonly #woken = Latch.makeUnsafe()
   #state = DiskStep.initial
   #measured: DiskStep.Measurement | undefined
-  /** The size of the log's tail, and of all history for watches, when room is short. */
+  /**
+   * The most bytes to keep when room is short. The limit applies once to the log's tail, and once
+   * to the history that all machines together keep for watches.
+   */
   #keptBytes = Infinity
   /** The room at the latest measurement, less what commands have taken since. */
   #leftBytes = Infinity
@@ -64,14 +67,14 @@ export class DiskKeeper implements DiskAccess {
     this.onCapture()(parts.latestBytes())
   }
 
-  /** True while growth is refused for lack of room. */
+  /** True while commands that add data are refused for lack of room. */
   get isFull(): boolean {
     return DiskStep.conditions[this.#state.condition].isFull || this.#state.refused !== undefined
   }
 
   /**
-   * Call it when the state is copied for a snapshot. Call the returned function with the size of
-   * that snapshot, once it is written.
+   * Measures `#otherBytes`. Call it when the state is copied for a snapshot. Once that snapshot is
+   * written, call the returned function with its size.
    */
   readonly onCapture = (): (sizeBytes: number) => void => {
     const reportedBytes = this.footprint().snapshotBytes - this.#otherBytes
@@ -93,7 +96,10 @@ export class DiskKeeper implements DiskAccess {
 
   readonly shrinkPages = (): Effect.Effect<void> => this.#parts.pages?.shrink ?? Effect.void
 
-  /** Returns the part of the status that says how much of a snapshot needs no new room. */
+  /**
+   * Returns the status field `sharedBytes`: how much of the next snapshot takes no new space,
+   * because it shares database pages with the previous one.
+   */
   sharing(): { readonly sharedBytes?: number } {
     const sharedBytes = this.sharesPages() ? this.footprint().sharedBytes ?? 0 : 0
     return sharedBytes > 0 ? { sharedBytes } : {}
@@ -110,8 +116,8 @@ export class DiskKeeper implements DiskAccess {
     const { isFull } = DiskStep.conditions[this.#state.condition]
     if (isFull || costBytes > this.#leftBytes) {
       const demand = this.#parts.use?.demandOf(command) ?? "None"
-      // A command with the demand "Reserve" may use half of the reserve. The other half stays for
-      // deletes.
+      // A command with the demand "Reserve" adds a little data in order to free more later. It may
+      // use half of the reserve, and the other half stays for deletes.
       const fits = demand === "None" || (demand === "Reserve" && costBytes <= this.#leftBytes + plan.reserveBytes / 2)
       if (!fits) return isFull ? "Full" : this.#refuse(plan, costBytes)
     }
@@ -197,7 +203,7 @@ export class DiskKeeper implements DiskAccess {
     for (const user of use?.users ?? []) yield* user.release(this.#historyBytes())
     yield* this.#measure
     if (this.#step("Released", isRequested) !== "Trim") return
-    // Writes go on during a snapshot, and need fresh figures.
+    // Keep measuring during the snapshot, because commands are still admitted by these figures.
     const measuring = Effect.forever(Effect.delay(this.#measure, pauseMsMin))
     yield* Effect.raceFirst(trimLog(this.#keptBytes), measuring)
     yield* this.#measure

@@ -21,7 +21,10 @@ export interface Plan {
 const marginBytesMin = 2 << 20
 const marginBytesMax = 8 << 20
 
-/** When room is short, the tail of the log and the history each get this share of the capacity. */
+/**
+ * When room is short, the log's tail and the history for watches may each take this share of the
+ * capacity.
+ */
 const keptShare = 1 / 64
 const keptBytesMin = 512 << 10
 
@@ -29,7 +32,10 @@ const keptBytesMin = 512 << 10
 export const capacityOf = ({ freeBytes, oldLogBytes }: Space, snapshotBytes: number): number =>
   freeBytes + oldLogBytes + 2 * snapshotBytes
 
-/** Returns the size of the log's tail, and of all history for watches, when room is short. */
+/**
+ * Returns the most bytes to keep when room is short. The limit applies once to the log's tail, and
+ * once to all history for watches.
+ */
 export const keptBytesOf = (space: Space, snapshotBytes: number): number =>
   Math.max(keptBytesMin, Math.floor(keptShare * capacityOf(space, snapshotBytes)))
 
@@ -41,7 +47,7 @@ export const add = (a: Footprint, b: Footprint): Footprint => ({
   isChanging: a.isChanging || b.isChanging
 })
 
-/** Returns the new room that the next snapshot takes. */
+/** Returns the additional disk space that the next snapshot takes. */
 export const writtenBytesOf = ({ sharedBytes = 0, snapshotBytes }: Footprint): number => snapshotBytes - sharedBytes
 
 /**
@@ -55,7 +61,8 @@ export const make = (space: Space, footprint: Footprint, latestBytes: number): P
   // The log is deleted in whole segments, so the segment in which the kept tail begins stays too.
   const trimmedBytes = Math.max(0, oldLogBytes - keptBytesOf(space, latestBytes) - segmentBytes)
   const freedBytes = latestBytes + trimmedBytes - snapshotBytes
-  // If the next snapshot takes more than it frees, the one after it must still fit.
+  // Hold space for the next snapshot. If that takes more than it frees, hold the difference too, so
+  // that the snapshot after it still fits.
   const heldBytes = writtenBytes + Math.max(0, -freedBytes) + (hasNextSegment ? 0 : segmentBytes) + marginBytes
   const reserveBytes = footprint.reserveBytes + segmentBytes + marginBytes
   const isWorthIt = freedBytes >= Math.max(marginBytes / 4, Math.min(writtenBytes / 16, reserveBytes / 4))
@@ -68,7 +75,7 @@ const listShare = 1 / 128
 
 interface Transfer {
   readonly sizeBytes: number
-  /** The room in the file of pages that no snapshot needs. */
+  /** The unused space inside the file of database pages, which new pages can fill. */
   readonly spareBytes: number
   /** The size of a snapshot of the follower's present state. */
   readonly stateBytes: number

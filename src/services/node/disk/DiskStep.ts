@@ -14,7 +14,7 @@ export const conditions = {
    * another attempt can free enough.
    */
   Reclaiming: { isFull: false, isOverdrawn: true },
-  /** An attempt has left no room, so growth is refused. */
+  /** There is no room even after an attempt to make some, so commands that add data are refused. */
   Full: { isFull: true, isOverdrawn: false },
   /** The disk is full, and lacks the reserve too. */
   Overdrawn: { isFull: true, isOverdrawn: true }
@@ -32,11 +32,13 @@ export interface State {
   readonly condition: Condition
   /** The start of the latest attempt. */
   readonly attempted: Moment
-  /** The latest measurement that found new entries. */
+  /** The latest measurement at which new entries had been applied. */
   readonly progress: Moment
-  /** When the latest snapshot was tried although the estimates promised that it would not help. */
+  /**
+   * The time of the latest snapshot that was tried although the estimates said it wouldn't help.
+   */
   readonly doubtedAtMs: number
-  /** The room after the latest attempt that a write has asked for. */
+  /** The free room after the latest attempt that was made at the request of a write. */
   readonly settledBytes: number
   /**
    * The time and the room at the last write that was refused as too large. It is cleared once there
@@ -61,7 +63,10 @@ export interface Facts extends Measurement {
   readonly isRequested: boolean
 }
 
-/** `Measured` begins a round. The other events report the end of its actions. */
+/**
+ * `Measured` follows a measurement of the free space, and may begin an attempt to make room.
+ * `Released` and `Trimmed` report that the actions `Release` and `Trim` have finished.
+ */
 export type Event = "Measured" | "Released" | "Trimmed"
 
 export interface Step {
@@ -128,7 +133,7 @@ const isDue = (state: State, facts: Facts): boolean => {
 const conditionOf = (state: State, { footprint, now, plan }: Facts, hasTried: boolean): Condition => {
   const { gainBytes, marginBytes, reserveBytes, roomBytes } = plan
   const before = conditions[state.condition]
-  // Writes during the attempt may have left more to reclaim.
+  // If entries were applied during the attempt, count the space that another attempt could free.
   const bestBytes = roomBytes + (now.index === state.attempted.index ? 0 : gainBytes + footprint.looseBytes)
   const isFull = before.isFull ? roomBytes < 1.25 * marginBytes : hasTried && bestBytes < marginBytes
   const isOverdrawn = (hasTried || before.isOverdrawn) && roomBytes + reserveBytes < marginBytes
@@ -177,8 +182,8 @@ export const step = (state: State, event: Event, facts: Facts): Step => {
 }
 
 /**
- * Records that a write was refused as too large, so that the disk counts as full. It doesn't if
- * half of the capacity is still free, because the write was then simply huge.
+ * Records that a write was refused as too large, so that the disk counts as full. Records nothing
+ * if half of the capacity is still free, because the write was then simply huge.
  */
 export const onRefused = (state: State, { latestBytes, plan, space }: Measurement, atMs: number): State => {
   // The refused write may still occupy disk space, so the present room may be too low. Use the room

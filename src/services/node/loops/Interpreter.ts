@@ -1,4 +1,7 @@
-/** Executes the commands of the core. Both functions are eager (`Eager.ts`). */
+/**
+ * Executes the commands of the core. Both functions may start their work when they are called,
+ * before the returned effect runs (`Eager.ts`).
+ */
 import * as Effect from "effect/Effect"
 import { type Command, emptyWrite } from "../../../domain/Command.ts"
 import * as Configuration from "../../../domain/Configuration.ts"

@@ -33,8 +33,9 @@ const onlyAnswer = ({ then, write }: Job): Send | undefined => {
 
 export interface Persister {
   /**
-   * Queues a write. An empty write is a barrier: if nothing else is queued or being written, it is
-   * released at once. It is eager (`Eager.ts`).
+   * Queues a write, and the commands to execute once it is durable (`then`). An empty write only
+   * waits for the earlier ones, so if there are none, its commands are executed at once. This may
+   * happen before the returned effect runs (`Eager.ts`).
    */
   readonly submit: (write: Write, then: ReadonlyArray<Released>) => Effect.Effect<void>
   /** Returns whether the disk has yet to finish something. */
@@ -117,8 +118,8 @@ export const make = (
     return Eager.andThen(written, () => {
       writingSinceMs = Infinity
       return Eager.andThen(Eager.forEach(group.values(), (job) => releaseAll(job.then)), () => {
-        // Count the jobs as done only now. Otherwise `submit` could release a new barrier at once,
-        // ahead of the commands of this group.
+        // Count the jobs as done only now. Otherwise `submit` could execute the commands of a new
+        // empty write at once, ahead of the commands of this group.
         outstanding -= group.length
         if (outstanding === 0) onIdle()
         return Effect.void

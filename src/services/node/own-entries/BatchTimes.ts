@@ -2,8 +2,9 @@
  * A leader with an archive begins each batch with its time of day, so that any server can tell
  * later when a write was made.
  *
- * The entry is one of `TimeEntries.ts`, in a session that never opens. Every release skips the
- * commands of unknown sessions (rule R5). So no machine sees it, and it needs no feature level.
+ * The entry is a time entry (`TimeEntries.ts`), written as a command of a session that is never
+ * opened. Every release skips the commands of unknown sessions (rule R5). So no machine sees the
+ * entry, and it needs no feature level.
  */
 import * as Context from "effect/Context"
 import type { Payload, Sequenced } from "../../../domain/Entry.ts"
@@ -21,9 +22,9 @@ export const BatchClock = Context.Reference<BatchClock | undefined>("titan/Batch
 })
 
 /**
- * The session of these entries. A session's id is the index of its entry, and no log gets this far.
- * This is the second highest id, because `SessionOwners.ts` already uses the highest one for
- * commands in a session that the client doesn't own.
+ * The session of these entries. A real session's id is the index of the entry that opened it, and
+ * no log reaches this index. This is the second highest id, because `SessionOwners.ts` already uses
+ * the highest one for commands in a session that the client doesn't own.
  */
 const sequenced: Sequenced = { session: sequenceMax - 1, sequence: 1, firstUnanswered: 1 }
 

@@ -77,8 +77,9 @@ export class ConsumerOpenings implements Source {
       // switch again.
       const awaitsSwitch = wasDropped && delivery.awaitsSwitch(version) && delivery.consumers.haveBlockedSwitch
       consumer.waitsBecause = reason ?? (awaitsSwitch ? `it begins again with version ${version}` : undefined)
-      // A dropped consumer must get the events since its drop, even if it was declared with "now".
-      // For such a consumer, the machine takes "oldest" to mean the position of the drop.
+      // A dropped consumer must get the events since it was dropped, even if it was declared with
+      // "now". For such a consumer, the machine takes "oldest" to mean the position at which it was
+      // dropped.
       const start = wasDropped ? "oldest" : consumer.start
       const bytes = hosted.addressed(ConsumerEntries.encode({ _tag: "Open", name, start }))
       const isDue = hasLevel && consumer.waitsBecause === undefined && !isFrozen(bytes) && !hosted.isUndeclared()
@@ -91,8 +92,8 @@ export class ConsumerOpenings implements Source {
   }
 
   /**
-   * Until a consumer's entry is applied, each batch gets it again. That is harmless, because the
-   * machine ignores a repetition.
+   * Returns the entries that open new consumers. Every batch repeats such an entry until it is
+   * applied. That is harmless, because the machine ignores a repetition.
    */
   entriesDue(state: LeaderState): ReadonlyArray<OwnEntry> {
     const unknown = this.#parts.delivery.consumers.listUnknown()

@@ -59,8 +59,9 @@ export class KeyAging implements Source {
     }
     const sinceMs = this.#sinceMs ??= nowMs
     // If a leader fails, the time that it has not reported never counts towards the keys' age. So
-    // wait at most as long as this server had led when the wait began. A new leader then reports
-    // early, and keys still expire if leaders change often. The pauses at most double.
+    // wait no longer than this server had been the leader when the wait began. A new leader then
+    // reports early, and keys still expire if leaders change often. Each pause is at most about
+    // twice the previous one.
     const dueMs = sinceMs + Math.max(pauseMs, Math.min(keys.dueInMs, sinceMs - this.#ledSinceMs))
     const isDue = nowMs >= dueMs && !isFrozen(hosted.addressed(KeyEntries.aging(pauseMs)))
     if (!isDue) this.#timer.arm(nowMs < dueMs ? dueMs : nowMs + pauseMs)

@@ -3,9 +3,9 @@
  * `primaryKey` would not recognize a repeated command, and would apply it twice. With this record,
  * such a program refuses to start (`KeyChanges.ts`).
  *
- * The record also keeps out the previous release, if that had no such key. So that a deployment can
- * be rolled back, the leader waits until all members compute the keys alike, and leaves out a
- * procedure whose key no command has used yet.
+ * The previous release would refuse to start too, if it lacks a recorded key. To keep a rollback
+ * possible, the leader writes the record only once all members compute the keys alike, and leaves
+ * out a procedure whose key no command has used yet.
  */
 import type { Proposal } from "../../../domain/Event.ts"
 import type { LeaderState } from "../../../domain/NodeState.ts"
@@ -27,15 +27,15 @@ interface Parts extends Pick<NodeBase, "transport"> {
 }
 
 /**
- * The entry with this program's record of its keys. `announced` is a name that a member lists among
- * its supported machines if it computes all keys in the same way.
+ * This program's record of its keys, as an entry (`bytes`). A member shows that it computes all
+ * keys in the same way by including the name `announced` in its list of supported machines.
  */
 interface Own {
   readonly announced: string
   readonly bytes: Uint8Array
 }
 
-/** The cached result of `#compare` in `own`. The other fields are the inputs that it had. */
+/** Caches the result of `#compare` (`own`), together with the inputs from which it was computed. */
 interface Compared {
   readonly record: KeyEntries.KeyRecord
   readonly stored: KeyEntries.KeyRecord | undefined

@@ -19,7 +19,7 @@ import type { OwnEntry, Source, TooNew } from "./OwnEntries.ts"
  */
 const firingPauseMs = 5
 
-/** The pause before timers that had no room in memory are tried again. */
+/** The pause before due timers are tried again, after there was no memory for their commands. */
 const heldMs = 50
 
 /** The longest sleep, well within the range of Node's timers. */
@@ -43,7 +43,7 @@ class LeaderTime {
   readonly hosted: Hosted
   readonly machine: TimeEntries.MachineClock
   readonly #parts: Parts
-  /** The time of the machine at the monotonic time `atMs`. */
+  /** A reference point: the machine's time was `timeMs` when the monotonic clock showed `atMs`. */
   #anchor: { readonly timeMs: number; readonly atMs: number } | undefined
   #heldUntilMs = -Infinity
 
@@ -53,7 +53,7 @@ class LeaderTime {
     this.#parts = parts
   }
 
-  /** Returns the time, and its rate. */
+  /** Returns the time to write, and how fast it advances: 1, or `rateWhileAhead`. */
   read(): { readonly timeMs: number; readonly rate: number } {
     const wallMs = this.#parts.clock.currentTimeMillisUnsafe()
     const appliedMs = this.machine.timeMs()
@@ -67,7 +67,7 @@ class LeaderTime {
     return wallMs >= timeMs ? { timeMs: wallMs, rate: 1 } : { timeMs, rate: rateWhileAhead }
   }
 
-  /** Returns the wait for the earliest timer. */
+  /** Returns the milliseconds until the earliest timer can fire. */
   leftMs(): number {
     const dueMs = this.machine.dueMs()
     if (dueMs === Infinity) return Infinity
@@ -142,8 +142,9 @@ export class MachineClocks implements Source {
     const entries: Array<OwnEntry> = []
     for (const time of this.#times) {
       const hasCommands = commands.some(({ bytes }) => time.isFor(bytes))
-      // The cluster lacks the feature level for time entries. These commands passed `tooNew`
-      // unchecked, because they arrived just before this server began to lead.
+      // The cluster lacks the feature level for time entries. `tooNew` normally refuses such
+      // commands, but it hasn't seen these, because they arrived just before this server began to
+      // lead.
       if (hasCommands && this.#parts.levels.titanLevel(state) < firstLevel.ownMachines) return "TooEarly"
       if ((hasCommands && time.machine.usesTime) || (hasAsked && time.admitDue())) entries.push(time.entry())
     }
@@ -154,7 +155,7 @@ export class MachineClocks implements Source {
     if (hasAsked) this.#pausedUntilMs = this.#parts.now() + firingPauseMs
   }
 
-  /** Does what `FeatureLevels.refusalOf` does, for a command that needs the time. */
+  /** Refuses a command that needs the time while the cluster lacks the level for time entries. */
   tooNew(state: LeaderState, command: Uint8Array): TooNew {
     if (this.#times.length === 0) return undefined
     const refusal = this.#parts.levels.refusalOfTitanLevel(state, firstLevel.ownMachines)

@@ -29,7 +29,7 @@ type Needed = NonNullable<ReturnType<NamedMachines["neededFor"]>>
 
 export class MachineOpenings implements Source {
   readonly #parts: Parts
-  /** The opening that all members support, until the next batch takes it. */
+  /** An opening that all members have confirmed they support. It waits here for the next batch. */
   #confirmed: Array<OwnEntry> = []
   /**
    * For each machine, the highest level that a command has asked for while all members supported

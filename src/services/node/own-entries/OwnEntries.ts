@@ -14,7 +14,10 @@ export const retryMs = 100
 
 export type OwnEntry = Pick<Proposal, "bytes" | "isPrefix">
 
-/** "Soon" lets the client try again. Bytes are the reply that names the members to upgrade. */
+/**
+ * The refusal of a command that not all members can apply yet. "Soon" lets the client try again.
+ * Bytes are a reply that names the members to upgrade. `undefined` means no refusal.
+ */
 export type TooNew = Uint8Array | "Soon" | undefined
 
 export interface Source {
@@ -59,7 +62,7 @@ export interface Source {
 /** A source, and the batches that it has asked for. */
 interface Slot {
   readonly source: Source
-  /** The term in which it has asked for the next batch. */
+  /** The term in which the source has asked for a batch, until that batch is formed. */
   askedTerm: Term | undefined
   retryAtMs: number
   /** The last entry of the previous batch that it asked for. */
@@ -72,7 +75,7 @@ export interface Batch {
   readonly shares: ReadonlyArray<{ readonly slot: Slot; readonly index: number; readonly hasAsked: boolean }>
 }
 
-/** No caller waits for the request with this id. */
+/** The request id of the leader's own entries. No caller waits for it. */
 const withoutCaller = 0
 
 export class OwnEntries {
@@ -86,7 +89,10 @@ export class OwnEntries {
     this.#batchClock = batchClock
   }
 
-  /** Called after each turn. An event without proposals makes the turn loop form a batch. */
+  /**
+   * Asks the sources whether they need a batch. If one does, it offers a `Propose` event without
+   * proposals, which makes the turn loop form a batch. Called after each turn.
+   */
   observe(state: NodeState, nowMs: number): void {
     if (!isLeader(state) || !isSettled(state)) return
     for (const slot of this.#slots) {
@@ -115,7 +121,7 @@ export class OwnEntries {
       // cancelled. Let it ask again at once, so that the next timer is not delayed.
       else if (hasAsked) slot.retryAtMs = -Infinity
     }
-    // Leave out the time entry if the batch has nothing else.
+    // Leave out the entry with the batch's time (`BatchTimes.ts`) if it would be the only one.
     if (shares.length + commands.length === 0) return { proposals: commands, shares }
     return { proposals: own.length === 0 ? commands : [...own, ...commands], shares }
   }

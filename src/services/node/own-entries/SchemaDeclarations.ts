@@ -91,8 +91,8 @@ export class SchemaDeclarations implements Source {
   }
 
   /**
-   * Returns true while this leader's latest declaration is not applied. An opening repeats the
-   * applied layout, so one that is written now would undo that declaration.
+   * Returns true while this leader's latest declaration is not applied. No other opening may be
+   * written meanwhile: it would repeat the layout that is applied so far, and undo the declaration.
    */
   readonly isDeclaring = ({ lastApplied, term }: NodeState): boolean =>
     term === this.#term && this.#appendedIndex > lastApplied
@@ -113,7 +113,10 @@ export class SchemaDeclarations implements Source {
     return this.#mustRepeat
   }
 
-  /** Keeps the same list while nothing changes, so that layouts are compared only once. */
+  /**
+   * Refreshes `#members`. It keeps the same array if nothing has changed, so that the members'
+   * layouts need not be compared again.
+   */
   #lookAtMembers({ id: leader, role, term }: LeaderState): void {
     if (term !== this.#term) {
       this.#term = term
@@ -166,9 +169,9 @@ export class SchemaDeclarations implements Source {
     // The command needs a level that the machine lacks. No server will apply it, so its schema
     // doesn't matter.
     if (level > hosted.declarations.level(state)) return undefined
-    // A level is raised only when all members have it, so it can prove that an absent member knows
-    // this command. But a level that rose on demand under an earlier program proves nothing,
-    // because a later release may have added fields to its commands.
+    // A level is raised only when all members support it. So a command's level can prove that a
+    // member which is down knows the command. But a level that rose on demand under an earlier
+    // program proves nothing, because a later release may have added fields to its commands.
     const usedLevel = levels?.risesOnDemand === true ? this.#firstLevels.get(hosted) ?? Infinity : 0
     return agreement.judge(command, level > usedLevel)
   }

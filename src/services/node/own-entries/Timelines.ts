@@ -1,11 +1,12 @@
 /**
- * Begins the timeline of a cluster (`StateMachine.Timelines`), which is the random id of its life
- * since its creation, restore or recovery. The requests of a new, restored or recovered cluster
- * wait until it has begun.
+ * Begins the timeline of a cluster (`StateMachine.Timelines`). A timeline is a random id that the
+ * cluster gets anew when it is created, restored or recovered. Requests to such a cluster wait
+ * until the id is written.
  *
- * The command that begins it needs a feature level, which rises when all members are connected. If
+ * The command that writes it needs a feature level, which rises when all members are connected. If
  * a member runs an earlier program, or does not connect in time, requests go on without a timeline.
  * Subscriptions wait for as long as a member is missing.
+ *
  * Once the level is high enough, the log gets no command of a client before the timeline begins.
  */
 import * as Effect from "effect/Effect"
@@ -27,8 +28,8 @@ import { type OwnEntry, retryMs, type Source } from "./OwnEntries.ts"
 const waitMsMax = 3000
 
 /**
- * The most requests that wait, and the size of their commands. Further ones don't wait, and the
- * leader refuses their commands.
+ * The limits on the number of waiting requests, and on the total size of their commands. Further
+ * requests don't wait, and the leader refuses their commands.
  */
 const waitingMax = 10_000
 const waitingBytesMax = 64 << 20
@@ -47,7 +48,10 @@ export interface Parts extends WaitingParts, Pick<NodeBase, "clock" | "clusterId
 
 const knowsLeader = (state: NodeState): boolean => isLeader(state) || knownLeader(state) !== undefined
 
-/** Returns a function that tells whether a server takes a read, and does not refuse it. */
+/**
+ * Returns a test of whether a server would accept a read. It must be the leader or, for a read that
+ * followers may answer, know the leader.
+ */
 export const isReader = (isForFollowers: boolean): (state: NodeState) => boolean =>
   isForFollowers ? knowsLeader : isLeader
 
@@ -61,17 +65,18 @@ export class Timelines implements Source {
   readonly #subscriptions: { readonly any: StateWaiters; readonly needing: StateWaiters }
   /** The size of the commands that wait. */
   #waitingBytes = 0
-  /** The feature level that the command needs. */
+  /** The feature level that the command which begins the timeline needs. */
   readonly #level: number
   /** True once the timeline has begun in the local state, or if it never will. */
   #hasBegun: boolean
   #firstSession = 0
   #command: Uint8Array | undefined
-  /** The term in which this leader has appended the command. */
+  /** The term in which this leader has appended the command that begins the timeline. */
   #appendedTerm = 0
   /**
-   * When requests stop waiting for members. Counts from the first request, because servers may be
-   * started long after each other, and clients after the last one.
+   * The time at which requests stop waiting for members. The wait starts with the first request and
+   * not with this server, because servers may be started long after each other, and clients after
+   * the last one.
    */
   #untilMs = Infinity
 
@@ -144,7 +149,10 @@ export class Timelines implements Source {
     return !this.#hasBegun && isReader(by === "Leader")(state) && this.#mustWait(state)
   }
 
-  /** Returns whether the state comes from an earlier version of the program in this cluster. */
+  /**
+   * Returns true if the cluster was upgraded from a release without timelines. Its requests don't
+   * wait for one.
+   */
   #isUpgraded(state: NodeState): boolean {
     // A new cluster's log jumps ahead to its first index (`domain/Bootstrap.ts`). Right after that
     // jump, `lastApplied` may still be lower than the start of the log.
@@ -185,7 +193,10 @@ export class Timelines implements Source {
     })
   }
 
-  /** See `SubscriptionContext.timeline`. */
+  /**
+   * Returns a stream that ends when a subscription need not wait for the timeline any longer
+   * (`SubscriptionContext.timeline`).
+   */
   readonly awaited = (isNeeded: boolean): Stream.Stream<Uint8Array> =>
     Stream.suspend(() => {
       const waiting = isNeeded ? this.#subscriptions.needing : this.#subscriptions.any

@@ -1,9 +1,9 @@
 /**
- * Runs long queries beside the apply loop. Each has its own copy of the state, or of the part that
- * it reads. A copy shares memory with the state only until commands change it, so only a few
- * queries may have one at the same time, and the others wait. Brief queries have a separate limit,
- * so that they don't wait for those that take seconds. Callers with different origins
- * (`Fairness.ts`) take turns.
+ * Runs long queries beside the apply loop. Such a query *detaches*: it gets its own copy of the
+ * state, or of the part that it reads, and the loop goes on without it. A copy shares memory with
+ * the state only until commands change it, so only a few queries may have one (a *place*) at the
+ * same time, and the others wait. Brief queries have a separate limit, so that they don't wait for
+ * those that take seconds. Callers with different origins (`Fairness.ts`) take turns.
  */
 import * as Effect from "effect/Effect"
 import type * as Exit from "effect/Exit"
@@ -118,7 +118,10 @@ export class LongQueries {
     return Effect.void
   })
 
-  /** Returns true if a query that began at entry `index` has called `leave`. */
+  /**
+   * Returns true if the query has called `leave`. In that case it records `index` as the last entry
+   * that the query has seen.
+   */
   hasLeft(query: Query, index: LogIndex): boolean {
     if (this.#left.has(query)) this.#copiedAt.set(query, index)
     return this.#left.has(query)

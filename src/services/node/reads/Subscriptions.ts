@@ -38,7 +38,7 @@ const endedMax = 200
 interface Subscription {
   /** Set when the subscription must end. */
   ended: SubscriptionFailed | undefined
-  /** The pull that waits for the state machine. */
+  /** The fiber that is waiting for the state machine's next messages, if any. */
   waiting: Fiber.Fiber<unknown, unknown> | undefined
 }
 
@@ -78,7 +78,10 @@ export class Subscriptions {
     return this.#end("this server is stopping")
   })
 
-  /** Runs work during which the state must not be read. */
+  /**
+   * Runs work during which the state must not be read, such as a restore. Ends all open
+   * subscriptions first.
+   */
   pausedFor<A, E>(work: Effect.Effect<A, E>): Effect.Effect<A, E> {
     const ended = Effect.suspend(() => this.#end(this.#pause = "this server reads a snapshot"))
     return Effect.ensuring(Effect.andThen(ended, work), Effect.sync(() => this.#pause = undefined))

@@ -1,7 +1,7 @@
 /**
  * Reads that wait for entries that aren't applied yet. There may be many, so the list is scanned
- * only when one of them is due, or when it has doubled. Each scan also removes reads whose callers
- * have given up, because a stalled disk may delay entries for longer than that.
+ * only when one of them is due, or when its length has doubled. Each scan also removes reads whose
+ * callers have given up, because a stalled disk may delay entries for longer than callers wait.
  */
 import type { LogIndex } from "../../../domain/Entry.ts"
 import type { RequestId } from "../../../domain/Event.ts"
@@ -10,7 +10,7 @@ export interface Read {
   readonly _tag: "Read"
   readonly requestIds: ReadonlyArray<RequestId>
   readonly index: LogIndex
-  /** See `ReadContext`. */
+  /** True if a majority has confirmed the leader since the read arrived. False for a stale read. */
   readonly isConfirmed: boolean
 }
 

@@ -93,7 +93,10 @@ export interface Replayed extends Beginning {
   readonly hasFailed: boolean
 }
 
-/** Continues from the snapshot that `machine` has restored. */
+/**
+ * Applies the entries after the snapshot that `machine` has restored, and compares the checksums
+ * with `expected`. Without `expected`, it applies nothing.
+ */
 export const run = Effect.fnUntraced(function*(
   machine: Machine,
   restored: Restored,

@@ -87,8 +87,8 @@ export const recover = Effect.fnUntraced(function*(
   const expected = restored.isInitial ? undefined : yield* CheckedReplay.findExpected(storage, recovered)
   const replayed = yield* CheckedReplay.run(adapted, restored, recovered, expected)
   if (restored.isInitial) yield* held.release
-  // Replace the placeholder that an earlier version of `titan recover` wrote, because other servers
-  // need the state itself.
+  // An earlier version of `titan recover` wrote a snapshot without content, which stands for the
+  // initial state. Replace it with a real one, because other servers need the state itself.
   const snapshot = restored.isInitial
     ? yield* storage.saveSnapshot(
       recovered.snapshot,

@@ -52,8 +52,8 @@ export interface State {
 const progressMs = 10_000
 
 /**
- * Wraps the machine in the checks of commands that a running node has. The schemas of commands that
- * precede the log's first declaration are unknown.
+ * Wraps the machine in the same checks of commands as on a running node (`CommandGuard.ts`). The
+ * schemas of commands that precede the log's first declaration are unknown.
  */
 export const guarded = (machine: Machine, last: LogIndex): Machine => {
   const format = findFormat(machine)
@@ -65,7 +65,10 @@ export const guarded = (machine: Machine, last: LogIndex): Machine => {
 
 const notRunning = Effect.die(new Error("the node does not run during a replay"))
 
-/** Stands in for the node, from whose snapshot and log a database builds its file. */
+/**
+ * Gives a database the snapshot and the log from which it builds its file. It replaces the access
+ * to the node, which isn't running during a replay.
+ */
 const accessTo = ({ content }: Source, entryAt: (index: LogIndex) => Entry | undefined): NodeAccess => ({
   term: () => 0,
   hasDiverged: () => false,

@@ -17,7 +17,10 @@ import type { Raised } from "../../../domain/Levels.ts"
 import { framed, framedInPieces, Incoming } from "../../snapshot-content/ContentFrames.ts"
 import { readU48, replayFormat, toDataView, writeU48 } from "../../snapshot-content/SessionContent.ts"
 
-/** The indices are those of the cluster that has committed the entries. */
+/**
+ * The state is the one after entry `base`, and the entries go up to `last`. Both are indices of the
+ * original cluster, which committed the entries.
+ */
 export interface Head {
   readonly base: LogIndex
   readonly last: LogIndex
@@ -71,7 +74,8 @@ const stateIn = <E>(incoming: Incoming<E>): Stream.Stream<Uint8Array, E> => {
     if (leftBytes === 0 && !isEnded) leftBytes = toDataView(yield* incoming.take(4)).getUint32(0)
     isEnded = leftBytes === 0
     if (isEnded) return undefined
-    // Joining the pieces of each frame would copy all pages of a database.
+    // Pass each piece on as it arrives. Joining them into whole frames would copy all pages of a
+    // database.
     const piece = yield* incoming.takeSome(leftBytes)
     leftBytes -= piece.length
     return [piece, undefined] as const

@@ -22,6 +22,9 @@ const toError = (cause: unknown): StorageError => {
   return cause.reason === "Unsupported" && cause.problem !== undefined ? unsupported(cause.problem) : cause
 }
 
-/** Also converts defects, because machines die if they can't read a state or a command. */
+/**
+ * Rewrites the errors of a replay. It also converts defects, because machines die if they can't
+ * read a state or a command.
+ */
 export const explained = <A>(replay: Effect.Effect<A, StorageError>): Effect.Effect<A, StorageError> =>
   Effect.catchDefect(Effect.mapError(replay, toError), (defect) => Effect.fail(toError(defect)))

@@ -55,9 +55,9 @@ const checkKeys = (hosted: Hosted, log: Recovered): Effect.Effect<void, StorageE
 }
 
 /**
- * Refuses a machine with unstable keys in a new cluster of several servers, which `isNew` can't
- * recognize at the start. A server that wins an election with a blank log proves that the cluster
- * is new, so this part stops it then.
+ * Refuses a machine whose keys hash differently between processes, in a new cluster of several
+ * servers. At the start, `isNew` can't tell that such a cluster is new. A server that wins an
+ * election with a blank log proves it, so this part stops that server then.
  */
 export const refusingNewCluster = (machine: Service): NodePart | undefined => {
   const [problem] = hostedBy(machine).all.flatMap((hosted) => {

@@ -76,12 +76,16 @@ const prepared = (
     const whole = preparation === undefined
       ? transfer
       : Effect.andThen(Effect.timeoutOption(preparation, preparationMsMax), transfer)
-    // At a stop, resume the machine only after a delay. The caller of `handOver` needs time to stop
-    // the server, but may also decide to keep it running.
+    // If the server is stopping, resume the machine only after a delay. The caller of `handOver`
+    // needs that time to stop the server. The machine must still resume, because the caller may
+    // decide to keep the server running.
     return Effect.ensuring(whole, Effect.sync(() => early.resume(isStopping ? preparationMsMax : 0)))
   })
 
-/** Runs a transfer without a caller, even if waiting requests have used up all room. */
+/**
+ * Runs a transfer that the leader has decided on itself. It goes ahead even if the limit on waiting
+ * requests is reached.
+ */
 export const despiteLoad = (parts: Preparing, to: NodeId | undefined): Effect.Effect<void> => {
   const unawaited = Effect.sync(() => parts.turns.offer({ _tag: "TransferLeadership", requestId: noRequest, to }))
   return Effect.ignore(Effect.catchTag(prepared(parts, to, "OwnDecision"), "Overloaded", () => unawaited))

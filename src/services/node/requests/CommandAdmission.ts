@@ -47,7 +47,8 @@ const isRetry = ({ applier }: Parts, state: NodeState.NodeState, sequenced: Sequ
   sequenced !== undefined && isSettled(state) && !applier.sessions().isNew(sequenced)
 
 /**
- * Refuses a command for which the state has no room, or that would take the disk space of deletes.
+ * Refuses a command if the machine or the heap is full, or if the command would use the disk space
+ * that is reserved for deletes.
  */
 const refusalOfGrowth = (
   { disk, machine, memory, turns }: Parts,
@@ -88,7 +89,8 @@ type Refusal = Exclude<ProposeError, OutcomeUnknown>
 
 /**
  * The decision about a new command: the node refuses it, answers it at once, or sends it through
- * the log. `ifUnreadable` then replaces the answer of a state machine that can't read it.
+ * the log. In the last case, if the machine answers "unreadable", the caller gets `ifUnreadable`
+ * instead.
  */
 export type Admission =
   | { readonly _tag: "Refuse"; readonly error: Refusal; readonly isUnreserved?: true }

@@ -135,7 +135,8 @@ export const make = (parts: Parts, early: EarlyCommands, admit: Admit) => {
       resume(Exit.succeed(replyWithoutLog(received, admission.answer)), at)
       return undefined
     }
-    // A command that must wait for room in a quota doesn't mean that the server is overloaded.
+    // Count a command that waits for room in a quota as `QuotaFull`, so that the metrics don't
+    // suggest an overloaded server.
     requests.counts.refuse(admission.isUnreserved === true ? { _tag: "QuotaFull" as const } : admission.error)
     resume(Exit.fail(admission.error), at)
     return undefined

@@ -1,6 +1,7 @@
 /**
  * Refuses the commands of sessions that were opened in an earlier timeline
- * (`StateMachine.Timelines`), because the present cluster can give the same numbers again.
+ * (`StateMachine.Timelines`), that is, before a restore or recovery. The present cluster may give
+ * the same session ids to other clients.
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -18,7 +19,7 @@ export interface Parts {
   readonly state: () => NodeState
 }
 
-/** Passes all other requests on. */
+/** Wraps `requests` so that they refuse those commands. All other requests pass unchanged. */
 export const refuse = (requests: InnerRequests, { firstSession, state, timeline }: Parts): InnerRequests => {
   const isOver = ({ sequenced }: { readonly sequenced: Sequenced | undefined }): boolean =>
     sequenced !== undefined && sequenced.session < firstSession() && isLeader(state())
@@ -28,7 +29,8 @@ export const refuse = (requests: InnerRequests, { firstSession, state, timeline 
     const present = timeline()
     const now = state()
     if (named === undefined || named === present || !isLeader(now)) return undefined
-    // A new leader may not have applied the beginning of the timeline yet.
+    // A new leader may not have applied the entry with the timeline's id yet, so let the client try
+    // again in that case.
     return Effect.fail(present === undefined && !isSettled(now) ? new Overloaded() : new SessionExpired())
   }
 

@@ -2,6 +2,8 @@
  * Tracks the commands that the leader's state machine runs before they are in the log, such as SQL
  * writes (`EarlyWork.ts`). A retry that arrives while the command runs waits for the same answer. A
  * later retry is answered from the session. So each command takes effect once.
+ *
+ * A client may *poll* a slow command: it gets the answer "still running", and asks again.
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -21,11 +23,11 @@ import { noQuery } from "../reads/NoQuery.ts"
 import { forMachine } from "./ChangeRequests.ts"
 import type { Asked, NodeRequests, Parts } from "./NodeRequests.ts"
 
-/** The memory for commands and their kept answers. */
+/** The most memory for running commands, and for answers that are kept for a later poll. */
 const bytesMax = 128 << 20
 /**
- * New large commands are refused from this much memory on. The rest is for small commands, and for
- * those that continue work which has begun.
+ * New large commands are refused once this much memory is in use. The rest is for small commands,
+ * and for those that continue work which has already begun.
  */
 const largeBytesMax = 64 << 20
 /** The cost of a command besides its bytes. */
@@ -41,10 +43,13 @@ const pollMs = 60
 const bytesPerMs = 2000
 const longerMsMax = 500
 
-/** The time for which an answer that is not in the log waits for the next poll. */
+/** How long an answer that is not in the log is kept for the client's next poll. */
 const keptMs = 10_000
 
-/** The default deadline of clients. */
+/**
+ * A client is assumed to wait this long after its latest request, which is the default deadline of
+ * clients.
+ */
 const awaitedMs = 5000
 
 type Caller = (ending: Ending) => void

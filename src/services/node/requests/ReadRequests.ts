@@ -89,7 +89,8 @@ export const make = (parts: Parts): Pick<InnerRequests, "read" | "readAll" | "re
     readStale: (query, options = {}) => {
       const { minIndex = 0 } = options
       return KnownOptions.refused(options, { minIndex: true }, "readStale") ?? Effect.suspend(() => {
-        // A server that has lost its state cannot answer until it has received a snapshot.
+        // Also wait for the entry before the start of the log. A server that has lost its state
+        // then doesn't answer until it has received a snapshot.
         const index = Math.max(minIndex, state().log.prev.index)
         const refuse = () => Effect.fail(new Behind({ minIndex: index, hasDiverged: true }))
         if (NodeState.hasDiverged(state())) return refuse()

@@ -35,8 +35,8 @@ interface Parts extends Pick<RequestParts, "applier" | "now" | "requests" | "tur
 }
 
 /**
- * The id of a session that never exists. It is the highest index, so no command could follow the
- * entry that opens it.
+ * The id of a session that never exists. A session's id is the index of the entry that opens it.
+ * This is the highest index, so no command could follow that entry.
  */
 const noSession = sequenceMax
 

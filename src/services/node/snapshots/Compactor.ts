@@ -95,7 +95,10 @@ interface Parts extends Pick<NodeBase, "offer" | "state"> {
   readonly users: ReadonlyArray<Pick<DiskUser, "delaySnapshot">>
 }
 
-/** The longest delay of a snapshot, for which paced writes and followers may be waiting. */
+/**
+ * The longest time that machines may delay a snapshot. It is limited because paced writes and
+ * followers may be waiting for that snapshot.
+ */
 const deferredMsMax = 30_000
 
 const logUseOf = ({ log, settings }: NodeState): LogUse => ({
@@ -258,7 +261,7 @@ export const make = Effect.fnUntraced(function*(parts: Parts) {
   const take = Effect.fnUntraced(function*(isDamaged: boolean) {
     const { snapshot } = state()
     const latest = snapshot.last.index < taken.last.index ? taken : snapshot
-    // Checked before the state is copied, because a copy that nobody reads would stay open.
+    // Decide this before copying the state, because a copy is released only once it has been read.
     const isNew = isDamaged || applier.lastApplied() > latest.last.index
     if (!isNew || applier.lastApplied() < Math.max(1, state().aheadIndex) || mustMove(state())) {
       return skip(parts, latest)

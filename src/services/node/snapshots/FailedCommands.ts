@@ -19,8 +19,8 @@ const pauseMsMin = 60_000
 const pausePerSnapshot = 10
 
 /**
- * The maximum pause, in milliseconds. A snapshot also takes long if it has to wait for a stalled
- * state machine, or if the process was suspended.
+ * The maximum pause, in milliseconds. Without it, a snapshot that was slow only because of a
+ * stalled state machine, or a suspended process, would cause a very long pause.
  */
 const pauseMsMax = 3_600_000
 
