@@ -42,7 +42,8 @@ export const judge = (
       : progress
   }
   if (doubt._tag === "Proved" || answer.round < doubt.round) return progress
-  // The name of a removed server may belong to a new one by now.
+  // Accuse only a current member. A removed server's id may belong to a new server by now, which
+  // never acknowledged those entries.
   const isProved = denies(answer, doubt.matchIndex) && Configuration.isMember(state.configuration.latest, from)
   if (!isProved) return { ...progress, doubt: undefined }
   turn.commands.push({ _tag: "RefuseDisk", id: from, matchIndex: doubt.matchIndex })

@@ -26,7 +26,7 @@ const isSettled = (state: LeaderState): boolean =>
 export const next = (state: NodeState, announced: ReadonlyMap<NodeId, number>): number | undefined => {
   if (!isLeader(state) || !isSettled(state)) return undefined
   let level = Infinity
-  // These are the members, and removed servers that have not heard of their removal yet.
+  // `progress` has the members, and also removed servers that haven't heard of their removal yet.
   for (const id of state.role.progress.keys()) level = Math.min(level, announced.get(id) ?? 0)
   return level > Levels.logged(state.levels) ? level : undefined
 }

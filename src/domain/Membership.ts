@@ -52,8 +52,9 @@ const lagsTooFar = (state: LeaderState, progress: Progress): boolean =>
   missingCommitted(state, progress) > state.settings.promotionLagEntriesMax
 
 /**
- * Returns true if a learner would not delay commits as a voter (thesis §4.2.1): its last round took
- * less than an election timeout, and so has the present one so far.
+ * Returns true if a learner would not delay commits as a voter (thesis §4.2.1). A learner catches
+ * up in rounds, and each round replicates what the log held when it began. Its last round must have
+ * taken less than an election timeout, and the present one must not have taken longer so far.
  */
 export const hasCaughtUp = (state: LeaderState, id: NodeId, nowMs: number): boolean => {
   const progress = state.role.progress.get(id)
@@ -179,8 +180,8 @@ export const preview = (
 }
 
 /**
- * Refuses a configuration that is too large. While several servers change at once, it has more
- * names and addresses than before or after.
+ * Refuses a configuration that is too large to append. A joint configuration has both the old and
+ * the new members, so it can exceed the limit even if the result of the change doesn't.
  */
 const tooLarge = (configuration: Configuration.Configuration): Refusal | undefined => {
   const problem = Configuration.problem(configuration)
@@ -316,12 +317,16 @@ export const onProgress = (state: LeaderState, from: NodeId, turn: Turn.Turn): N
 
 /**
  * Ends the leadership of a server that is no longer a voter, once the remaining voters have
- * committed that. It hands over and does not stand again (thesis §4.2.2; rule M6).
+ * committed that. It tells the best successor to stand for election, and does not stand again
+ * itself (thesis §4.2.2; rule M6).
  */
 const retire = (state: LeaderState, turn: Turn.Turn): NodeState =>
   becomeFollower(Transfer.tellBest(state, turn), undefined, turn)
 
-/** Ends a learner's round once the learner has acknowledged all of it, and begins the next one. */
+/**
+ * Ends a learner's catch-up round (`CatchUp`) once it has acknowledged the round's entries and
+ * heartbeat, and begins the next round.
+ */
 const withCatchUp = (state: LeaderState, from: NodeId, turn: Turn.Turn): LeaderState => {
   const progress = state.role.progress.get(from)
   if (progress === undefined || !state.configuration.latest.learners.includes(from)) return state
@@ -339,8 +344,8 @@ const withCatchUp = (state: LeaderState, from: NodeId, turn: Turn.Turn): LeaderS
 }
 
 /**
- * A learner that should be promoted is reported after this many of the longest election timeouts,
- * and again after as many.
+ * A learner that still waits for its promotion is reported at this interval, which is a multiple of
+ * the longest election timeout.
  */
 const reportTimeouts = 100
 
@@ -357,7 +362,8 @@ export const reportLearners = (state: LeaderState, turn: Turn.Turn): LeaderState
     const isDue = turn.nowMs - known.reportedMs >= reportTimeouts * state.settings.electionTimeoutMsMax
     catchUps.set(id, isDue ? { ...known, reportedMs: turn.nowMs } : known)
     const progress = state.role.progress.get(id)
-    // A spare that has caught up waits on purpose.
+    // Don't report a learner that has caught up and stays a spare only because the cluster has
+    // enough voters (`Replacements.ts`).
     if (isDue && progress !== undefined && !(Replacements.hasAllVoters(state) && hasCaughtUp(state, id, turn.nowMs))) {
       turn.commands.push({ _tag: "ReportLearner", id, missing: missing(state, progress) })
     }
@@ -365,7 +371,7 @@ export const reportLearners = (state: LeaderState, turn: Turn.Turn): LeaderState
   return { ...state, role: { ...state.role, catchUps } }
 }
 
-/** Returns the first round of a learner. */
+/** Starts a catch-up round, which ends at the present end of the log. */
 const catchUp = ({ log, role }: LeaderState, nowMs: number): CatchUp => ({
   target: log.lastIndex,
   round: role.round + 1,

@@ -7,7 +7,7 @@ import * as Configuration from "./Configuration.ts"
 import { type NodeState, withElectionDeadline } from "./NodeState.ts"
 import type * as Turn from "./Turn.ts"
 
-/** Returns true if this server has heard of no cluster, or of none that has begun. */
+/** Returns true if this server has no entries, and no configuration but the one it started with. */
 export const isEmpty = ({ configuration, log }: NodeState): boolean =>
   log.lastIndex === 0 && configuration.latestIndex === 0
 

@@ -39,7 +39,10 @@ export interface Numbering {
 const epochMs = 1_767_225_600_000
 const termMs = 250
 const clockTermMin = 2 ** 16
-/** Other servers reject a higher first term (`Step.ts`), and an index has no room for it. */
+/**
+ * The limit for a term that comes from the clock. Other servers would reject a higher first term
+ * (`Step.ts`), and the first index that follows from it would be too large.
+ */
 const clockTermMax = 2 ** 32 - 2 ** 16
 
 /**
@@ -62,8 +65,8 @@ export const firstIndexAt = (nowMs: number): LogIndex => termAt(nowMs) * indices
 export const at = (nowMs: number): Numbering => ({ firstTerm: termAt(nowMs), clockTermMin, indicesPerTerm })
 
 /**
- * Returns true if a log that ends at `index` has begun, in a cluster whose terms came from the
- * clock.
+ * Returns true if a log that ends at `index` has already skipped ahead to its cluster's first index
+ * (`Bootstrap.ts`). This applies only to a cluster whose terms came from the clock.
  */
 export const hasBegun = ({ clockTermMin, indicesPerTerm }: Numbering, index: LogIndex): boolean =>
   index >= clockTermMin * indicesPerTerm
@@ -72,8 +75,9 @@ export const hasBegun = ({ clockTermMin, indicesPerTerm }: Numbering, index: Log
 export const countingFromOne: Numbering = { firstTerm: 0, clockTermMin: Infinity, indicesPerTerm }
 
 /**
- * More entries than any cluster writes between a backup, or the last entry that a server still has,
- * and the loss of its data. It is enough for a day at 10,000 writes a second.
+ * An upper bound for the number of entries that a cluster loses with its data: those written after
+ * its backup, or after the last entry that a surviving server has. It is enough for a day at 10,000
+ * writes a second.
  */
 export const lostIndicesMax = 1_000_000_000
 

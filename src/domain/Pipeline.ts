@@ -55,9 +55,9 @@ export const followerIds = (state: LeaderState): ReadonlyArray<NodeId> =>
 
 /**
  * Starts sending to new members, because a configuration is in force on append (thesis §4.1). The
- * leader assumes nothing about their logs. This is also true if a removed server of the same name
- * is still being told, because that one may have had another disk. `Membership.ts` stops sending to
- * removed servers.
+ * leader assumes nothing about their logs. It also resets the progress of an id that was just
+ * removed and is added again, because the new server may have another disk. `Membership.ts` stops
+ * sending to removed servers.
  */
 const withNewcomers = (
   state: LeaderState,
@@ -86,8 +86,8 @@ const outgoing = (state: LeaderState, from: LogIndex, turn: Turn.Turn): Readonly
 }
 
 /**
- * Returns the term of an entry on which a message builds. The leader's log must hold that entry:
- * otherwise the message would claim a term for an unknown entry.
+ * Returns the term of the entry at `index`, for the `prev` of an AppendEntries. Throws if the
+ * leader's log lacks that entry, because the message would then state a term that it can't know.
  */
 const termAt = (state: LeaderState, index: LogIndex): Term => {
   const term = Log.termAt(state.log, index)
@@ -182,13 +182,14 @@ export const sendHeartbeats = (state: LeaderState, turn: Turn.Turn): LeaderState
 export const sendHeartbeat = (state: LeaderState, peer: NodeId, turn: Turn.Turn): void => {
   const progress = state.role.progress.get(peer)
   if (progress === undefined) return
-  // The log knows no terms before its start. A follower that needs a snapshot only has to hear that
-  // there is a leader.
+  // The log knows no terms before its start. So if the follower's next entry has been compacted,
+  // refer to the start of the log instead. That follower needs a snapshot, and the heartbeat only
+  // has to tell it that there is a leader.
   sendAppendEntries(state, peer, Math.max(progress.nextIndex, Log.firstIndex(state.log)), [], turn)
 }
 
 /**
- * A leader with nothing else to send tells its followers of a commit after the heartbeat interval
+ * Sets how soon an idle leader announces a commit to its followers: after the heartbeat interval
  * divided by this number. Until then, a follower's clients don't see the change. Under load, the
  * next entry leaves sooner and carries the commit index, which saves the extra message.
  */

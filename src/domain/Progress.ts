@@ -15,9 +15,15 @@
  */
 import type { LogIndex } from "./Entry.ts"
 
-/** A doubt that a follower still holds the entries that it has acknowledged (rule L11). */
+/**
+ * The leader's suspicion that a follower has lost entries that it had acknowledged (rule L11,
+ * `ForgottenEntries.ts`).
+ */
 type Doubt =
-  /** The follower acknowledged `matchIndex` before `round` began. */
+  /**
+   * Not checked yet. The follower acknowledged `matchIndex` before the heartbeat round `round`
+   * began, so its answer to that round decides.
+   */
   | { readonly _tag: "Open"; readonly matchIndex: LogIndex; readonly round: number }
   | { readonly _tag: "Proved" }
 

@@ -26,8 +26,8 @@ const makePayload = (state: LeaderState, { bytes, sequenced }: Proposal, nowMs: 
     : { _tag: "SessionCommand", timeMs: logTimeMs(state, nowMs), sequenced, bytes }
 
 /**
- * Copies the commands of entries into memory of their own. Commands that are proposed together may
- * share their memory, and those that are refused would stay in it as long as the entries.
+ * Copies the bytes of each command into a new buffer. Commands that are proposed together may share
+ * one buffer, so the accepted ones would keep the bytes of the refused ones in memory.
  */
 const withOwnMemory = (entries: ReadonlyArray<Entry>): ReadonlyArray<Entry> =>
   entries.map((entry) => {
@@ -126,8 +126,9 @@ export const onPropose = (state: NodeState, proposals: ReadonlyArray<Proposal>, 
 
 /**
  * Opens a session, whose id is the index of the new entry. These entries are small, and the number
- * of waiting requests limits how many there are. An entry with an owner must follow the one that
- * raises the feature level, because servers without that level can't read it.
+ * of waiting requests limits how many there are. A session with an owner is refused until the log
+ * has reached the feature level `sessionOwners`, because servers without that level can't read its
+ * entry.
  */
 export const onOpenSession = (state: NodeState, requestId: RequestId, turn: Turn.Turn, owner?: string): NodeState => {
   if (!isLeader(state)) {

@@ -19,7 +19,8 @@ const withTargets = (state: LeaderState, readTargets: ReadTargets): LeaderState 
 /** Sends the round that has just been registered. */
 export const sendRound = (state: LeaderState, turn: Turn.Turn): LeaderState => {
   const { announceMs, pendingReads, readTargets } = state.role
-  // A round also carries the commit index, for which watches and reads on followers wait.
+  // Send to all followers if a commit has yet to be announced, or if a follower's read is waiting.
+  // Heartbeats carry the commit index, for which watches and reads on followers wait.
   const isForAll = announceMs !== Infinity || pendingReads.some(({ asks }) => asks.length > 0)
   const lateMs = turn.nowMs + Pipeline.announcementDelayMs(state.settings)
   if (isForAll || readTargets?._tag !== "Chosen") {

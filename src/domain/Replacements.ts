@@ -62,9 +62,9 @@ export const dueChanges = (state: LeaderState): ReadonlyArray<ReadonlyArray<Conf
 }
 
 /**
- * Returns the removal that this leader has begun without an operator's request, since its
- * configuration was `before`. Returns `undefined` while `role.reconfiguring` has a request, because
- * the change is then an operator's.
+ * Returns the member that this leader has removed by itself since the configuration `before`, and
+ * the spare that replaces it, if any. Returns `undefined` while `role.reconfiguring` has a request,
+ * because the change is then an operator's.
  */
 export const ownChange = (
   before: Configuration.Configuration,

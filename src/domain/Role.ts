@@ -63,7 +63,7 @@ export interface DiskWait {
   readonly sinceMs: number | undefined
   /** The wait of the previous timed entry. */
   readonly tookMs: number
-  /** True if more entries waited when the server had stored that one. */
+  /** True if more entries were already waiting when the server stored the previous timed entry. */
   readonly hasBacklog: boolean
 }
 
@@ -113,8 +113,9 @@ export interface Leader {
    */
   readonly progress: ReadonlyMap<NodeId, Progress>
   /**
-   * The index of this leadership's no-op. Copies of earlier entries don't prove that they are
-   * committed (rules L1, R1).
+   * The index of the no-op that this leader appended when it was elected. Until it is committed,
+   * the leader doesn't know which earlier entries are, even if a majority stores them (rules L1,
+   * R1).
    */
   readonly termStartIndex: LogIndex
   /** The latest read round that this leader has sent. */
@@ -153,7 +154,8 @@ export interface Leader {
   /** The latest request of each joiner, and the no-op that was appended for it (`Joining.ts`). */
   readonly joinAsks?: ReadonlyMap<NodeId, { readonly ask: number; readonly index: LogIndex }> | undefined
   /**
-   * The milliseconds for which members have been silent, if voters are kept (`Replacements.ts`).
+   * For how many milliseconds each member has been silent. Measured only with `Settings.keepVoters`
+   * (`Replacements.ts`).
    */
   readonly silences?: ReadonlyMap<NodeId, number> | undefined
   readonly diskWaits?: ReadonlyMap<NodeId, DiskWait> | undefined

@@ -52,8 +52,8 @@ interface Session {
   /** Size of the answers. */
   bytes: number
   /**
-   * The table's count of captures when this object was created. While that count is unchanged, no
-   * capture refers to this object, so it may be changed in place.
+   * The number of times that `capture` had been called when this object was created. If it hasn't
+   * been called since, no snapshot refers to this object, so it may be changed in place.
    */
   readonly captures: number
 }
@@ -83,8 +83,9 @@ const examinedMax = 1024
 
 /**
  * The size limits are applied after every entry whose index is a multiple of this, and nowhere
- * else. The size of results is known only after a batch was executed, and servers choose their
- * batches freely. So no batch may extend past such an entry.
+ * else, so that all servers drop the same answers. They can't be applied after each entry, because
+ * the sizes of results are known only after a batch. Nor can they be applied after each batch,
+ * because servers choose their batches freely. No batch may extend past such an entry.
  */
 export const trimEvery = 256
 
@@ -195,8 +196,8 @@ export class Sessions {
 
   /**
    * Returns true if `count` more sessions can be opened at `nowMs` without evicting an active one.
-   * The leader checks this before it appends an opening. Otherwise, with more than `sessionsMax`
-   * active clients, each command would evict another client's session.
+   * The leader checks this before it appends an `OpenSession` entry. Otherwise, with more than
+   * `sessionsMax` active clients, each command would evict another client's session.
    */
   hasRoom(count: number, { nowMs, sessionsMax, timeoutMs }: Limits): boolean {
     const activeMs = Math.min(activeMsMax, timeoutMs / 4)
@@ -283,7 +284,8 @@ export class Sessions {
   /** Keeps the result of a command. Call this before the next batch and the next capture. */
   keep({ sequence, session: id }: Sequenced, result: Uint8Array): void {
     const session = this.#find(id)
-    // The same batch may have dropped the answer or its session, or have the command twice.
+    // Keep the result only if its placeholder is still there. A later command of the same batch may
+    // have dropped the answer or the session, and a duplicate may have stored the result already.
     if (session === undefined || typeof session.answers.get(sequence) !== "number") return
     session.answers.set(sequence, result)
     session.bytes += answerBytes(result)
@@ -317,13 +319,19 @@ export class Sessions {
     this.#forget(session, firstKept)
   }
 
-  /** Commands come in runs of one session, and only the first of a run needs a lookup. */
+  /**
+   * Finds a session. Checks the most recently used one first, because consecutive commands often
+   * belong to the same session.
+   */
   #find(id: SessionId): Session | undefined {
     const { last } = this.#sessions
     return last?.id === id ? last : this.#sessions.get(id)
   }
 
-  /** Returns the session as an object that no capture holds. */
+  /**
+   * Returns the session as an object that may be changed. Copies it first if a snapshot may still
+   * refer to it (`capture`).
+   */
   #own(known: Session): Session {
     if (known.captures === this.#captures) return known
     const session = { ...known, answers: new NumberedMap(known.answers), captures: this.#captures }

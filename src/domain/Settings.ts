@@ -90,8 +90,8 @@ export interface Settings {
   readonly snapshotChunkBytes: number
   readonly snapshotBytesPerSecondMax: number
   /**
-   * Allows a leader to answer reads that ask for it from its lease (thesis §6.4.1). Leases rely on
-   * clocks (rule R3).
+   * Allows a leader to answer reads with the consistency `lease` without asking a majority, for as
+   * long as its lease lasts (thesis §6.4.1). Leases rely on clocks (rule R3).
    */
   readonly leaseReads: boolean
   /**
@@ -336,7 +336,7 @@ export const problems = (
       `${valued("snapshotChunkBytes")} must be at most half of the largest message (${messageBytesMax})`
     )
   }
-  // `make` raises the limit if it is the default.
+  // Skip this check for the default `logEntriesMax`, because `make` raises that to fit the tail.
   const isLimited = s.logEntriesMax !== defaults.logEntriesMax && s.logEntriesMax < Number.MAX_SAFE_INTEGER
   if (isLimited && 2 * s.logTailEntriesMax > s.logEntriesMax) {
     found.push(
@@ -364,8 +364,8 @@ export const problems = (
 const names: Readonly<Record<string, true>> = Object.fromEntries(Object.keys(defaults).map((name) => [name, true]))
 
 /**
- * Returns the larger value. Anything that is not a number stays, so that `problems` reports it
- * under its own name.
+ * Raises `given` to at least `wanted`. If `wanted` is NaN because another setting is invalid, it
+ * returns `given`, so that `problems` blames only that other setting.
  */
 const atLeast = (given: number, wanted: number): number =>
   wanted > given ? Math.min(Math.ceil(wanted), Number.MAX_SAFE_INTEGER) : given

@@ -20,8 +20,8 @@ export interface Snapshot {
   /** Size of the snapshot as a file and on the wire. */
   readonly sizeBytes: number
   /**
-   * The feature level in force at `last`; absent if it is 0. The content has it too, so a storage
-   * need not keep it here.
+   * The feature level in force at `last`; absent if it is 0. The snapshot's bytes contain the level
+   * too, so a storage need not persist this field.
    */
   readonly level?: Raised
 }

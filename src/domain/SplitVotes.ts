@@ -5,8 +5,9 @@
  * Two servers whose timeouts end within one message delay grant each other's pre-votes, and would
  * both stand. So one of them yields: it ignores the grants for its own pre-vote. A lossy network
  * may also withhold grants, so safety does not depend on this. A server yields only once while it
- * keeps asking, so a rival that cannot win, as in a partial partition, costs one election timeout
- * with its grace.
+ * stays a pre-candidate. So a rival that cannot win, as in a partial partition, delays the election
+ * only by one election timeout plus the grace, which is the time that a server adds while it
+ * observes delays.
  *
  * If the vote is split all the same, the candidates give up their grace (`AdaptiveTimeouts.ts`).
  */
@@ -43,8 +44,8 @@ export const onCandidate = (state: NodeState, id: NodeId, nowMs: number): NodeSt
 
 /**
  * Ends the grace of a candidate whose vote is evidently split: it has a rival, and all other voters
- * but one have answered. The last one is probably the dead leader. Any earlier, a candidate would
- * give up elections that slow voters are about to decide.
+ * but one have answered. The silent one is probably the dead leader. If more voters are silent, the
+ * candidate keeps waiting, because they may only be slow and could still decide the election.
  */
 export const noticeSplit = (state: NodeState): NodeState => {
   const { configuration, rival, role } = state

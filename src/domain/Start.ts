@@ -106,7 +106,8 @@ export const restart = (options: Options & Stored): NodeState => {
     id,
     settings: made.settings,
     configuration,
-    // Databases return `null`, which would count as a vote.
+    // Convert `null` to `undefined`. A driver that reads the vote from a database may pass `null`,
+    // which would count as a vote that was cast.
     hardState: { term: hardState.term, votedFor: hardState.votedFor ?? undefined },
     snapshot,
     prev: last,

@@ -220,7 +220,8 @@ const onRead = (state: NodeState, { by, requestIds }: EventOf<"Read">, turn: Tur
 
 /**
  * The largest term jump that a server accepts. No cluster holds 2³² elections while a server is
- * away, so a higher term is damaged data. Adopting it would use up terms for good.
+ * away, so a higher term is damaged data. Terms never decrease, so adopting such a term could leave
+ * too few for later elections.
  */
 const termJumpMax = 2 ** 32
 
@@ -243,8 +244,9 @@ const termJumpMax = 2 ** 32
 export const isBelievable = (state: NodeState, term: Term): boolean => term <= state.term + termJumpMax
 
 /**
- * Handles a snapshot that could not be written. A leader needs one to begin the log of a new
- * cluster (`Bootstrap.ts`), so it steps down if another server may have more room.
+ * Handles a snapshot that could not be written. The leader of a new cluster can take no requests
+ * until it has written its first snapshot (`Bootstrap.ts`). It therefore steps down if another
+ * voter could lead, because that voter's disk may have room.
  */
 const onSnapshotFailed = (state: NodeState, turn: Turn.Turn): NodeState => {
   const failed = Compaction.onSnapshotFailed(state, turn)
@@ -286,7 +288,8 @@ const onTicked = (state: NodeState, turn: Turn.Turn): NodeState => {
 }
 
 /**
- * Returns true for an answer from a server that was not asked. Requests from unknown servers are
+ * Returns true for a response from a server to which this server sends no such requests, because it
+ * isn't a member. Never returns true for a request, because requests from unknown servers are
  * answered (rule V4).
  */
 const isForeignAnswer = (state: NodeState, from: NodeId, message: Message): boolean => {
@@ -399,9 +402,9 @@ const collectCommands = (before: NodeState, after: NodeState, turn: Turn.Turn): 
     : { term: after.term, votedFor: after.votedFor }
   const write: Write = { hardState: votes, install: turn.install, entries: turn.appended }
   if (!isEmptyWrite(write) || turn.afterSync.length > 0) {
-    // `Accept` comes first, so that the driver knows whose command an entry is before the entry can
-    // reach the disk. Messages come before the write too, so that the followers write to their
-    // disks in parallel with this server.
+    // Put the `Persist` after the leading `Accept` and `Send` commands. The driver must know which
+    // request an entry belongs to before the entry can reach the disk. Sending first lets the
+    // followers write to their disks in parallel with this server.
     const next = commands.findIndex(({ _tag }) => _tag !== "Accept" && _tag !== "Send")
     const at = next === -1 ? commands.length : next
     commands.splice(at, 0, { _tag: "Persist", write, then: turn.afterSync })

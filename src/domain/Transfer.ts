@@ -39,7 +39,10 @@ const isFit = (state: LeaderState, id: NodeId, nowMs: number): boolean => {
 
 const matchIndex = (state: LeaderState, id: NodeId): LogIndex => state.role.progress.get(id)?.matchIndex ?? 0
 
-/** Returns the fastest of the servers that hold most of the log, among those that could lead. */
+/**
+ * Returns the best successor: the voter with the most of the log, among those that could lead. In a
+ * tie, the faster disk wins.
+ */
 const best = (state: LeaderState, nowMs: number): NodeId | undefined =>
   state.configuration.latest.voters
     .filter((id) => isFit(state, id, nowMs))

@@ -13,9 +13,9 @@ import type { NodeState } from "./NodeState.ts"
 import * as Turn from "./Turn.ts"
 
 /**
- * A leader of Titan 0.5 goes on accepting commands that the follower can't read. After this many
- * snapshots the follower stores such an entry, and `CommandGuard.ts` stops the server with an
- * explanation.
+ * The most snapshots that a follower requests to get past unreadable entries. The limit is needed
+ * because a leader of Titan 0.5 goes on accepting such commands. After this many, the follower
+ * stores such an entry, and `CommandGuard.ts` stops the server with an explanation.
  */
 const snapshotsMax = 3
 
@@ -41,7 +41,7 @@ export const skip = (
   const skipping = state.skipping !== undefined && isWaiting(state)
     ? state.skipping
     : { unreadableIndex: index, wantedIndex: leaderCommit, snapshots: (state.skipping?.snapshots ?? 0) + 1 }
-  // Round 0 confirms no read and no lease.
+  // Send round 0, so that the leader doesn't count this response towards a read or a lease.
   const result = { _tag: "NeedsSnapshot", prevIndex: skipping.wantedIndex } as const
   Turn.send(turn, from, { _tag: "AppendEntriesResponse", term: state.term, round: 0, result })
   return { ...state, skipping }

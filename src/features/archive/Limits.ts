@@ -31,15 +31,19 @@ export const releaseEveryMs = 5000
 export const expireEveryMs = 3_600_000
 
 /**
- * A server checks a new gap again after this time, by which followers have filled it if they can.
+ * A server that finds a new gap in the archived log checks it again after this time. By then, any
+ * follower that still has the missing entries has uploaded them.
  */
 export const gapCheckMs = 3 * followerEveryMs
 
-/** The longest pauses after failed uploads. Each attempt at a base may take a snapshot. */
+/**
+ * The longest pauses before a failed upload is retried. The pause for a base is longer, because
+ * each attempt may take a new snapshot.
+ */
 export const retryMsMax = 10_000
 export const baseRetryMsMax = 600_000
 
-/** The time that a stopping server spends on its last entries. */
+/** The longest time that a stopping server spends on uploading its last entries. */
 export const stopMsMax = 2000
 
 /**
@@ -47,14 +51,18 @@ export const stopMsMax = 2000
  */
 export const keptBytesMax = 128 << 20
 
-/** The most entries that a server searches for a batch's timestamp, because a log may have none. */
+/**
+ * The most entries that a server scans for a timestamp when it dates a batch of entries. The search
+ * needs a limit, because a log may have no timestamps at all.
+ */
 export const timeSearchMax = 1 << 18
 
 /** The most commit times that `CommittedLog.ts` remembers. At this number, it keeps only half. */
 export const marksMax = 1 << 16
 
 /**
- * The limits of a batch, which a server encodes without yielding. `logBytesMax` limits an upload.
+ * A server encodes entries in batches, and doesn't yield within one. `batchLimits` limits a batch,
+ * and `logBytesMax` limits a whole upload.
  */
 export const batchLimits = { entriesMax: 4096, bytesMax: 1 << 20 }
 export const logBytesMax = 8 << 20
@@ -88,5 +96,8 @@ export const samplesPerKeep = 100
 /** A search for gaps lists so many logs at a time. A busy cluster adds 4,500 in an hour. */
 export const searchedLogsMax = 20_000
 
-/** The pauses of merging after the archive has refused to delete. */
+/**
+ * The first and the longest pause before a server tries again to delete objects, after the archive
+ * has refused a deletion.
+ */
 export const deletePauses = { firstMs: 60_000, longestMs: expireEveryMs }

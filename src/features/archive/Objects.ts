@@ -13,7 +13,10 @@ export const missing = (location: string, name: string): ArchiveError =>
 export const locate = (archive: Archive["Service"], name: string): string =>
   archive.locate?.(name) ?? `${archive.location}/${name}`
 
-/** Returns true for the name of an object or a folder. It can't lead out of the archive. */
+/**
+ * Returns true for a valid name of an object or a folder. A valid name has no `.` or `..` part, so
+ * it can't refer to anything outside of the archive.
+ */
 export const isName = (name: string): boolean => name.split("/").every((part) => /^(?!\.\.?$)[\w.-]+$/.test(part))
 
 export const checkName = (name: string): Effect.Effect<void, ArchiveError> =>

@@ -36,7 +36,10 @@ interface Write {
   readonly condition?: Txn.Condition | undefined
 }
 
-/** A write with a condition is a nested transaction, which has up to two comparisons. */
+/**
+ * Returns how many of a transaction's operations a write uses. A write with a condition needs four:
+ * a nested transaction, up to two comparisons, and the write itself.
+ */
 const operationsOf = ({ condition }: Write): number => condition === undefined ? 1 : 4
 
 const placeholderStart = "[null,0,\""
@@ -47,7 +50,8 @@ export interface Claim {
   readonly key: string
   readonly placeholder: string
   /**
-   * The key's version after this claim wrote it. `undefined` if it shares another's placeholder.
+   * The key's version after this claim wrote its placeholder. `undefined` if the claim shares a
+   * placeholder that another lookup wrote.
    */
   readonly version: number | undefined
   /** Set if the write of the placeholder failed. Storing a value then fails with this error. */
@@ -299,7 +303,8 @@ export class CacheEntries implements EffectPersistence.BackingPersistenceStore {
     const operations = Effect.forEach(writes, (write) => this.#operationOf(write))
     return this.#leases.withLeases(Effect.flatMap(operations, (all) => this.#store.txn(Txn.all(...all)))).pipe(
       Effect.catchTag("TooLarge", (error) => {
-        // The client doesn't know the servers' size limit for a command, so it tries each half.
+        // The transaction is too large. The client doesn't know the servers' size limit, so it
+        // splits the writes in two and tries each half.
         const middle = Math.ceil(writes.length / 2)
         return writes.length === 1
           ? Effect.fail(error)

@@ -1,6 +1,7 @@
 /**
  * One program's side of a cache: the values in its memory, and the lookups that its callers share.
- * Effect's `PersistedCache` can't tell that a lookup hangs, or that its value is out of date.
+ * This replaces Effect's `PersistedCache`, which can't tell that a lookup hangs, or that its value
+ * is out of date.
  */
 import type * as Clock from "effect/Clock"
 import * as Duration from "effect/Duration"
@@ -60,7 +61,10 @@ interface Counted {
 }
 
 interface Remembered extends Value, Counted {
-  /** The boot time at which the value leaves the memory, even if the wall clock is set back. */
+  /**
+   * When the value expires from memory, as the time since the machine started. Setting the wall
+   * clock back doesn't affect it.
+   */
   readonly untilMs: number
 }
 

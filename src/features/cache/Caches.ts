@@ -25,9 +25,13 @@ const backingOf = (adapt: (entries: CacheEntries) => Effect.Effect<Backing, neve
   )
 
 /**
- * Wraps the entries so that a write after a cache miss uses the claim from that miss. Effect's
- * interface has only separate reads and writes. They are matched by fiber, because `PersistedCache`
- * and `RequestResolver.persisted` run the read, the lookup and the write in one fiber.
+ * Wraps the entries so that a lookup can't store a value that was invalidated meanwhile. A cache
+ * miss *claims* its key with a placeholder (`CacheEntries.ts`), and the following write succeeds
+ * only if that placeholder is still there.
+ *
+ * Effect's interface has only separate reads and writes, so this pairs them by fiber. That works
+ * because `PersistedCache` and `RequestResolver.persisted` run the read, the lookup and the write
+ * in one fiber.
  */
 const withClaims = Effect.fnUntraced(function*(entries: CacheEntries) {
   const inBackground = yield* FiberSet.makeRuntime<never, void>()
@@ -44,7 +48,10 @@ const withClaims = Effect.fnUntraced(function*(entries: CacheEntries) {
     release(misses.get(fiber))
     misses.set(fiber, new Map(claims.map((claim) => [claim.key, claim])))
   }
-  /** Ends the fiber's misses of `keys`, or all of them, and passes their claims to a request. */
+  /**
+   * Takes the current fiber's claims on `keys` (all its claims if `undefined`) out of `misses`, and
+   * runs `request` with them. Releases the claims if the request fails.
+   */
   const ending = <A, E>(
     keys: ReadonlyArray<string> | undefined,
     request: (claims: ReadonlyMap<string, Claim>, fiber: Fiber.Fiber<unknown, unknown>) => Effect.Effect<A, E>

@@ -16,9 +16,9 @@ interface Common {
    * outcome from an earlier generation can be ignored (see `counts`).
    */
   readonly generation: number
-  /** The number of openings since the last reset. */
+  /** How many times the circuit has opened since this count was last reset (`resetMs`). */
   readonly openings: number
-  /** The length of the latest opening. */
+  /** How long the circuit was set to stay open the last time that it opened. */
   readonly openForMs: number
 }
 
@@ -49,7 +49,10 @@ export type Circuit = Closed | { readonly is: "Open"; readonly untilMs: number }
 export interface Times {
   readonly probeLeaseMs: number
   readonly idleMs: number
-  /** The caller's `openDuration`, if fixed. It also caps an opening that another program began. */
+  /**
+   * The caller's `openDuration`, if it is a fixed time. The caller treats the circuit as open for
+   * at most this long, even if another program opened it for longer.
+   */
   readonly openMsMax?: number
 }
 
@@ -124,8 +127,9 @@ export const admit = (times: Times) => (present: Present<Circuit>): Step<Circuit
   const remainingMs = refusingMs(state, nowMs, times)
   if (remainingMs > 0) {
     if (state.is === "Open") return { result: { _tag: "Open", remainingMs } }
-    // An earlier version of Titan doesn't write `probeSinceMs`, and renews its probe without a
-    // limit. Its renewals preserve the field, so setting it here limits that probe too.
+    // Set `probeSinceMs` if it is missing. An earlier version of Titan doesn't write it, and renews
+    // its probe without a limit. Its renewals preserve the field, so that probe then has a limit
+    // too.
     const next = { state: { ...state, probeSinceMs: nowMs }, expiresMs }
     return { result: { _tag: "Probing" }, ...(state.probeSinceMs === undefined ? { next } : {}) }
   }
@@ -208,8 +212,9 @@ const trips = ({ outcomes, streak }: Closed, policy: TripPolicy): boolean => {
 }
 
 /**
- * The success of a probe also counts after another one has begun. Otherwise, the circuit of a
- * service that is slower than its `openDuration` would never close.
+ * Returns true if an outcome should affect the circuit, which normally requires that its call was
+ * admitted in the current generation. A probe's success also counts after another probe has begun.
+ * Otherwise, the circuit of a service that is slower than its `openDuration` would never close.
  */
 const counts = ({ generation, outcome }: Recorded, circuit: Circuit): boolean =>
   generation === circuit.generation

@@ -82,8 +82,8 @@ export const whileLeased = <A, E, R>(
 ): Effect.Effect<A, E | PlaceLost, R> => shared.unlessLost(effect, () => Effect.fail(new PlaceLost()))
 
 /**
- * The number of attempts after the caller has waited long enough. A lost place says nothing about
- * the lock, so another attempt has to find out whether it is free.
+ * The most attempts that are still made after the caller's time to wait is over. An attempt that
+ * has lost its place doesn't show whether the lock is free, so another one has to find out.
  */
 const lateAttemptsMax = 5
 
@@ -174,7 +174,10 @@ export const awaitTurn = Effect.fnUntraced(function*<E>(
   }
 })
 
-/** Waits until the lease lasts for longer than the grace period, as it does after each renewal. */
+/**
+ * Waits until the lease has more than `graceMs` left, which is the case after each renewal. A
+ * holder needs that much time to stop its work before the lease ends.
+ */
 export const untilReliable = Effect.fnUntraced(function*(lease: Lease, graceMs: number) {
   while ((yield* lease.remainingMs) <= graceMs) yield* Effect.sleep(50)
 })
@@ -192,7 +195,10 @@ export interface Way<out E> {
   readonly seat: (taken: Taken) => Effect.Effect<Seat, E | LockTimeout | PlaceLost | RequestError>
 }
 
-/** Waits for the seat, and until its holder can rely on the lease. */
+/**
+ * Waits until the place has got the lock or the permits, and until the lease has more than the
+ * grace period left.
+ */
 const awaitSeat = Effect.fnUntraced(function*<E>({ request, seat }: Way<E>, taken: Taken) {
   const { graceMs, name, store } = request
   const { lease, place, shared } = taken
@@ -203,7 +209,10 @@ const awaitSeat = Effect.fnUntraced(function*<E>({ request, seat }: Way<E>, take
 
 const joinQueue: Join = (place) => place.join()
 
-/** Holds what an attempt gets, until the scope closes. */
+/**
+ * Acquires a lock or permits in the way that `wayOf` returns, with retries, and holds them until
+ * the scope closes.
+ */
 export const holdSeat = <E extends { readonly _tag: string }>(
   request: Request,
   wayOf: (patience: Patience) => Way<E>
@@ -225,7 +234,7 @@ export const acquire = (request: Request): Effect.Effect<Held, LockTimeout | Req
   holdSeat<never>(request, (patience) =>
     patience.isOver
       ? {
-        // Takes the lock only if it is free.
+        // The caller can't wait any longer, so take the lock only if it is free.
         request: { ...request, waitMs: 0 },
         seat: ({ place, view: { token } }) =>
           token === undefined ? Effect.fail(makeTimeout(request)) : Effect.succeed({ key: place.key, token })

@@ -39,7 +39,10 @@ export const sizeProblem = (what: string, given: unknown, max: number): string |
     ? undefined
     : `${what} must be a whole number from 1 to ${max}`
 
-/** Returns the ranges of keys of other sizes. Sizes begin with a digit. */
+/**
+ * Returns the two key ranges below the prefix `all` that hold all other sizes: before and after
+ * `SIZE/`. In key order, `0` follows `/`, and `:` follows all digits, with which sizes begin.
+ */
 const others = (all: string, size: number) =>
   [{ from: all, to: `${all}${size}/` }, { from: `${all}${size}0`, to: `${all}:` }] as const
 

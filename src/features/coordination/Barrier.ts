@@ -103,14 +103,16 @@ export const wait = Effect.fnUntraced(function*(
   const made = yield* Request.make(store, "barriers", name, "write", options)
   const prefix = `${all}${parties}/`
   const conditions = sizeConditions(all, parties)
-  // A barrier has no queue, so arrivals have no rivals.
+  // A barrier has no queue, so no arrival waits behind another. `rivals`, the keys to wait behind,
+  // is therefore a prefix without any keys.
   const request: Request.Request = { ...made, prefix, rivals: `${all}none/`, conditions }
   const timeout = () => new BarrierTimeout({ name, parties, waitMs: made.waitMs })
   /** This call's arrivals whose keys may still exist. Each attempt arrives with a new key. */
   let arrivals: ReadonlyArray<Arrival> = []
   const attempt = Effect.fnUntraced(function*(patience: Patience) {
     const gate = new Gate(store, all, parties, patience)
-    // The barrier may have opened before the place was lost.
+    // If an earlier attempt lost its key, check first whether the barrier had already opened for
+    // it.
     const again = yield* gate.returnOf(arrivals)
     if (typeof again === "string") return again
     const before = arrivals
@@ -138,7 +140,8 @@ export const wait = Effect.fnUntraced(function*(
   const end = yield* Effect.scoped(repeated<End, BarrierTimeout | SizeMismatch>(request, attempt)).pipe(
     Effect.mapError((error): BarrierError => {
       if (error instanceof PlaceLost) return timeout()
-      // The others may have counted this program.
+      // If an arrival was confirmed, the others may have counted this program and passed. A
+      // temporary error then leaves the outcome unknown.
       return isPassing(error) && arrivals.some(({ token }) => token !== undefined) ? new OutcomeUnknown() : error
     })
   )

@@ -24,10 +24,13 @@ import type { RequestError } from "./TransientFailures.ts"
 import type { Patience } from "./WaitLimit.ts"
 import { nextChange } from "./WaitQueue.ts"
 
-/** A waiting program reads the gate at this interval, and trusts a read for three intervals. */
+/**
+ * A waiting program reads the gate at least this often. If it loses its arrival more than three
+ * intervals after its last read, the gate's keys may have expired, so it searches the key history.
+ */
 const lookMs = barrierGateMs / 6
 
-/** The number of ids that are kept of earlier openings. */
+/** The most ids of passed arrivals that `…/passed` keeps from earlier openings of the gate. */
 const passedMax = 1000
 
 /** The number of keys that one transaction deletes. */
@@ -52,7 +55,10 @@ const withOpening = (openings: ReadonlyArray<Opening>, opening: Opening): Readon
   return all.slice(Math.min(first + 1, all.length - 1))
 }
 
-/** An arrival of this program. The token is unknown until the cluster has answered. */
+/**
+ * An arrival of this program. `token` is the revision at which its key was created, and is unknown
+ * until the cluster has answered.
+ */
 export interface Arrival {
   readonly key: string
   readonly token: number | undefined
@@ -73,8 +79,9 @@ const isNamed = (key: string, openings: ReadonlyArray<Opening>): boolean =>
 const hasPassed = ({ key, token }: Arrival, gate: Entry | undefined, openings: ReadonlyArray<Opening>): boolean => {
   if (isNamed(key, openings)) return true
   if (token === undefined || Number(decodeText(gate)) < token) return false
-  // Earlier versions of Titan open the gate without listing the arrivals. So the arrival has passed
-  // if no listed opening covers its token.
+  // The gate has moved past the token, but the arrival isn't listed. If a listed opening covers the
+  // token, that opening didn't count the arrival. Otherwise an earlier version of Titan, which
+  // lists no arrivals, may have opened the gate, so the arrival counts as passed.
   return !openings.some(([after, last]) => after < token && token <= last)
 }
 
@@ -108,7 +115,7 @@ export class Gate {
   readonly #patience: Patience
   readonly #key: string
   readonly #passed: string
-  /** The prefix of the keys on which openings depend. */
+  /** The prefix `…/opening/`, below which a program writes a key before it counts the arrivals. */
   readonly #openings: string
 
   constructor(store: Service, all: string, parties: number, patience: Patience) {
@@ -235,8 +242,8 @@ export class Gate {
     const beganAt = timeline?.revision ?? 0
     const before = parseOpenings(passed)
     const passedIds = new Set(before.flatMap(([, , ids]) => ids))
-    // `titan recover` gives all keys new revisions, so arrivals that have passed seem to wait
-    // again.
+    // Find the arrivals that only seem to wait: those from before a restore, and those that have
+    // already passed. The latter appear because `titan recover` gives keys new revisions.
     const former = waiting
       .filter(({ createRevision, key }) => createRevision < beganAt || passedIds.has(lastPart(key)))
       .slice(0, deletionsMax)
@@ -261,7 +268,8 @@ export class Gate {
       )
       .else(Txn.get(this.#key))
     const done = yield* patience.untilAnswered(store.txn(opening))
-    // An earlier attempt of this request can have opened the gate.
+    // If the condition failed but the gate has this call's lease, an earlier attempt of the same
+    // request has opened it.
     const isOpen = done.succeeded || done.results[0]?.lease === gateLease.id
     // Revoke the lease that the gate doesn't use, or a busy barrier would pile up leases.
     const unused = isOpen ? gate?.lease : gateLease.id

@@ -32,11 +32,17 @@ export interface Mark {
 }
 
 export interface Content {
-  /** Ordered by index. The last mark is that of the last entry. A clock may have jumped. */
+  /**
+   * Ordered by index. The last mark is that of the last entry. The times need not ascend, because a
+   * clock may have jumped.
+   */
   readonly marks: ReadonlyArray<Mark>
   /** Contiguous entries, in batches that are not empty. */
   readonly batches: ReadonlyArray<ReadonlyArray<Entry>>
-  /** The hash before the first entry. It is stored in the name. */
+  /**
+   * The running hash of all entries before the first one (`Proof.ts`). It is stored in the object's
+   * name.
+   */
   readonly start?: Pick<Proof.Point, "chain" | "hash"> | undefined
 }
 
@@ -93,7 +99,10 @@ const describe = ({ batches, marks, start }: Content, merges: number): ObjectNam
   }
 }
 
-/** Stores the entries as one object. Lets the server work between batches. */
+/**
+ * Stores the entries as one object. Yields between batches, so that encoding doesn't block the
+ * server.
+ */
 export const put = Effect.fnUntraced(function*(
   archive: Archive["Service"],
   history: string,

@@ -36,7 +36,7 @@ export interface Range {
 }
 
 export interface LogDescription extends Range {
-  /** The lowest and the highest time of its marks. */
+  /** The earliest and the latest commit time that the log records for its entries. */
   readonly earliestMs: number
   readonly latestMs: number
   /** How often its entries were merged into a larger object. */
@@ -94,7 +94,8 @@ export const current = Effect.fnUntraced(function*(
   timeline: string | undefined
 ) {
   const first = history(clusterId, timeline)
-  // Without a timeline, `shop-2` may be the id of another cluster.
+  // Without a timeline, don't jump to the highest numbered folder. A name such as `shop-2` may then
+  // be another cluster's id, and not the second folder of `shop`.
   const from = timeline === undefined ? 1 : highestNumber(yield* archive.folders, first)
   for (let number = from;; number++) {
     const name = number === 1 ? first : `${first}-${number}`

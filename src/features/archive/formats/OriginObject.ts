@@ -1,4 +1,7 @@
-/** `HISTORY/origin/TIME.json`, a copy of a restored server's file `origin`. All copies agree. */
+/**
+ * Stores and reads `HISTORY/origin/TIME.json`, the archive's copy of a restored server's file
+ * `origin`. Several servers may each store a copy, and all copies have the same content.
+ */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"

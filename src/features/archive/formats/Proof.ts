@@ -3,16 +3,19 @@
  * cluster id, timeline and terms as the original, so only the entries tell them apart.
  *
  * A chain is a sequence of entries without a gap. The hash at an index is the sum of the hashes of
- * the chain's entries up to that index, so it doesn't depend on where logs are cut. A server
- * computes it from any object that its own entries touch, by adding or subtracting their hashes.
- * The hash detects accidents, and is no signature.
+ * the chain's entries up to that index, so it doesn't depend on where logs are cut. To compute it,
+ * a server starts from the hash of an archived object that adjoins or overlaps its own log, and
+ * adds or subtracts the hashes of the entries in between. The hash detects accidents, and is no
+ * signature.
  */
 import { crc32 } from "node:zlib"
 import { type Entry, type LogIndex, noop } from "../../../domain/Entry.ts"
 import * as EntryCodec from "../../../layers/wire/EntryCodec.ts"
 
 export interface Proof {
-  /** The hash of the entry with which the sum began, or 0 if unknown. A gap begins a new chain. */
+  /**
+   * Identifies the chain: the hash of its first entry, or 0 if unknown. A gap begins a new chain.
+   */
   readonly chain: number
   /** The hashes before and after the entries of an object. They are equal for a base. */
   readonly before: number
@@ -35,7 +38,8 @@ export const crcOf = (entry: Entry): number =>
   crc32(EntryCodec.encodeEntries([entry.payload._tag === "Configuration" ? { ...entry, payload: noop } : entry]))
 
 /**
- * Returns the numbers to hash. Encoding a command would cost too much, as every server hashes all.
+ * Returns the numbers from which an entry's hash is computed. For a command it takes the fields
+ * directly, because every server hashes every entry, and encoding each would cost too much.
  */
 const wordsOf = (entry: Entry): ReadonlyArray<number> => {
   const { index, payload, term } = entry
@@ -45,7 +49,10 @@ const wordsOf = (entry: Entry): ReadonlyArray<number> => {
   return [index, term, crc32(payload.bytes), payload.timeMs, session, sequence, firstUnanswered]
 }
 
-/** A CRC is linear, so without this step two swapped commands could have the same sum. */
+/**
+ * Mixes a number into a hash. Summing plain CRCs isn't enough: a CRC is linear, so two commands in
+ * swapped order could give the same sum.
+ */
 const mix = (state: number, word: number): number => {
   const once = Math.imul(state ^ word, 0x85ebca6b)
   const twice = Math.imul(once ^ (once >>> 13), 0xc2b2ae35)
@@ -66,7 +73,7 @@ export const sum = (batches: Iterable<ReadonlyArray<Entry>>, after = 0, last = I
   return total
 }
 
-/** Returns true for a base whose hash covers only its last entry. */
+/** Returns true for a snapshot that starts a new chain. Its hash covers only its last entry. */
 export const beginsChain = ({ after, chain }: Proof): boolean => chain !== 0 && after === chain
 
 /** Returns true if `next` has the chain of `previous`, and begins with its hash. */

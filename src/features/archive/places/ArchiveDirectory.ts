@@ -45,7 +45,10 @@ const statsPerCall = 100
 /** The names that a listing reads from a folder before other calls get to run. */
 const namesPerCall = 4096
 
-/** A folder returns its names unsorted, so a listing reads it all again for each so many names. */
+/**
+ * A directory returns its names unsorted. To limit memory, a listing keeps only this many names
+ * from each pass over the directory, and reads the whole directory again for the next ones.
+ */
 const namesPerPassDefault = 200_000
 
 /** A list repeats a pass while files vanish, up to this number of rounds. */
@@ -71,7 +74,10 @@ const makeFolder = async (path: string): Promise<void> => {
   await BackupTarget.syncName(path)
 }
 
-/** Gives a file its name, durably. Another server may remove the folder while it is empty. */
+/**
+ * Renames a partial file to its final name, durably. Retries if the folder is missing, because
+ * another server may remove a folder while it is empty.
+ */
 const move = async (partial: string, path: string, round = 1): Promise<void> => {
   try {
     await makeFolder(Path.dirname(path))
@@ -96,7 +102,7 @@ const removeNested = async (path: string): Promise<void> => {
 /** Returns the bytes of all files below `folder`, except those in `skipped`. */
 const sizeOf = async (folder: string, skipped: string): Promise<number> => {
   let sum = 0
-  // A mount point has a `lost+found` that only root may read.
+  // Skip folders that can't be read, such as the `lost+found` of a mount point.
   for (const entry of await readdir(folder, { withFileTypes: true }).catch(() => [])) {
     const path = Path.join(folder, entry.name)
     if (entry.isFile()) sum += (await unlessMissing(stat(path)))?.size ?? 0
@@ -191,7 +197,8 @@ const makePut = (place: Place, { dataDirectory }: Options): Archive["Service"]["
     yield* call("create", folder, () => makeFolder(folder))
     yield* sweep(folder)
     yield* checkRoom(folder, sizeBytes)
-    // Partial files stay out of the subfolders, so that a sweep need not enter them.
+    // Write the partial file outside of the subfolders, so that `sweep` finds leftovers without
+    // searching them.
     const partial = `${path}~${randomUUID()}.partial`
     let isNamed = false
     const discard = async (): Promise<unknown> => isNamed || unlink(partial)
@@ -267,7 +274,8 @@ const examine = async (location: string, names: ReadonlyArray<string>) => {
 const list = Effect.fnUntraced(function*(place: Place, folder: string, start: string, namesPerPass: number) {
   const { call, location } = place
   const path = yield* pathOf(place, folder)
-  // An unrelated folder of the location may have a file with this name, such as `log`.
+  // The location may contain unrelated folders, in which a name such as `log` is a file. Treat such
+  // a file as an empty folder.
   if ((yield* call("list", path, () => unlessMissing(stat(path))))?.isDirectory() === false) return Stream.empty
   let waiting: Array<string> = []
   let hasMore = true

@@ -76,7 +76,8 @@ const makeLists = ({ location, prefix }: Bucket, requests: Requests.Requests): L
           Stream.filter(({ name }) => name > after && Objects.isName(name))
         )
       )),
-    // S3 sorts folders with their `/`, which puts `a.b` before `a`.
+    // Sort the names again, because S3 sorts folders with their final `/`, which puts `a.b` before
+    // `a`.
     folders: Effect.map(
       Stream.runCollect(pages("")),
       (all) => [...new Set(all.flatMap(foldersIn))].filter(Objects.isName).toSorted()
@@ -115,8 +116,8 @@ const make = (bucket: Bucket, requests: Requests.Requests): Archive["Service"] =
         )
       )
   }
-  // A bucket has subfolders only if it was copied from a directory. Servers add none, so one
-  // request for each folder is enough.
+  // Cache whether a folder has subfolders. A bucket has them only if it was copied from a
+  // directory, and servers never add any, so the answer doesn't change.
   const hasObjects = new Map<string, boolean>()
   return Subfolders.including(flat, {
     exists: Effect.fnUntraced(function*(root) {

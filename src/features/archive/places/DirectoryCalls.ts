@@ -27,7 +27,10 @@ const answerMsMax = 60_000
 /** The time that a server which stops waits for the directory. */
 const cleanUpMsMax = 2000
 
-/** The servers of one process share its threads, so they take turns at the same directory. */
+/**
+ * One lock for each directory. Several servers in one process share its I/O threads, so together
+ * they may have only one call in progress on a directory.
+ */
 const turns = new Map<string, Semaphore.Semaphore>()
 
 export const make = (directory: string): DirectoryCalls => {

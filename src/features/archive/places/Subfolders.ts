@@ -39,7 +39,10 @@ interface Cursor {
   hasEnded: boolean
 }
 
-/** Returns the next page of the merged lists: the names that no list's later page can precede. */
+/**
+ * Returns the next page of several sorted lists, merged. The page ends at the lowest of the last
+ * names read from each list, because a list's next page may have any name after that.
+ */
 const nextPage = Effect.fnUntraced(function*(cursors: ReadonlyArray<Cursor>) {
   for (const cursor of cursors) {
     if (cursor.hasEnded || cursor.waiting.length > 0) continue

@@ -21,7 +21,10 @@ export interface Report {
   /** The indices after the first period that can't be restored. */
   readonly gaps: ReadonlyArray<Range>
   readonly damaged: ReadonlyArray<{ readonly name: string; readonly problem: string }>
-  /** Says which sides there are to choose from, if the history forks. */
+  /**
+   * If a cluster and its copy have both written to this history, a message that lists the
+   * alternatives to restore (`Forks.ts`).
+   */
   readonly fork?: string
   readonly objects: number
   readonly sizeBytes: number
@@ -50,7 +53,8 @@ const checkHistory = Effect.fnUntraced(function*(
       return Effect.void
     })
   for (;;) {
-    // Listed only now, because the histories before this one may have taken long.
+    // List the history right before checking it. Checking the other histories may have taken long,
+    // so an earlier list could be out of date.
     const folded = yield* Histories.list(archive, history)
     const missingBefore = missing.size
     const concurrency = aheadFor(folded.logs)
@@ -59,7 +63,8 @@ const checkHistory = Effect.fnUntraced(function*(
       .filter(isUnseen)
     for (const { name } of unseen) seen.add(name)
     yield* Effect.forEach(unseen, check, { concurrency, discard: true })
-    // One list serves all runs, because each list of a directory reads all its names.
+    // The listing has folded many logs into runs (`Runs.ts`). List the logs of all runs in one go,
+    // because each listing of a directory reads all its names.
     const rest = { first: foldedLast + 1, last: folded.logs.findLast(Runs.isRun)?.last ?? 0 }
     if (rest.first <= rest.last) {
       yield* Stream.runForEachArray(

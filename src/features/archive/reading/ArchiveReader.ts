@@ -72,7 +72,10 @@ interface State {
    * the plan can avoid that log.
    */
   readonly unread: Array<Range>
-  /** The download of the base that has begun and not ended. */
+  /**
+   * The base's content while it is only partly read, so that its checksum isn't verified yet.
+   * `verifyRest` reads it to the end.
+   */
   unverified: Stream.Stream<Uint8Array, ArchiveError> | undefined
 }
 
@@ -110,7 +113,10 @@ const noteLog = (state: State, log: LogPart) => (error: ArchiveError): Effect.Ef
 const getLog = (state: State, log: LogPart): Effect.Effect<LogObject.Content, ArchiveError> =>
   Effect.tapError(LogObject.get(state.archive, log), noteLog(state, log))
 
-/** Returns the links to the logs of a run, or the link itself. Fails if some have disappeared. */
+/**
+ * If `link` refers to a run of folded logs (`Runs.ts`), lists those logs and returns a link to
+ * each. Otherwise returns `link` itself. Fails if some of the logs have disappeared.
+ */
 const linksOf = Effect.fnUntraced(function*(state: State, link: Periods.Link) {
   if (!Runs.isRun(link.log)) return [link]
   const { archive, listing } = state
@@ -132,8 +138,9 @@ const indicesAt = Effect.fnUntraced(function*(state: State, period: Periods.Peri
 })
 
 /**
- * Fails if the entries after `index` have late marks (`Mark.isLate`), because they may then have
- * been committed before the moment.
+ * Fails if the entries after `index` have only an upper bound for their commit time
+ * (`Mark.isLate`). They may then have been committed before `moment`, and a restore up to `index`
+ * would miss them.
  */
 const checkDated = Effect.fnUntraced(
   function*(state: State, { logs }: Periods.Period, index: LogIndex, moment: Moment) {
@@ -285,7 +292,8 @@ const begin = (archive: Archive["Service"], moment: Moment, baseMax = Infinity) 
     }
     return { state, opened: yield* plan(state, moment) }
   }).pipe(
-    // A list that is made during a merge can miss both the parts and the merged log.
+    // Plan once more, because a listing that overlaps a merge can miss both the small logs and the
+    // merged one.
     Effect.retry({ times: 1, while: ({ reason }) => reason === "NotRestorable" })
   )
 

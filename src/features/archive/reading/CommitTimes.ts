@@ -9,7 +9,7 @@ import type { LogIndex } from "../../../domain/Entry.ts"
 import type { Mark } from "../formats/LogObject.ts"
 import type { LogPart, Range } from "../formats/ObjectNames.ts"
 
-/** Entries whose marks lie between two times. */
+/** A range of entries that were all committed between `earliestMs` and `latestMs`. */
 export type Span = Pick<LogPart, "first" | "last" | "earliestMs" | "latestMs">
 
 /** Clocks may differ by so much before a time counts as ambiguous. */
@@ -28,7 +28,10 @@ export const ofMarks = ({ first }: Range, marks: ReadonlyArray<Mark>): ReadonlyA
     latestMs: timeMs
   }))
 
-/** Cuts `range` into pieces, in order, and gives each the covering span that ends earliest. */
+/**
+ * Cuts `range` into consecutive pieces. Each piece gets the span that dates it most exactly: the
+ * one with the earliest `latestMs` among those that cover it.
+ */
 const earliest = (spans: ReadonlyArray<Span>, range: Range): ReadonlyArray<Range & { readonly span: Span }> => {
   const waiting = spans.filter(({ last }) => last >= range.first).toSorted((a, b) => b.first - a.first)
   const pieces: Array<Range & { readonly span: Span }> = []
@@ -53,10 +56,11 @@ export const endMs = (spans: ReadonlyArray<Span>, range: Range): number =>
   earliest(spans, range).reduce((highest, { span }) => Math.max(highest, span.latestMs), 0)
 
 /**
- * Returns the last index before the first entry of `range` that is later than `timeMs`. If the time
- * went back across `timeMs` by more than `skewMsMax`, it returns the index of each crossing.
+ * Returns the index to restore for `timeMs`: the one just before the first entry of `range` that is
+ * later than that time. If a clock went back by more than `skewMsMax`, the log may pass `timeMs`
+ * several times. The result then has one index for each such point.
  *
- * The spans must cover `range`, and none of them may be open at `timeMs`.
+ * The spans must cover `range`, and each must lie wholly on one side of `timeMs` (see `isOpen`).
  */
 export const indicesAt = (spans: ReadonlyArray<Span>, range: Range, timeMs: number): ReadonlyArray<LogIndex> => {
   const crossings: Array<LogIndex> = []

@@ -63,7 +63,8 @@ export const side = Effect.fnUntraced(function*(
   id: string
 ): Effect.fn.Return<Archive["Service"], ArchiveError> {
   const sides = yield* sidesIn(archive, yield* Histories.list(archive, ""))
-  // The side may have grown since its id was shown.
+  // Look for the hash in all objects of a side, because the side may have got newer objects since
+  // its id was shown to the operator.
   const [chosen, another] = sides.filter(({ objects }) =>
     [...objects].some(({ proof }) => Proof.toText(proof.after) === id)
   )
@@ -99,7 +100,10 @@ export const side = Effect.fnUntraced(function*(
 const isLater = (name: string, { tip }: Sides.Side): boolean =>
   Number(/^(?:log|base)\/(\d{15})-/.exec(name)?.[1] ?? 0) > ObjectNames.endOf(tip)
 
-/** Checks that each log of a replay continues the hash before it, so that it crosses no fork. */
+/**
+ * Checks that each log of a replay begins with the hash at which the previous object ended, so that
+ * the replay never switches from one side of a fork to another.
+ */
 export class Seams {
   readonly #location: string
   #proof: Pick<Proof.Proof, "chain" | "after"> | undefined

@@ -32,14 +32,17 @@ const join = (a: LogPart, b: LogPart): Run => ({
   ...b,
   name: `the logs up to ${b.name}`,
   first: a.first,
-  // The hashes within a run follow each other, so it has no fork.
+  // A run needs no proof. Only logs whose hashes continue each other are joined, so it has no fork.
   proof: undefined,
   earliestMs: a.earliestMs,
   sizeBytes: a.sizeBytes + b.sizeBytes,
   count: countOf(a) + 1
 })
 
-/** Folds the first `runLogsMax` logs. Those at a base, a gap or an overlap stay as they are. */
+/**
+ * Folds the first `runLogsMax` logs into runs. A log stays separate if it is next to a base or a
+ * gap, or if it overlaps another log.
+ */
 const fold = (logs: ReadonlyArray<LogPart>, bases: ReadonlyArray<Base>): ReadonlyArray<LogPart> => {
   const all = { first: logs[0]?.last ?? 0, last: logs.at(-1)?.last ?? 0 }
   const edges = [
@@ -77,7 +80,10 @@ export const collect = Effect.fnUntraced(function*(
   return [...folded, ...latest]
 })
 
-/** Returns the indices around which the times of the logs may pass `timeMs`. */
+/**
+ * Returns the index ranges that may contain the entry for `timeMs`, so that a reader knows which
+ * runs to unfold.
+ */
 export const crossings = (logs: ReadonlyArray<LogPart>, timeMs: number): ReadonlyArray<Range> =>
   logs.filter(({ earliestMs, latestMs }, i) =>
     earliestMs <= timeMs && timeMs < Math.max(latestMs, logs[i + 1]?.latestMs ?? Infinity)

@@ -21,10 +21,13 @@ export interface Side {
   readonly shared: { readonly log: LogPart; readonly last: LogIndex } | undefined
 }
 
-/** Returns `undefined` for a log that can't be read, which no restore uses either. */
+/**
+ * Sums the hashes of a log's entries after `after`, up to `last`. Returns `undefined` for a log
+ * that can't be read, which no restore uses either.
+ */
 type Sum = (log: LogPart, after: LogIndex, last: LogIndex) => Effect.Effect<number | undefined, ArchiveError>
 
-/** Returns a function that sums a part of a log. It keeps its latest download. */
+/** Creates a `Sum`. It caches the log that it has downloaded last. */
 export const summing = (archive: Archive["Service"]): Sum => {
   let latest: { readonly log: LogPart; readonly content: LogObject.Content } | undefined
   return Effect.fnUntraced(function*(log: LogPart, after: LogIndex, last: LogIndex) {
@@ -52,14 +55,18 @@ const hashAt = (sum: Sum, object: Proven, index: LogIndex): Effect.Effect<number
 const contradict = Effect.fnUntraced(function*(sum: Sum, earlier: Proven, later: Proven) {
   const end = endOf(earlier)
   if (earlier.proof.chain === later.proof.chain) return differ(earlier.proof.after, yield* hashAt(sum, later, end))
-  // Different chains can compare only the entries that both objects have.
+  // The running hashes of different chains (`Proof.ts`) have different starting points. So compare
+  // only the sums of the entries that both objects have.
   const knownAfter = (one: Proven) => "index" in one && Proof.beginsChain(one.proof) ? one.index - 1 : startOf(one)
   const after = Math.max(knownAfter(earlier), knownAfter(later))
   const part = (one: Proven) => "index" in one ? Effect.succeed(one.proof.after) : sum(one, after, end)
   return after < end && differ(yield* part(earlier), yield* part(later))
 })
 
-/** Walks back from `tip`, and takes each object that agrees with the ones taken so far. */
+/**
+ * Collects the side whose last object is `tip`. Goes back through the earlier objects, and takes
+ * each one whose hashes agree with those taken so far.
+ */
 const sideOf = Effect.fnUntraced(function*(sum: Sum, descending: ReadonlyArray<Proven>, tip: Proven) {
   const objects = new Set([tip])
   const others = descending.filter((one) => endOf(one) > endOf(tip))
@@ -68,7 +75,8 @@ const sideOf = Effect.fnUntraced(function*(sum: Sum, descending: ReadonlyArray<P
   let touching = [tip]
   for (const object of descending.slice(others.length)) {
     const last = startOf(lowest)
-    // The other side may have merged the last common entries with its own.
+    // If this side has a gap here, look for the missing entries in another side's logs. That side
+    // may have merged the last entries before the fork into one log with its own later entries.
     for (const log of shared === undefined && endOf(object) < last ? others : []) {
       if ("index" in log || log.first > last || log.last < last) continue
       if ((yield* hashAt(sum, log, last)) !== lowest.proof.before) continue

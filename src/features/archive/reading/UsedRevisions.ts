@@ -37,7 +37,8 @@ const isOf = ({ history }: Used, idPrefix: string): boolean =>
   history.startsWith(ObjectNames.history(idPrefix, undefined))
 
 /**
- * Returns how many indices a restore of `index` must skip to pass the histories.
+ * Returns how many indices a restore of `index` must skip, so that the new cluster's revisions are
+ * above those of all histories in `used`.
  *
  * Servers are restored one by one and must all compute the same number, although the archive grows
  * meanwhile. So the new cluster's own history doesn't count, and the others are rounded up to a

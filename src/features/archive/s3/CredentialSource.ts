@@ -58,7 +58,10 @@ const metadataUseOf = (env: Values, chain: ReadonlyArray<Values>): string | unde
   return isAuto && !env["AWS_EC2_METADATA_DISABLED"] ? "AWS's defaults mode \"auto\"" : undefined
 }
 
-/** A default profile without such a key has only other settings, such as a region. */
+/**
+ * Matches the settings of a profile that provide credentials. A default profile without any of them
+ * has only other settings, such as a region, and is no source of credentials.
+ */
 const credentialKey = /^(?:aws_access_key_id|role_arn|credential_|sso_|login_session)/
 
 /** Returns the first source that is configured, in the order of AWS's SDK. */

@@ -46,13 +46,14 @@ export const send = Effect.fnUntraced(function*(
     let at = 0
     for (; at + writeBytes < body.length; at += writeBytes) {
       const piece = body.subarray(at, at + writeBytes)
-      // A failed write also fails `answered`.
+      // The write's own error can be ignored here, because a failed write also fails `answered`.
       yield* inTime(Effect.callback<void>((resume) => void request.write(piece, () => resume(Effect.void))))
     }
     request.end(body.subarray(at))
     return yield* inTime(Deferred.await(answered))
   })
-  // A server may refuse a request without reading its body.
+  // Wait for the answer while still writing, because a server may refuse a request without reading
+  // its body.
   const response = yield* Effect.raceFirst(write, Deferred.await(answered))
   const pieces: AsyncIterator<Uint8Array> = response[Symbol.asyncIterator]()
   const next = inTime(Effect.tryPromise({ try: () => pieces.next(), catch: (error) => Failure.ofNetwork(url, error) }))

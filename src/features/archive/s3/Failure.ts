@@ -30,7 +30,10 @@ export const ofNetwork = ({ host }: URL, error: unknown): Failure => {
   return transient(`the connection to ${host} failed (${code || message}). ${advice}`)
 }
 
-/** These codes mean a retry with any status, including the 200 of a completed upload. */
+/**
+ * Error codes that are worth a retry, whatever the HTTP status. S3 can send one even with status
+ * 200, when it completes an upload.
+ */
 const transientCodes: ReadonlySet<string> = new Set([
   "InternalError",
   "ServiceUnavailable",
@@ -93,7 +96,8 @@ export const ofAnswer = (
   const code = Xml.text(body, "Code") ?? ""
   const isTransient = transientCodes.has(code) || status === 408 || status === 429 || (status >= 500 && status !== 501)
   const region = String(headers["x-amz-bucket-region"] ?? Xml.text(body, "Region") ?? "")
-  // Some servers name their region in all errors, and accept any region in a signature.
+  // Blame the region only for these statuses. Some servers name their region in every error
+  // although they accept any region, so a different name alone proves nothing.
   const isElsewhere = (status === 301 || status === 307 || status === 400) && region !== "" && region !== bucket.region
   const specific = bucket.credentials === undefined && refusesKeys({ code })
     ? "Check the credentials of the profile or role"

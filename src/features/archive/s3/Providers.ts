@@ -49,7 +49,10 @@ const load = (region: string): Packages => {
   }
 }
 
-/** The errors of parsers and of a `credential_process` repeat texts that may contain secrets. */
+/**
+ * Returns a short reason for an error. Replaces the messages of JSON parsers and of a
+ * `credential_process`, because they quote text that may contain secrets.
+ */
 const reasonOf = (error: unknown): string => {
   const text = error instanceof Error ? error.message || error.name : String(error)
   if (text.includes("JSON")) return "the answer is not valid JSON"

@@ -22,7 +22,10 @@ interface Kept {
 
 const pauseMsMin = 10_000
 
-/** Keys in a file have no lifetime, but may be replaced. */
+/**
+ * The longest time for which credentials are used without a renewal. Keys from a file never expire,
+ * but the operator may replace them.
+ */
 const pauseMsMax = 30 * 60_000
 
 const toKept = ({ accessKeyId, expiration, secretAccessKey, sessionToken }: Issued): Kept => ({

@@ -60,7 +60,7 @@ const pauses: Backoff.Growth = { firstMs: 250, longestMs: 15_000 }
 /** A page of a list has at most 1000 keys of 1 KiB, which escapes can make six times as long. */
 const answerBytesMax = 8 << 20
 
-/** Jitter keeps servers out of step. */
+/** Waits before a retry. The pause has jitter, so that servers don't all retry at once. */
 const pause = (
   failure: Failure.Failure,
   attempts: number,
@@ -104,7 +104,7 @@ const sign = async (
 }
 
 export const make = (bucket: Bucket.Bucket, keys: Keys, { onOutage }: Options = {}): Requests => {
-  // The signer adds a key for each day and secret.
+  // The signer's cache of derived signing keys. It gains one entry for each day and secret.
   const cache = new Map<string, ArrayBuffer>()
   let address = bucket.url
   let hasSucceeded = false

@@ -33,7 +33,10 @@ const abortMsMax = 2000
 
 const readEtag: Requests.Read<string> = (_, { etag }) => etag
 
-/** S3 charges for the parts of an upload until it is aborted, and lists don't show them. */
+/**
+ * Aborts an upload. Otherwise S3 would go on charging for its parts, which no list of objects
+ * shows.
+ */
 const abort = (call: Call, name: string, uploadId: string): Effect.Effect<void> =>
   call({ method: "DELETE", name, query: { uploadId } }, () => true).pipe(
     Effect.timeout(abortMsMax),
@@ -49,7 +52,10 @@ const hasObject = ({ call, name, sizeBytes }: Target): Effect.Effect<boolean> =>
   call({ method: "HEAD", name, isPatient: true }, (_, headers) => Number(headers["content-length"]) === sizeBytes)
     .pipe(Effect.orElseSucceed(() => false))
 
-/** If the answer to a completion is lost, its retry finds no upload, although the object exists. */
+/**
+ * Completes a multipart upload. `NoSuchUpload` counts as success if the object exists, because a
+ * retry gets that error when the answer to the first attempt was lost.
+ */
 const complete = (target: Target, uploadId: string, parts: ReadonlyArray<string>): Effect.Effect<void, Failure> => {
   const { call, name } = target
   const root = "CompleteMultipartUpload"

@@ -61,11 +61,17 @@ class Archiver {
   readonly #folder: OwnFolder
   readonly #jobs: Readonly<Record<"logs" | "base" | "housekeeping", Job>>
   readonly wake: Latch.Latch = Latch.makeUnsafe(true)
-  /** These keep an operator's `uploadBase` from overlapping a round, or another base's upload. */
+  /**
+   * Locks that keep an operator's `uploadBase` from running at the same time as a regular `round`
+   * of uploads, or as the upload of another base (a snapshot in the archive).
+   */
   readonly #oneRound = Semaphore.makeUnsafe(1)
   readonly #oneBase = Semaphore.makeUnsafe(1)
   #uploads: Uploads | undefined
-  /** The time of the latest list, and the term if this server led. A failure makes it invalid. */
+  /**
+   * When the archive was last listed, and the term if this server led at that time. `isValid` turns
+   * false after a failure, because the listing may then be out of date.
+   */
   #listed: { readonly atMs: number; readonly term: Term | undefined; readonly isValid: boolean } | undefined
   #restorable: LogIndex | undefined
   #needsBase: { readonly sinceMs: number; readonly isUrgent: boolean } | undefined
@@ -78,8 +84,9 @@ class Archiver {
   /** True until the first list, if the log shows that this cluster has had an archive. */
   #expectsBase: boolean
   /**
-   * An earlier program may have applied the entries up to here: they precede this process, or the
-   * latest switch of a machine's version. A server that joins learns this index later.
+   * Entries up to this index may have been applied by an earlier version of the user's program,
+   * because they precede the start of this process or the latest upgrade of a state machine. It is
+   * `undefined` until it is known, as on a server that is still joining.
    */
   #startIndex: LogIndex | undefined
   #versionSum: number
@@ -181,7 +188,8 @@ class Archiver {
     // once it gets one.
     if (this.#restorable === undefined && !leads(this.#parts.watching.state())) return
     const stored = (uploads.findMissing()?.first ?? Infinity) - 1
-    // Keep the commit times after a gap, because the reported lag is computed from them.
+    // Free the uploaded entries, but keep the commit times of those that a restore can't reach
+    // because of a gap. The reported lag is computed from those times.
     this.#committed.release(stored, Math.min(stored, this.#restorable ?? stored))
   }
 
@@ -199,8 +207,9 @@ class Archiver {
   #present(): Holdings.Present {
     const { clocks, keepMs, watching } = this.#parts
     const state = watching.state()
-    // A switch of a machine's version needs a new base. Otherwise a restore would run the
-    // conversion again, although the program may have edited or removed it.
+    // After a state machine is upgraded to a new version, the archive needs a new base. Otherwise a
+    // restore would run the upgrade's conversion again, although the program may have edited or
+    // removed it since.
     const versionSum = watching.versionSum()
     if (versionSum !== this.#versionSum) this.#startIndex = undefined
     this.#versionSum = versionSum
@@ -253,8 +262,8 @@ class Archiver {
   readonly #expire = Effect.fnUntraced({ self: this }, function*(uploads: Uploads) {
     const { clocks, watching } = this.#parts
     const isUrgent = this.#needsBase?.isUrgent === true
-    // Without a timeline, expire nothing while a base is urgently needed. The latest base before a
-    // gap may then belong to another cluster.
+    // Without a timeline, clusters with the same id share a folder. While this cluster urgently
+    // needs a base, the latest one may be another cluster's, so expire nothing.
     if (watching.hasTimelines || !isUrgent) yield* uploads.expire()
     const gap = isUrgent ? undefined : yield* uploads.findGap()
     const mayClose = gap !== undefined && gap.afterIndex !== this.#gap?.afterIndex
@@ -324,14 +333,16 @@ class Archiver {
     if (needsBase(uploads)) yield* Effect.andThen(this.#putBase(uploads), this.#putLogs(uploads, index))
   })
 
-  /** Uploads the last entries of a leader that stops, because there may be no next one. */
+  /**
+   * Uploads the last entries when a leader stops, because no later leader may come to upload them.
+   */
   readonly finish: Effect.Effect<void> = Effect.gen({ self: this }, function*() {
     const { clocks, watching } = this.#parts
     const { commitIndex } = watching.state()
     const hasLed = clocks.now() - this.#ledMs < Limits.retryMsMax || leads(watching.state())
     const isBehind = (): boolean => (this.#restorable ?? 0) < commitIndex
     if (!hasLed || !isBehind()) return
-    // The first attempt fails if it has to begin a new history.
+    // Retry once, because the first attempt fails if this server has to move to a new folder.
     const stored = Effect.retry(this.#putRest(commitIndex), { times: 1 })
     yield* Effect.ignoreCause(Effect.timeout(Effect.interruptible(stored), Limits.stopMsMax))
     this.#restorable = this.#uploads && Holdings.restorable(this.#uploads)
@@ -354,8 +365,8 @@ class Archiver {
     // never learn that it has closed.
     const found = this.#isInCharge ? this.#gap : undefined
     const loss = this.#uploads?.loss
-    // Report the deleted objects (`loss`) or the gap, whichever is more recent, because the alert
-    // must last until both are old enough.
+    // Report the deleted objects (`loss`) or the gap, whichever is more recent. An alert ends when
+    // the reported age is high enough, and it must last until that is true of both.
     const known = loss !== undefined && loss.timeMs > (found?.timeMs ?? -Infinity) ? loss : found
     const gap = known && { afterIndex: known.afterIndex, ageMs: Math.max(0, clocks.timeMs() - known.timeMs) }
     return {
@@ -388,7 +399,8 @@ export const run = Effect.fnUntraced(function*(
   const named = Effect.annotateLogs({ node: watching.state().id })
   const next = Effect.gen(function*() {
     yield* Effect.timeoutOption(archiver.wake.await, Limits.followerEveryMs)
-    // The node has opened the latch in the middle of its work. Let it finish first.
+    // The node opens the `wake` latch in the middle of its own work. Yield, so that it finishes
+    // first.
     yield* Effect.yieldNow
     const beganMs = clocks.now()
     yield* archiver.round

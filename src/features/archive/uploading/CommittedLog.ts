@@ -39,7 +39,10 @@ export class CommittedLog {
    * still need it.
    */
   #freed: { readonly last: LogIndex; readonly time: Marks.BatchTime | undefined } | undefined
-  /** When this server learned of commits, for the lag. The last one has the highest index. */
+  /**
+   * Records when this server saw the commit index advance, in ascending order. The archive's lag is
+   * computed from these marks.
+   */
   #marks: Array<{ readonly index: LogIndex; readonly atMs: number }>
   keptBytes = 0
 
@@ -65,7 +68,8 @@ export class CommittedLog {
     const bytes = log.bytes - Log.countBytes(log, { from: last + 1, to: log.lastIndex })
     this.#kept.push({ log, first, last, bytes })
     this.keptBytes += bytes
-    // Keep the latest one whatever its size, because it was in memory until now anyway.
+    // Drop the oldest kept logs to stay within the limit. Always keep the newest, whatever its
+    // size, because it was in memory until now anyway.
     while (this.keptBytes > this.#bytesMax && this.#kept.length > 1) this.#dropOldest()
   }
 
@@ -81,7 +85,10 @@ export class CommittedLog {
     this.#marks.push({ index, atMs })
   }
 
-  /** Keeps the last mark of each interval, so an entry never appears earlier than it was. */
+  /**
+   * Reduces the number of marks by keeping one for each interval of time. It keeps the last one, so
+   * that no entry seems to have been committed earlier than it was.
+   */
   #thin(nowMs: number): void {
     const intervalMs = Math.max(1, 2 * (nowMs - (this.#marks[0]?.atMs ?? 0)) / marksMax)
     const intervalOf = (atMs = Infinity): number => Math.floor(atMs / intervalMs)
@@ -105,7 +112,9 @@ export class CommittedLog {
     return this.ranges.find(({ last }) => last === commitIndex)?.first ?? commitIndex + 1
   }
 
-  /** True if a leader with an archive has written the latest entries. */
+  /**
+   * True if the latest entries include a timestamp, which shows that their leader had an archive.
+   */
   get endsWithTime(): boolean {
     return this.#findTime(this.#state.log.lastIndex, -1) !== undefined
   }

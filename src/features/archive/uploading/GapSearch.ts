@@ -22,7 +22,10 @@ export class GapSearch {
   #stored: ReadonlyArray<Range> = [{ first: 0, last: Infinity }]
   /** The index at which the next search goes on. */
   #next: LogIndex = 0
-  /** Entries without a gap that led to the latest base. */
+  /**
+   * The gapless range of entries that `findOwnBeginning` found last. Its next call lists only the
+   * logs from the end of this range on.
+   */
   #own: Range | undefined
 
   constructor(list: List) {

@@ -18,7 +18,7 @@ import type { Deleting } from "./Deleting.ts"
 
 const concurrency = 4
 
-/** Returns logs without a gap that should become one, ordered by their first indices. */
+/** Returns a series of small logs without a gap that should be merged, ordered by first index. */
 export const findMergeable = (logs: ReadonlyArray<LogPart>): ReadonlyArray<LogPart> | undefined => {
   const ordered = logs.toSorted((a, b) => a.first - b.first)
   for (let merges = 0; merges < mergesMax; merges++) {
@@ -31,7 +31,8 @@ export const findMergeable = (logs: ReadonlyArray<LogPart>): ReadonlyArray<LogPa
         last = Math.max(last, log.last)
         if (run.push(log) === mergedCount) return run
       } else if (run.length > 1 && log.last > last && (!isSmall || log.merges > merges)) {
-        // The run can't grow any more.
+        // Merge the shorter series now. The log after it is large or was merged more often, so the
+        // series can't grow any more.
         return run
       }
     }
@@ -39,7 +40,10 @@ export const findMergeable = (logs: ReadonlyArray<LogPart>): ReadonlyArray<LogPa
   return undefined
 }
 
-/** Returns true if the merged entries have the hash of each log, so that deleting loses nothing. */
+/**
+ * Returns true if the merged entries reproduce the hash at the end of each small log. The small
+ * logs can then be deleted without losing anything.
+ */
 const proves = ({ batches, start }: LogObject.Content, run: ReadonlyArray<LogPart>): boolean => {
   let hash = start?.hash ?? 0
   let index = 0
@@ -99,8 +103,9 @@ export interface Expiry {
 }
 
 /**
- * Returns the latest base that is older than `keepMs`. Each step from one base to the next counts
- * as at most half of that time, so that a clock that jumps by years can't expire everything.
+ * Returns the oldest base (snapshot) that must be kept: the latest one that is older than `keepMs`.
+ * Its age is the sum of the intervals between bases. Each counts as at most half of `keepMs`, so
+ * that a clock that jumps by years can't expire everything.
  */
 export const findOldestNeeded = (bases: ReadonlyArray<Base>, { keepMs, knownMs, timeMs }: Expiry): Base | undefined => {
   let ageMs = 0

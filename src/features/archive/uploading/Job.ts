@@ -35,7 +35,7 @@ export class Job {
     }).pipe(Effect.ensuring(Effect.sync(() => this.#isRunning = false)))
   }
 
-  /** Ends the failures, for example because another server has done the work. */
+  /** Resets the count of failures, for example because another server has done the work. */
   succeed(): Effect.Effect<void> {
     const { failures } = this
     this.failures = 0
@@ -50,7 +50,8 @@ export class Job {
     this.#retryMs = this.#now() + Backoff.pauseMs(this.#pauses, this.failures++)
     const reason = Cause.prettyErrors(cause).map(({ message, name }) => message || name).join("; ")
     this.problem = `could not ${this.#name}: ${reason}`
-    // An archive that is away for a day would otherwise fill the server's log.
+    // Log only the 1st, 2nd, 4th, 8th, … failure. An archive that is away for a day would otherwise
+    // fill the server's log.
     return Number.isInteger(Math.log2(this.failures))
       ? Effect.annotateLogs(Effect.logError(`${this.problem}; the server goes on, and tries again`), {
         failures: this.failures

@@ -41,7 +41,7 @@ export const list = Effect.fnUntraced(function*(
   if (from === undefined) return yield* listFrom(0)
   const latest = yield* listFrom(from)
   if (latest.length === 0) return yield* listFrom(0)
-  // Another server may have expired the beginning.
+  // Read the first base again, because another server may have deleted the oldest ones as expired.
   const [first] = yield* Stream.runCollect(Stream.take(ObjectNames.bases(archive, history), 1))
   if (first === undefined || first.index >= from) return latest
   return thin([first, ...known.filter(({ index }) => first.index < index && index < from), ...latest], keepMs)

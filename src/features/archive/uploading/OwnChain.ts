@@ -1,6 +1,7 @@
 /**
  * Compares the objects of a history with this server's entries, and computes the hashes for new
- * ones. It stores nothing on the disk, because a copy of the directory would have that too.
+ * ones. The comparison detects uploads from a copy of this server's data directory. It keeps no
+ * state on disk, because such a copy would have the same state.
  */
 import * as Effect from "effect/Effect"
 import type { LogIndex } from "../../../domain/Entry.ts"

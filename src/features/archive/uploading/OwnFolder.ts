@@ -42,7 +42,10 @@ export class OwnFolder {
   readonly #parts: Parts
   /** The folder that this server has left to a copy of its cluster. */
   #left: string | undefined
-  /** Since when this leader doubts that the folder is its own. */
+  /**
+   * Set while this leader suspects that the folder belongs to a copy of its cluster: the term, and
+   * when the suspicion began.
+   */
   #doubt: { readonly term: Term; readonly sinceMs: number } | undefined
   /** The monotonic time at which this server began a new folder. */
   forkedMs: number | undefined
@@ -54,8 +57,9 @@ export class OwnFolder {
   readonly #hasProofs = (): boolean => hasFeature({ level: this.#parts.watching.level() }, "archiveProofs")
 
   /**
-   * Returns the highest index that can be committed. Only a leader knows it, because it has all
-   * committed entries. A deposed leader that hasn't noticed yet may return too low an index.
+   * Returns an upper bound for this cluster's committed indices, so that objects beyond it can be
+   * recognized as foreign. Only a leader has one, because it has all committed entries. A deposed
+   * leader that hasn't noticed yet may return too low an index.
    */
   readonly #lastIndex = (): LogIndex => {
     const state = this.#parts.watching.state()
@@ -88,8 +92,9 @@ export class OwnFolder {
     for (const history of [...forks, first].filter((name) => name !== this.#left)) {
       const uploads = this.#uploadsTo(history)
       const isOwn = (yield* uploads.list(this.#lastIndex)) === "Own"
-      // Without forks, take the only folder, because `check` reports any contradiction. But it
-      // would find none for a copy whose log begins after the archive ends, so refuse that here.
+      // Without forks, take the only folder even if it contradicts this server, because `check`
+      // reports that later. But refuse a folder that ends before this server's log begins: this
+      // server may be a copy, and `check` would have no common entries to compare.
       if (forks.length === 0) return isOwn && uploads.isOutOfReach ? undefined : uploads
       if (isOwn && uploads.chain.provenIndex > (best?.chain.provenIndex ?? 0)) best = uploads
       if (isOwn && uploads.mayBeOwn) best ??= uploads
@@ -101,7 +106,9 @@ export class OwnFolder {
   open(first: string): Effect.Effect<Uploads | undefined, ArchiveError> {
     return Effect.gen({ self: this }, function*() {
       const { archive, clocks, committed, leads, watching } = this.#parts
-      // Without a timeline, a cluster that was created again finds the folder of its predecessor.
+      // Check whose folder it is if objects have hashes to compare, or if there is no timeline.
+      // Without a timeline, a cluster that was created again has the same folder as its
+      // predecessor.
       const mayBeForeign = this.#hasProofs() || !watching.hasTimelines
       const found = mayBeForeign ? yield* this.#find(first, yield* this.#forksOf(first)) : this.#uploadsTo(first)
       if (found !== undefined || !leads(watching.state())) return found
@@ -139,7 +146,10 @@ export class OwnFolder {
     })
   }
 
-  /** Lists the folder, and fails if it has foreign entries. Calls `onLeft` if it gives it up. */
+  /**
+   * Lists the folder, and fails if it has entries of another cluster. Calls `onLeft` if this server
+   * stops using the folder.
+   */
   check(uploads: Uploads, onLeft: () => void): Effect.Effect<void, ArchiveError> {
     return Effect.gen({ self: this }, function*() {
       const verdict = yield* uploads.list(this.#lastIndex)
@@ -149,7 +159,9 @@ export class OwnFolder {
       }
       if (verdict === "Own") return this.#doubt = undefined
       const problem = `${uploads.location} has entries that this server lacks`
-      // A replaced leader steps down within this time.
+      // Entries beyond this leader's log may come from a successor that it doesn't know of yet.
+      // Wait this long before leaving the folder, because a replaced leader steps down within this
+      // time.
       const replacedMs = retryMsMax + 4 * this.#parts.watching.state().settings.electionTimeoutMsMax
       const patienceMs = !this.#hasProofs() ? Infinity : verdict === "Ahead" ? replacedMs : 0
       if (!this.#hasWaited(patienceMs)) {

@@ -50,9 +50,12 @@ export class Uploads implements Holdings.Holdings {
   readonly #parts: Parts
   readonly chain: OwnChain
   readonly #gaps: GapSearch = new GapSearch((from) => this.#intactLogs(from))
-  /** Each kind pauses separately, because a retention lock protects only young objects. */
+  /**
+   * Deletes merged logs and expired objects. Each kind backs off separately after a refusal,
+   * because a retention lock protects young merged logs, but not old expired objects.
+   */
   readonly #deleting: Readonly<Record<"merged" | "expired", Deleting>>
-  /** The names of logs that count as missing, so that a log or a base replaces them. */
+  /** The names of damaged logs. They count as missing, so that a new log or base replaces them. */
   readonly #damaged = new Set<string>()
   /**
    * The index of the first base while it is being uploaded. The logs after it must not wait,
@@ -66,7 +69,7 @@ export class Uploads implements Holdings.Holdings {
   logs: ReadonlyArray<ObjectNames.LogPart> = []
   /** True if the latest list has found only bases that this server's log does not continue. */
   isReplaced = false
-  /** Objects that somebody else has deleted. */
+  /** The gap that is left if something other than a server has deleted objects from the archive. */
   loss: Holdings.Gap | undefined
 
   constructor(parts: Parts) {
@@ -106,7 +109,8 @@ export class Uploads implements Holdings.Holdings {
       this.isReplaced = this.#areForeign(bases, logs)
       if (!(yield* this.chain.agrees([...bases, ...logs]))) return "Forked"
       if (isAhead) return "Ahead"
-      // A base or a merge of this server may have ended while the lists were on their way.
+      // Keep the objects that this server stored while the listing ran, because the listing may
+      // have missed them.
       const added = <A extends { readonly name: string }>(known: ReadonlyArray<A>, listed: ReadonlyArray<A>) =>
         known.filter((one) => !before.has(one) && !listed.some(({ name }) => name === one.name))
       const known = this.bases
