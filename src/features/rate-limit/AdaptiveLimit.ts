@@ -8,7 +8,10 @@ import type { AdaptiveConsumeResult, AdaptiveFeedbackOptions } from "effect/pers
 import type { Present, Step } from "../expiring-state/TimedStates.ts"
 import { graceMs, windowMsMax } from "./Limits.ts"
 
-/** `epoch` counts the phases, so that late feedback to an earlier one has no effect. */
+/**
+ * The state of an adaptive limit. `epoch` numbers the phases, so that a late response to a request
+ * from an earlier phase has no effect.
+ */
 export type Phase =
   | { readonly phase: "cooldown"; readonly epoch: number; readonly untilMs: number }
   | { readonly phase: "learning"; readonly epoch: number; readonly sinceMs: number; readonly taken: number }

@@ -1,6 +1,6 @@
 /** The bounds on the times of rate limits. */
 
-/** The longest time that is stored, in milliseconds. A limit of 0 never refills. */
+/** The cap on a refill time, in milliseconds. A limit of 0 would otherwise need an infinite one. */
 export const refillMsMax = 2 ** 50
 
 /** The longest window of an adaptive limit, in milliseconds. */

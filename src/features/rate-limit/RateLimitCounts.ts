@@ -33,10 +33,10 @@ const shortened = (present: Present<Window>, { limit, refillMs }: WindowOptions)
 }
 
 /**
- * Takes tokens from a window. Returns the number that is taken then, and the time until the window
- * ends. With a limit, the window begins with the first token and lasts until `limit` tokens would
- * be refilled; a request beyond the limit takes none. Without a limit, each token extends the
- * window.
+ * Takes tokens from a window. Returns the window's total including these tokens, and the time until
+ * the window ends. With a limit, the window begins with the first token and lasts until `limit`
+ * tokens would be refilled; a request beyond the limit takes none. Without a limit, each token
+ * extends the window.
  */
 export const takeFromWindow =
   (options: WindowOptions) => (found: Present<Window>): Step<Window, readonly [taken: number, ttlMs: number]> => {
@@ -65,7 +65,9 @@ export const takeFromWindow =
   }
 
 export interface Bucket {
-  /** Negative if callers have reserved tokens of the future. */
+  /**
+   * The tokens that are left. Negative if callers have taken tokens that are yet to be refilled.
+   */
   readonly tokens: number
   /** The beginning of the current refill interval. */
   readonly sinceMs: number

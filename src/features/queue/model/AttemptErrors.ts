@@ -26,8 +26,8 @@ export interface JobError {
  * It has up to 4 KiB and 8 causes. After a crash, its tag is `WorkerDied`.
  *
  * `Redacted` values stay hidden, and so do passwords and queries of URLs in fields, and fields with
- * names such as `password` or `token`. Errors stay when a failed job is retried, and go with the
- * job's log.
+ * names such as `password` or `token`. Errors are kept when a failed job is retried, and are
+ * deleted together with the job's log.
  *
  * @category models
  * @since 0.2.0

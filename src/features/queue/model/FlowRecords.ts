@@ -1,7 +1,7 @@
 /**
  * The keys and values that connect the jobs of a flow, which is a tree of parents and children. The
- * keys are below `_titan/flows/QUEUE/ID/`, apart from the job's queue, so that they still exist
- * when the leader cleans up after a removed job.
+ * keys are below `_titan/flows/QUEUE/ID/`, outside of the keys of the job's queue, so that they
+ * still exist when the leader cleans up after a removed job.
  *
  * | key | exists while | value |
  * | --- | --- | --- |
@@ -25,17 +25,23 @@ export interface Member {
   readonly dueMs?: number | undefined
   /** True if the job's record exists only for its parent. */
   readonly isBrief?: boolean | undefined
-  /** The job's option of this name. It applies from feature level 4 on. */
+  /** The job's option `onChildFailure`. It applies from feature level 4 on. */
   readonly onChildFailure?: OnChildFailure | undefined
   /** The number of jobs above this one, from feature level 4 on. */
   readonly depth?: number | undefined
-  /** The revision at which the job was added. Set only if it began its flow while it ran. */
+  /**
+   * The revision at which the job was added. Set only if the job was not part of a flow until it
+   * added children while running.
+   */
   readonly since?: number | undefined
   /** The positions of all children that the parent has added in the same step as this job. */
   readonly siblings?: Range | undefined
   /** True if the job was cancelled, from feature level 5 on. */
   readonly isCancelled?: boolean | undefined
-  /** The root has this until the last part of the flow has arrived. No job begins before. */
+  /**
+   * Set on the root while the flow is still being added in several commands. No job of the flow
+   * begins before the last of them has arrived.
+   */
   readonly open?: { readonly token: string; readonly atMs: number } | undefined
 }
 

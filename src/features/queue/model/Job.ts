@@ -114,7 +114,8 @@ export interface Job<A, B> extends Relatives {
    * Present while the job is stuck: its handler makes other calls than its history has recorded, so
    * it waits for a worker with matching code.
    *
-   * The job is `delayed`. After the first minute, it is offered with the lowest priority.
+   * Its state is `delayed`, and workers get it again at intervals. After the first minute, it has
+   * the lowest priority.
    */
   readonly stuck?: Mismatch
   /** Only from `get`: the errors of its attempts, the oldest first, if it has any. */
@@ -139,8 +140,9 @@ export interface Group {
 }
 
 /**
- * The options and counters of a job. They replace the defaults of its workers. Earlier versions
- * ignore them, and forget them when they claim the job. The names of the fields are stored.
+ * The options and counters that are stored with a job. Its options override the defaults of its
+ * workers. Earlier versions ignore these fields, and drop them when they claim the job. The field
+ * names are part of the stored format.
  */
 export interface StoredOptions {
   /** Jobs with a higher priority run first. Without one, it is 0. */
@@ -161,14 +163,18 @@ export interface StoredOptions {
   /** The time for which the record of the completed job is kept. */
   readonly keepMs?: number | undefined
   /**
-   * The number of times that a worker has left the job to others, because its schema refused it.
+   * The number of times that a worker has left the job to other workers, because that worker's
+   * schema refused the job.
    */
   readonly declines?: number | undefined
   /** Set if the latest `runs` runs did not match the job's history, from feature level 6 on. */
   readonly stuck?: Mismatch & { readonly runs: number } | undefined
   /** The number of children. Only the jobs of flows have it. */
   readonly children?: number | undefined
-  /** A child's own `keep`, if it is below `childKeepMs`, which earlier feature levels need. */
+  /**
+   * A child's own `keep`, if it is shorter than `childKeepMs`. `keepMs` is then raised to
+   * `childKeepMs`, because earlier feature levels need the record that long.
+   */
   readonly shortKeepMs?: number | undefined
   /** The number of attempts in a row during which its worker has died. */
   readonly crashes?: number | undefined
@@ -176,7 +182,7 @@ export interface StoredOptions {
   readonly trace?: string | undefined
 }
 
-/** The part of a job that moves from key to key. */
+/** The job's counters and options. The header moves to another key whenever the state changes. */
 export interface JobHeader {
   /** The number of attempts that have begun. */
   readonly attempts: number
@@ -184,7 +190,7 @@ export interface JobHeader {
   readonly payloadBytes: number
   /** True if the caller chose the id, which then stays reserved after the job is completed. */
   readonly isCustomId: boolean
-  /** The limit of the worker that has got the job. */
+  /** The most attempts that the worker which got the job allows. */
   readonly maxAttempts: number
   readonly options?: StoredOptions | undefined
 }
@@ -202,7 +208,10 @@ export const priorityOf = ({ options }: JobHeader): number => options?.priority 
 
 export const isAmount = (value: unknown): value is number => typeof value === "number" && value >= 0 && value < Infinity
 
-/** Returns false for options that no client writes. They could block a group, or stop a worker. */
+/**
+ * Returns false for options that Titan's clients never write. Such options could block a group, or
+ * stop a worker.
+ */
 export const areValid = (options: StoredOptions): boolean => {
   const { attempts = 0, backoff, declines = 0, group, keepMs = 0, priority = 0, timeLimitMs = 0 } = options
   return [attempts, declines, keepMs, timeLimitMs].every(isAmount) && Number.isInteger(priority)

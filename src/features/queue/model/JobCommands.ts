@@ -64,13 +64,13 @@ const outcome = union({
   Delayed: struct({ dueMs: count, isCounted: flag }, { delayMs: decimal, error: text, isDeclined: flag }),
   /** The job goes behind the jobs that were waiting when it began, so it can't block them. */
   Released: struct({ isCounted: flag }),
-  /** The job has not begun, and is next again. */
+  /** The worker gives back a job that it has not begun. The job is the next to run again. */
   Returned: struct({}),
-  /** Precedes the end of an attempt, and adds a `JobError` to its job. It needs level 4. */
+  /** Sent just before the end of an attempt, to store its `JobError`. It needs feature level 4. */
   Explained: struct({ details: bytes }),
   /**
-   * The job waits until `dueMs`, a message, or the end of children. With `isForChildren`, a failed
-   * child holds it up. It needs level 4.
+   * The job waits until `dueMs`, a message, or the end of children. `isForChildren` means that only
+   * the retry or removal of a failed child can end the wait. It needs feature level 4.
    */
   Suspended: struct({ dueMs: count, isForChildren: flag }),
   /** The handler's calls differ from the job's history. It needs level 6. */
@@ -110,7 +110,10 @@ export type FlowJob = TypeOf<typeof flowJob>
 const flowPart = struct({ id: text, token: text, jobs: shortList(() => flowJob), isLast: flag })
 export type FlowPart = TypeOf<typeof flowPart>
 
-/** `place` is the key of a job that waits or is delayed. */
+/**
+ * A job whose changes the leader passes on to the rest of its flow. `place` is its current key, if
+ * it waits or is delayed.
+ */
 const followed = struct(ref, { place: text })
 export type Followed = TypeOf<typeof followed>
 
@@ -143,11 +146,11 @@ const bulk = struct({
 }, { after: text })
 export type Bulk = TypeOf<typeof bulk>
 
-/** `place` is the key of a job's state, and `revision` has created that key. */
+/** Identifies a job by `place`, the key that holds its state, and the revision that created it. */
 const jobPlace = struct({ place: text, revision: count })
 export type JobPlace = TypeOf<typeof jobPlace>
 
-/** `last` is absent if no job is left. */
+/** The number of changed jobs, and the key after which to continue, if any jobs are left. */
 export interface BulkResult {
   readonly count: number
   readonly last?: string
@@ -171,7 +174,7 @@ const action = union({
   Work: work,
   /** Maintenance: moves the jobs that are due, and corrects these keys if they need it. */
   Keep: struct({ keys: shortList(() => text) }, {
-    /** The sender had applied this revision when it read its clock. */
+    /** The store's revision on the sender just before it read its clock for `timeMs`. */
     seen: count
   }),
   /** Adds lines to the log of a job, if the attempt that began at `revision` still counts. */
@@ -191,9 +194,9 @@ const action = union({
   Steps: struct({ steps: shortList(() => step), isShortOfRoom: flag }),
   /** Removes a job that has not ended, and lets the leader remove all its descendants. */
   Cancel: jobPlace,
-  /** Queues a message up, unless the job has had one with this name and key. */
+  /** Like `Send`, but messages with one name queue up. One that repeats a `key` is dropped. */
   SendWithKey: struct({ id: text, name: text, message: bytes, key: text }),
-  /** Starts a job anew that neither runs nor has completed. */
+  /** Starts a job anew, without its history. The job must not be running or completed. */
   Restart: jobPlace
 })
 export type Action = TypeOf<typeof action>
@@ -213,7 +216,7 @@ export const levelOf = (action: Action): number => {
       return firstLevel.queueCommands
     case "Work":
       if (action.ends.some(isStuck)) return firstLevel.stuckJobs
-      // The details of errors have the same level as steps.
+      // The details of errors came with the same feature level as steps.
       return action.ends.some((end) => isExplanation(end) || end.outcome._tag === "Suspended")
         ? firstLevel.steps
         : firstLevel.queueCommands

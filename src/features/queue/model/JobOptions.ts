@@ -87,7 +87,8 @@ export interface AddOptions extends JobOptions {
    * is returned. Jobs with one key never run at the same time, and a newer one replaces an older
    * one that waits for its next attempt.
    *
-   * Only `add` and `run` take it, and not with `id`. A key that looks like a time needs a `delay`.
+   * Only `add` and `run` take it, and not with `id`. A key that looks like a duration, such as "5
+   * seconds", is refused unless you also give `delay`.
    *
    * A newer job waits while an older one runs. If the older job waits in a step, the newer one may
    * run, and the older one goes on later. An older job that has ended stays. If you retry it, the
@@ -107,8 +108,9 @@ export interface AddOptions extends JobOptions {
    */
   readonly maxDelay?: Durations.Input | undefined
   /**
-   * Jobs of a group, such as those of one customer, take turns with the others: only `groupLimit`
-   * of them run or are next at the same time.
+   * Jobs of a group, such as those of one customer, share the workers with other jobs: at most
+   * `groupLimit` of them have a *turn* at the same time, which means that they run or are ready to
+   * run.
    *
    * The rest wait for a turn, by priority. A job with a higher priority takes the turn of one that
    * has not begun, and so does an older job that has waited in a step.
@@ -145,7 +147,7 @@ export interface ChildJob extends AddOptions {
 }
 
 /**
- * At most `jobs` jobs begin in any stretch of the time `per`.
+ * A rate limit: at most `jobs` jobs begin in any period of the length `per`.
  *
  * @category options
  * @since 0.2.0
@@ -247,10 +249,11 @@ export interface Row {
   readonly max?: number
   /** A duration for error messages. */
   readonly example?: string
-  /** Ends the error message for a wrong text. */
+  /** Advice at the end of the error message for an invalid text. */
   readonly advice?: string
   /**
-   * Other queue libraries take this option as a fraction of this, so numbers up to 1 are refused.
+   * Names what other queue libraries take this option as a fraction of, such as "the backoff". If
+   * set, a number above 0 and up to 1 is refused, because it is probably meant as such a fraction.
    */
   readonly fractionOf?: string
   /** The field that stores the option with the job, unless it has the value `omitted`. */
@@ -258,7 +261,7 @@ export interface Row {
   readonly omitted?: number | string
   /** True if children without this option get their parent's value. */
   readonly isInherited?: boolean
-  /** The help of the flag. */
+  /** The help text of the option's command-line flag. */
   readonly text: string
   /** The placeholder in the dashboard's form. */
   readonly hint: string

@@ -15,7 +15,7 @@ export type PartResult =
    */
   | { readonly _tag: "Busy" | "IdsTaken"; readonly taken: ReadonlyArray<FlowJob> }
 
-/** The result of all other actions, and of a part that the servers are too old for. */
+/** The result of all other actions, and of adding a part of a flow on servers that are too old. */
 export const noResult = { _tag: "None" } as const
 
 export type JobResult = AddResult | WorkResult | PartResult | typeof noResult

@@ -15,15 +15,18 @@ export const keepMsDefault = 86_400_000
 export const backoffFactorMax = 1000
 export const concurrencyMax = 1000
 export const flowJobsMax = 10_000
-/** A job that the schemas of its workers refuse waits for a new version for about an hour. */
+/**
+ * A job whose payload the workers' schemas refuse is offered again up to `max` times, with these
+ * pauses. That leaves about an hour to deploy a worker that accepts it.
+ */
 export const declines = { max: 70, pauses: { firstMs: 100, factor: 2, longestMs: 60_000 } } as const
-/** The pause of a stuck job below feature level 6. */
+/** The pause before a stuck job runs again, on servers below feature level 6. */
 export const unmarkedStuckMs = 15_000
 /** The record of a job whose result `run` waits for is kept for at least this time. */
 export const awaitedMs = 60_000
 /** Longer lines of a log are cut, in characters. Any line fits into `logBytesMax`. */
 export const logLineMax = 4096
-/** The tag, message, fields and causes of one error, as JSON. It is less than `errorsBytesMax`. */
+/** The size limit of one error as JSON, with its causes. It is less than `errorsBytesMax`. */
 export const errorDetailsBytesMax = 4 << 10
 /** The most bytes of jobs in one command, so that the servers execute it quickly. */
 export const commandBytes = 256 << 10
@@ -59,15 +62,16 @@ export const missingCallMs = 1000
 /** The shorter wait that applies if the handler asks only for steps that have not run yet. */
 export const changedWorkMs = 50
 /**
- * A replay waits for a timer that has won against a step in an earlier run. If the timer began no
- * call itself, it adds at most this time to the wait for the next call (`CallTimes.ts`).
+ * A timer that interrupted a step in an earlier run takes as long in a replay, so the replay waits
+ * longer for the next call. This caps that extra time, unless the timer itself began the call
+ * (`CallTimes.ts`).
  */
 export const rivalMsMax = 60_000
 /** The most calls that one note in a job's history lists, and the most jumps. */
 export const noteCallsMax = 100
 /** A job remembers so many lines of its log, so that later runs don't repeat them. */
 export const loggedLinesMax = 30_000
-/** A failed attempt asks its steps to stop after this time. A clean-up has as long. */
+/** A failed attempt asks its steps to stop after this time. It also limits each clean-up. */
 export const unfinishedMs = 30_000
 /** The longest name of a step or a schedule, in characters. */
 export const nameMax = 200
@@ -78,9 +82,12 @@ export const settleTurns = 3
  * most this many times in a row, because a loop can report for ever.
  */
 export const reportsMax = 16
-/** A job with a timer waits so long for a request outside of steps. */
+/**
+ * The longest time that a job with a pending timer stays in its worker for a request that its
+ * handler makes outside of steps (`Requests.ts`).
+ */
 export const requestStayMs = 60_000
-/** A waiting job stays in its worker for a timer that is due so soon after its latest call. */
+/** A waiting job stays in its worker if a timer is due within this time of its latest call. */
 export const timerStayMs = 10_000
 /**
  * The most timers that the history records as fired between two calls. Further ones are assumed to
@@ -94,7 +101,10 @@ export const notedFiringsMax = 1000
 export const timelyWakesMax = 16
 /** A job doesn't leave its worker for a wait that ends within this time. */
 export const briefWaitMs = 100
-/** The interval at which a wait beside other steps checks if it has ended, or the job is idle. */
+/**
+ * The interval at which a wait that runs beside steps checks whether it has ended, or whether the
+ * job has become idle.
+ */
 export const overlapMs = 1000
 /** A worker keeps so many jobs whose steps pause, beside those of its `concurrency`. */
 export const pausingJobsMax = 256
@@ -145,23 +155,28 @@ export const rateLimitsReadMax = 16
 /** The number of different rate limits that a queue obeys, from feature level 4 on. */
 export const rateLimitsMax = 256
 /**
- * The number of a group's jobs with a turn that an urgent job is compared with, and the most turns
- * that the rules read. See `GroupRules.ts`.
+ * Only the jobs of a group that have a *turn* may run (`GroupRules.ts`). `holdersMax` is the number
+ * of those that an urgent job is compared with to take one's turn. `turnsMax` is the most turns
+ * that the rules read.
  */
 export const holdersMax = 16
 export const turnsMax = 1024
-/** The most marks of a process that the rules read to find a running suspect (`CrashRules.ts`). */
+/**
+ * A *suspect* is a job that was running when its process crashed, and a *mark* is the key that
+ * records that one is running (`CrashRules.ts`). The rules read at most this many marks of a
+ * process.
+ */
 export const marksMax = 16
 /**
- * The longest time for which a running suspect keeps other suspects out of its process. There is a
- * limit because it may be waiting for one of them.
+ * The longest time for which a running suspect keeps other suspects out of its process. Without a
+ * limit, a suspect that waits for one of them would never end.
  */
 export const markMs = 300_000
 /** The rules look at so many of the newest jobs of a debounce key at once. */
 export const seriesReadMax = 16
 /** A debounced job has a record for at least this time if older ones need its result. */
 export const answerKeepMs = 60_000
-/** The number of jobs that one command adds to a flow, or follows. It is at most `jobsMax`. */
+/** The most jobs that one command adds to a flow, or handles in `Follow`. At most `jobsMax`. */
 export const flowPartMax = 32
 export const flowLevelsMax = 32
 export const flowTokenMax = 64
@@ -171,13 +186,16 @@ export const flowChangesMax = 192
 export const flowChangeBytes = 2048
 /** The leader removes a flow that has waited so long for its next part. */
 export const flowOpenMs = 15_000
-/** A child has a record for at least this time, which ends when its parent has the result. */
+/**
+ * The least `keep` of a child, so that its parent can get the result. The record may be deleted
+ * earlier once the parent has it.
+ */
 export const childKeepMs = 60_000
 /** At feature level 4, a job takes no further message once it has so many keys of steps. */
 export const stepKeysMax = 4000
 /** From feature level 5 on, a job takes so many messages. */
 export const messagesMax = 10_000
-/** `send` looks among so many refused messages for one to replace. */
+/** The most refused messages that `send` examines to find one that it can replace. */
 export const refusalsMax = 16
 /**
  * The delay of a job whose history an older worker would misread, depending on whether a newer
@@ -186,5 +204,5 @@ export const refusalsMax = 16
 export const newerWorkerMs = { present: 1000, absent: 15_000 } as const
 /** The pauses between the runs of a stuck job. */
 export const stuckPauses = { firstMs: [1000, 2000, 4000, 8000, 16_000, 32_000], laterMs: 60_000 } as const
-/** A command deletes so many steps of a job that has gone. The leader deletes the rest. */
+/** The most steps of a finished or removed job that a command deletes. The leader does the rest. */
 export const sweptStepsMax = 16

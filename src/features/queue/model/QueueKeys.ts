@@ -157,7 +157,10 @@ export const debounced = (key: string): string => `debounce/${escape(key)}/`
 /** Returns the id of a debounced job. The ids of one key sort from the newest to the oldest. */
 export const debouncedId = (key: string, revision: number): string => debounced(key) + padded(timeMax - revision)
 
-/** Returns the start that the id of a debounced job shares with the others of its key. */
+/**
+ * Returns the prefix that a debounced job's id shares with all jobs of its debounce key, or
+ * `undefined` for any other job.
+ */
 export const seriesOf = (id: string): string | undefined =>
   id.startsWith("debounce/") ? /^debounce\/[^/]*\/(?=\d{16}$)/.exec(id)?.[0] : undefined
 
@@ -176,7 +179,10 @@ export const splitKey = (prefix: string, key: string): { readonly part: string; 
   return { part: key.slice(prefix.length, end), id: key.slice(end + 1) }
 }
 
-/** Returns a text that sorts suspects and other waiting jobs in one order. */
+/**
+ * Returns the place in a waiting job's key, in a form by which jobs whose worker crashed (see
+ * `asSuspect`) and other jobs sort in one order.
+ */
 export const rankOf = (keys: QueueKeys, key: string): string => splitKey(keys.waiting, key).part.replace(/[!-]/g, "")
 
 /** Returns the id in a key below a prefix that stands for a state. */
@@ -190,7 +196,10 @@ export const idIn = (keys: QueueKeys, prefix: string, key: string): string => {
 export const timeIn = (prefix: string, key: string): number =>
   Number(/^\d{16}(?=\/)/.exec(key.slice(prefix.length))?.[0] ?? 0)
 
-/** The name of a worker is at most as long as a place, so that a running job fits into a key. */
+/**
+ * A worker's name is at most as long as a place, so that a job's key below `running` is never
+ * longer than its key below `waiting`.
+ */
 export const workerPattern = /^[\w-]{1,23}$/
 
 /** The name of a worker ends with this if it reads format 2 of `StepRecords.ts`. */

@@ -27,7 +27,10 @@ export const textOf = (value: Uint8Array | undefined): string => decoder.decode(
 /** Returns the last part of the value of a delayed or running job. */
 export const readDetail = (value: Uint8Array): unknown => JSON.parse(textOf(value))[6]
 
-/** A header with its delay or its start. Earlier versions have 0 or nothing there. */
+/**
+ * A header with a time: the delay of a delayed job, or the start of a running one. Earlier versions
+ * write 0 or nothing for the time.
+ */
 export interface TimedHeader {
   readonly header: JobHeader
   readonly timeMs: number | undefined
@@ -35,7 +38,10 @@ export interface TimedHeader {
 
 const plain = String.raw`"(?:[^"\\]|\\.)*"|[^"{}[\]]`
 
-/** Finds a header without its detail, which can be long and deep. Options have two levels. */
+/**
+ * Matches the parts of a header before its `detail`, which can be long and deeply nested. The
+ * pattern allows two levels of objects in the options.
+ */
 const headerPattern = new RegExp(
   String.raw`^\[(\d+),(\d+),([01]),(null|[\d.e+-]+)(?:,([\d.e+-]+)(?:,(\{(?:${plain}|\{(?:${plain})*\})*\}))?)?`,
   "s"
@@ -50,7 +56,10 @@ const parseOptions = (text: string | undefined): StoredOptions | undefined => {
   }
 }
 
-/** `PersistedQueue` allows any number of attempts. Earlier versions write `null` for infinity. */
+/**
+ * Converts a limit on attempts to a safe integer. `PersistedQueue` allows any number, even
+ * `Infinity`, which earlier versions write as `null`.
+ */
 export const wholeAttempts = (max: number): number =>
   max < Number.MAX_SAFE_INTEGER ? Math.max(0, Math.ceil(max)) : Number.MAX_SAFE_INTEGER
 
@@ -142,7 +151,10 @@ export const decodeOutcome = (value: Uint8Array): End => {
 
 const [backslash, quote, comma, openArray, closeArray, openObject, closeObject] = Buffer.from("\\\",[]{}")
 
-/** Returns the position of the comma behind the JSON at `from`. Parsing would lose digits. */
+/**
+ * Returns the position of the comma after the JSON value that starts at `from`. It scans the bytes,
+ * because parsing and encoding the value again would lose digits of large numbers.
+ */
 const endOfJson = (value: Uint8Array, from: number): number => {
   let at = from
   let depth = 0
@@ -183,7 +195,10 @@ const isFlat = (value: unknown, levels: number): boolean =>
   typeof value !== "object" || value === null
   || (levels > 0 && !Object.hasOwn(value, "toString") && Object.values(value).every((one) => isFlat(one, levels - 1)))
 
-/** Returns the header of a job that has ended, unless it is damaged or could exhaust the stack. */
+/**
+ * Returns the header of a job that has ended, unless it is damaged, or nested so deeply that it
+ * could overflow the stack.
+ */
 export const decodeIfSound = (type: End["type"], value: Uint8Array): JobHeader | undefined => {
   try {
     const json = JSON.parse(type === "failed" ? textOf(value) : splitKept(value)?.header ?? "null")
@@ -241,7 +256,10 @@ export const decodeHost = (value: Uint8Array | undefined): Omit<JobWorker, "labe
   return { host, pid: pid === undefined ? pid : Number(pid) }
 }
 
-/** An idle worker of an earlier version has one line, and more once it has got a job. */
+/**
+ * Returns true if an idle worker of an earlier version has no job yet. The value of its key below
+ * `idle` is one line until it gets one.
+ */
 export const isAsleep = (idle: Uint8Array): boolean => !idle.includes(10)
 
 export const givesTurns = (coordinator: Uint8Array | undefined): boolean => textOf(coordinator).endsWith(" groups")
@@ -257,7 +275,10 @@ export const decodeTurn = (value: Uint8Array | undefined) => {
   return { place: /^[+~]?[\d-]{23,28}(?= |$)/.exec(text)?.[0], isBorrowed: text.endsWith(" borrowed") }
 }
 
-/** The mark of a suspect names the running key of its job. */
+/**
+ * Encodes the record that a job runs again after a crash (`CrashRules.ts`). `company` says whether
+ * other such jobs may run beside it, and `running` is the job's key below `running`.
+ */
 export const encodeMark = (company: string, running: string): string => `${company} ${running}`
 
 export const decodeMark = (value: Uint8Array) => {

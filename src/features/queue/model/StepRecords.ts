@@ -43,7 +43,10 @@ export type Kind = CallKind | "message" | "refused" | "end" | "retried" | "inbox
 export interface StepRecord {
   readonly atMs: number
   readonly text: string
-  /** True in format 2, whose notes show the calls that ran beside this one, or around it. */
+  /**
+   * True if the record has format 2. The history's notes then show which calls ran at the same time
+   * as this one, and which step contained it.
+   */
   readonly isOrdered?: boolean | undefined
 }
 

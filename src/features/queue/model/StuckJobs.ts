@@ -14,7 +14,10 @@ const callInWords = (call: string): string => {
   return `${methods[kind] ?? kind} ${JSON.stringify(name)}${occurrence > 1 ? ` (call ${occurrence})` : ""}`
 }
 
-/** Takes the paths of two calls. Without `actual`, the handler has made no further call. */
+/**
+ * Builds the outcome from the paths of the recorded call and of the call that the handler made
+ * instead. `actual` is `undefined` if the handler has made no further call.
+ */
 export const stuck = (expected: string, actual: string | undefined): Extract<Outcome, { readonly _tag: "Stuck" }> => ({
   _tag: "Stuck",
   expected: callInWords(expected),
@@ -25,7 +28,9 @@ export const stuckInWords = ({ actual, expected }: Mismatch): string =>
   `stuck: expected ${expected}, but got ${actual}; roll the code back, or put the change behind job.patched. `
   + "If the code is unchanged, move its limiters and timers into steps"
 
-/** Returns an end that servers below feature level 6 know, and that a full store accepts. */
+/**
+ * Replaces a `Stuck` end with one that servers below level 6 know, and that a full store accepts.
+ */
 export const withoutStuck = (end: AttemptEnd, nowMs: number): AttemptEnd => {
   if (end.outcome._tag !== "Stuck") return end
   const error = stuckInWords(end.outcome).slice(0, shortTextMax).toWellFormed()

@@ -19,7 +19,10 @@ const nextAfter = (stored: Stored | undefined, ms: number): number | undefined =
     Result.try(() => Math.min(timeMax, new Occurrences(JSON.parse(decodeSchedule(stored.value).times)).after(ms)))
   )
 
-/** Returns the command for the first of these keys. After an outage, a schedule adds one job. */
+/**
+ * Returns a `Fire` command for as many of the keys in `due` as fit. Each next time is computed from
+ * now, so a schedule that has missed several times during an outage adds only one job.
+ */
 const moving = (store: Keys, keys: QueueKeys, timeMs: number, due: ReadonlyArray<string>): JobCommand | undefined => {
   const found = due.map((key) => ({ key, stored: scheduleOf(store, keys, key) }))
   // A schedule counts as two jobs, because firing it changes five keys.
@@ -39,13 +42,17 @@ export const dueSchedules = (store: Keys, keys: QueueKeys, timeMs: number): JobC
   return moving(store, keys, timeMs, store.first(keys.due, jobsMax).filter(isDue).map(({ key }) => key))
 }
 
-/** Returns the command that brings a schedule back from a time that a wrong clock has given it. */
+/**
+ * Returns a command that resets a schedule whose next time is far in the future, because it was set
+ * while the clock was wrong.
+ */
 export const correction = (store: Keys, keys: QueueKeys, timeMs: number, key: string): JobCommand | undefined => {
   const stored = scheduleOf(store, keys, key)
   // The schedule has already added jobs for the times from now on, so leave it as it is.
   if (stored === undefined || decodeSchedule(stored.value).sinceMs <= timeMs) return undefined
   const after = (ms: number): number => nextAfter(stored, ms) ?? timeMax
-  // If only one time lies between, the schedule has added its job already.
+  // Correct the schedule only if it would skip at least two of its times. If it skips just one, it
+  // has already added the job for that time.
   const isFar = after(after(timeMs + clockJumpMs)) < timeIn(keys.due, key)
   return hasFeature(store, "schedules") && isFar ? moving(store, keys, timeMs, [key]) : undefined
 }

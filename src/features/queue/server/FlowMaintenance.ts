@@ -1,6 +1,7 @@
 /**
- * Proposes `Follow` commands while this server leads. It reads the history for changes of jobs that
- * belong to flows, so that other jobs cost nothing while the store has no flow.
+ * Proposes `Follow` commands while this server leads. They update the records of a flow after one
+ * of its jobs has changed (`FlowRules.ts`). This module finds those jobs in the store's history, so
+ * that other jobs cost nothing while the store has no flow.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -30,14 +31,16 @@ class Maintainer {
   readonly #store: LocalStore
   /** The first unread change in the history, or -1 if the maintainer must check every flow. */
   position = -1
-  /** The jobs to check, and those whose children need a check as well. */
+  /** The jobs to check. With `isDeep`, a job's descendants are checked as well. */
   readonly toCheck = new Map<string, { readonly job: JobRef; readonly isDeep: boolean }>()
 
   /** The time that each incomplete flow has waited for a part, in this round and the last. */
   #silent = new Map<string, number>()
   #silentBefore = new Map<string, number>()
   #lastMs = 0
-  /** The time since the last round that counts as waiting. Outages and pauses don't. */
+  /**
+   * The time since the last round, capped so that an outage or a pause doesn't count as waiting.
+   */
   #passedMs = 0
 
   constructor(store: LocalStore) {
@@ -134,7 +137,7 @@ export const maintainFlows = (store: LocalStore, leader: Leader): Effect.Effect<
   const isDue = Latch.makeUnsafe(true)
   const follow = Effect.fnUntraced(function*(jobs: ReadonlyArray<Followed>, timeMs: number) {
     yield* propose(leader, { queue: "", timeMs, action: { _tag: "Flow", step: { _tag: "Follow", jobs } } })
-    // The command may have had no room for all of them.
+    // Check these jobs again, because the command may have reached its limit before the last one.
     for (const job of jobs) maintainer.checkLater(job, false)
     isDue.openUnsafe()
   })

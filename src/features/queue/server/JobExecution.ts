@@ -100,8 +100,8 @@ const remove = (state: State, key: string, revision: number): void => {
 }
 
 /**
- * Wakes workers of earlier versions, by deleting their keys. No rule puts these keys, so each
- * changes once in a revision, as such workers expect.
+ * Wakes idle workers of earlier versions, by deleting their keys below `idle`. Such workers expect
+ * a key to change at most once per revision. That holds, because no rule writes these keys.
  */
 const wakeEarlier = (store: Keys, idle: string, jobs: number): void => {
   const found = store.first(idle, jobsMax)
@@ -120,7 +120,7 @@ const problemOf = (keys: QueueKeys, action: Action): string | undefined => {
     : undefined
 }
 
-/** Follows a job. A damaged record of its flow must not stop the queue. */
+/** Updates the flow of a job. Ignores errors from a damaged record, so that the queue goes on. */
 const follow = (flows: FlowRules, job: JobRef): void => {
   try {
     flows.follow(job)
@@ -129,7 +129,7 @@ const follow = (flows: FlowRules, job: JobRef): void => {
   }
 }
 
-/** Runs the part of an action whose result names a key or a job. */
+/** Executes the actions whose result is a `BulkResult`. Returns `undefined` for all others. */
 const change = (store: Keys, keys: QueueKeys, moves: Moves, { action, timeMs }: JobCommand): BulkResult | undefined => {
   if (action._tag === "Debounce") return Debounce.add(store, keys, moves, action.job, timeMs)
   if (action._tag === "Cancel") return cancel(store, keys, moves, action)
@@ -203,7 +203,10 @@ export const execute = (state: State, command: JobCommand, index: number): Store
 /** The number of workers among whose jobs `findJob` looks. */
 const workersMax = 1000
 
-/** Returns the key of a job that has not ended. Few jobs run, so the index leaves them out. */
+/**
+ * Returns the key of a job that has not ended. The index of jobs leaves out running ones, because
+ * there are few of them, so they are searched worker by worker.
+ */
 export const findJob = (state: State, queue: string, id: string): ByteKey | undefined => {
   const { root, running, runningAt } = keysOf(queue)
   const found = state.jobs.find(ByteKeys.ofText(root), ByteKeys.ofText(id))

@@ -13,7 +13,7 @@ import { shortTextMax } from "../model/Limits.ts"
 import { keysOf, longestKey, splitKey } from "../model/QueueKeys.ts"
 import { keysIn } from "./JobExecution.ts"
 
-/** Workers of earlier versions put the records of their jobs themselves. */
+/** Matches the key of a job's record, which workers of earlier versions write themselves. */
 const recordPattern = new RegExp(`^${allQueues}([^/]*)/ended/(.*)$`, "s")
 
 const added = (text: string, valueBytes: number): Change => {
@@ -48,7 +48,10 @@ const isOldest = (state: State, queue: string, { root }: Member): boolean => {
   return oldest?.id === root.id && oldest.queue === root.queue
 }
 
-/** The queue of a parent holds the results of its children. A damaged record names no parent. */
+/**
+ * Returns the growth from copying a child's result to its parent, which counts for the parent's
+ * queue. Returns none if the flow's records are damaged.
+ */
 const copyForParent = (state: State, member: Member | undefined, bytes: number): ReadonlyArray<Change> => {
   if (member?.parent === undefined) return []
   const store = keysIn(state)
@@ -62,7 +65,10 @@ const copyForParent = (state: State, member: Member | undefined, bytes: number):
   return Result.getOrElse(Result.try(copy), () => [])
 }
 
-/** Returns the changes by an end with a long error or result. A late end changes nothing. */
+/**
+ * Returns the size changes from an attempt's end that has a long error or result. An end is *late*
+ * if its worker has lost the job, and then changes nothing.
+ */
 const changesOfEnd = (state: State, queue: string, worker: string, end: AttemptEnd): ReadonlyArray<Change> => {
   const { id, outcome, revision } = end
   const keys = keysOf(queue)
@@ -109,8 +115,9 @@ const changesOfJobs = (state: State, { action, queue }: JobCommand): ReadonlyArr
         return added(keys.job(name), removed(state, keys.schedules + name).before + recordBytes)
       })
     case "Send":
-      // A message is counted under the log's key, so it gets only the small reserve of logs, and
-      // leaves room for steps and results.
+      // A full store accepts some more writes, up to a reserve that depends on the key. Count a
+      // message under the log's key, so that it gets only the small reserve of logs, and leaves
+      // room for steps and results.
       return [added(keysOf(queue).log(action.id) + action.name, action.message.length + recordBytes)]
     case "SendWithKey": {
       const key = keysOf(queue).log(action.id) + action.name
@@ -126,11 +133,11 @@ const changesOfJobs = (state: State, { action, queue }: JobCommand): ReadonlyArr
       return [added(keysOf(queue).log(action.id), action.lines.length)]
     case "Work": {
       const long = action.ends.filter(({ outcome }) => textSize(outcome) > shortTextMax)
-      // The details of errors have the reserve of logs.
+      // Count the details of errors under the log's key, so that they get the reserve of logs.
       const details = action.ends.flatMap(({ id, outcome }) =>
         outcome._tag === "Explained" ? [added(keysOf(queue).log(id), outcome.details.length + recordBytes)] : []
       )
-      // A job that a command ends twice frees its room once.
+      // If the command ends a job twice, count the room that this frees only for the first end.
       return long.flatMap((end, i) => {
         const changes = changesOfEnd(state, queue, action.worker, end)
         return long.findIndex(({ id }) => id === end.id) === i ? changes : changes.filter(({ after }) => after > 0)

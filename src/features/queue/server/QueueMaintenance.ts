@@ -35,7 +35,10 @@ interface Maintainer {
   readonly workers: WorkerConnections
   readonly leader: Leader
   readonly queues: Map<string, Chores>
-  /** Lets other work go first, also if thousands of queues are due at the same moment. */
+  /**
+   * Queues hold this in turn while they yield, so that the server's other work still runs when
+   * thousands of queues are due at the same moment.
+   */
   readonly pace: Semaphore.Semaphore
 }
 
@@ -53,7 +56,10 @@ const watchMs = 1000
 
 export const retryMs = 500
 
-/** Walks through keys that may change meanwhile. With `folderOf`, it returns one per folder. */
+/**
+ * Iterates over the keys below a prefix, which may change meanwhile. With `folderOf`, it yields
+ * only the first key of each prefix that this function returns.
+ */
 export function* keysBelow(store: LocalStore, prefix: string, folderOf?: (key: string) => string): Generator<Stored> {
   for (let from = prefix;;) {
     const [next] = firstKeys(store.state, prefix, 1, from)
@@ -156,19 +162,19 @@ const maintain = Effect.fnUntraced(function*(maintainer: Maintainer, queue: Queu
     const trial = Result.try(() =>
       wouldChange(maintainer.store, (all) => new Rules(all, command).execute(command.action))
     )
-    // An exception must not stop the leader. The command would end with the same one.
+    // If the trial throws, the real command would too. Don't propose it, and don't stop the leader.
     if (Result.isFailure(trial)) return yield* Effect.sleep(retryMs)
     if (!trial.success) return
     const saving = savingResults(maintainer.store, queue, timeMs)
     if (saving !== undefined) yield* propose(maintainer.leader, saving)
-    // Check the receiver only once, because its worker may have connected again meanwhile.
+    // Check the key `receiver` only once, because its worker may have connected again meanwhile.
     else if (yield* propose(maintainer.leader, command)) keys = keys.filter((key) => key !== receiver)
   }
 })
 
 const correctSchedules = Effect.fnUntraced(function*({ leader, pace, store }: Maintainer, keys: QueueKeys) {
-  // Wait first, because this server's clock may be the wrong one, as after a boot. Correcting the
-  // schedules would then repeat a time.
+  // Wait first, because this server's clock may be the one that is wrong, as after a boot.
+  // Correcting the schedules by it would add a second job for a time that has had one.
   yield* Effect.sleep("5 minutes")
   for (const { key } of keysBelow(store, keys.due)) {
     const command = correction(keysIn(store.state), keys, yield* Clock.currentTimeMillis, key)

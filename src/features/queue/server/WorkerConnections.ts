@@ -21,7 +21,7 @@ import * as RateLimits from "../model/rules/RateLimitRules.ts"
 import { isNewer, wouldMisread } from "../model/rules/StepRules.ts"
 import { keysIn } from "./JobExecution.ts"
 
-/** The next worker is woken if one has not asked for jobs after this time. */
+/** If a woken worker has not asked for jobs after this time, the next worker is woken. */
 const answerMs = 200
 
 interface Subscriber {
@@ -34,7 +34,7 @@ interface Workers {
   readonly all: Map<string, Subscriber>
   /** The number of jobs that each idle worker can take, the longest idle first. */
   readonly idle: Map<string, number>
-  /** The room of workers that were woken, and will ask in a moment. */
+  /** The number of jobs that each woken worker can take. It is expected to ask in a moment. */
   readonly woken: Map<string, { readonly room: number }>
 }
 
@@ -42,7 +42,7 @@ interface Workers {
 const lookAhead = 16
 
 /**
- * Returns true if this worker is too old to read the histories of all the next jobs, and a newer
+ * Returns true if this worker is too old to read the history of any of the next jobs, and a newer
  * one is connected. Waking it would only delay those jobs.
  */
 const isForNewer = (store: Keys, { all, keys }: Workers, worker: string): boolean =>
@@ -54,7 +54,10 @@ const isForNewer = (store: Keys, { all, keys }: Workers, worker: string): boolea
 export class WorkerConnections {
   readonly #store: LocalStore
   readonly #queues = new Map<string, Workers>()
-  /** The queues with suspects (`CrashRules.ts`) that may wait for a suspect of any queue to end. */
+  /**
+   * The queues with *suspects*: jobs that run again after a crash (`CrashRules.ts`). Such a job may
+   * be waiting for a suspect of another queue to end.
+   */
   readonly #withSuspects = new Set<ByteKey>()
   /** Exists while this server leads. Called with the keys of a queue when a worker disconnects. */
   onLeft: ((keys: QueueKeys) => void) | undefined
@@ -94,7 +97,7 @@ export class WorkerConnections {
       const workers = this.#queues.get(root)
       const subscriber = workers?.all.get(worker)
       if (workers === undefined || subscriber === undefined) continue
-      // A message carries as many bytes of payloads as a command.
+      // Split the jobs, so that no message carries more bytes of payloads than a command may.
       for (const part of toCommands(jobs, ({ payload }) => payload.length, () => 0)) this.#send(subscriber, part)
       workers.woken.delete(worker)
       workers.idle.delete(worker)

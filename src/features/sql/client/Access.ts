@@ -50,7 +50,7 @@ export type Client = Pick<RaftClient["Service"], "propose" | "read" | "readStale
   readonly status?: RaftClient["Service"]["status"]
   /** Makes the seeds of `random()` and `randomblob()`, so that tests repeat exactly. */
   readonly seeds?: (bytes: number) => Uint8Array
-  /** Lets a write with a large result fail, instead of sending further commands for it. */
+  /** If true, a write whose result doesn't fit into one command fails, instead of being split. */
   readonly hasOneCommand?: boolean
   readonly ownDatabases?: ReadonlyMap<string, OwnDatabase>
 }
@@ -77,7 +77,7 @@ const secureSeed = (): Uint8Array => {
  */
 export type Way = "grouped" | "shared" | "holder" | "waiter"
 
-/** Names the servers to upgrade, if the leader is too old to name them itself. */
+/** Adds the names of the servers to upgrade to an error, if the leader is too old to give them. */
 const explainUnreadable = (
   { status = Effect.succeed([]) }: Client,
   error: Malformed
@@ -110,7 +110,10 @@ const atOnce = { startImmediately: true }
 export const release = ({ run }: Pick<Access, "run">, turn: Version): Effect.Effect<void> =>
   Effect.asVoid(Effect.forkDetach(Effect.ignore(run({ work: new Uint8Array(), turn }, "holder")), atOnce))
 
-/** An interrupted request may still get the turn, which others would then wait for in vain. */
+/**
+ * Wraps a request for the turn. If the caller is interrupted, the request may still get the turn.
+ * It is then released, so that other writers don't wait for it in vain.
+ */
 const releasingIfInterrupted = (access: Pick<Access, "run">, sent: ReturnType<Access["run"]>): typeof sent =>
   Effect.flatMap(Effect.forkDetach(sent, atOnce), (fiber) => {
     const answer = Fiber.join(fiber)
@@ -188,8 +191,9 @@ const direct = (client: Client, name: string): Access => {
       const asked = local === undefined
         ? SlowQueries.ask((one) => read(one, reading), query)
         : Effect.flatMapEager(local, (answer) => answer instanceof Uint8Array ? decode(answer) : Effect.succeed(answer))
-      // If the server can't use its file, ask the leader. Its answer satisfies every consistency,
-      // and a leader with a full disk hands its leadership over.
+      // If the server can't use its file, ask the leader. Its answer satisfies every consistency
+      // level. Its own file should be usable, because a leader with a full disk hands its
+      // leadership over.
       return Effect.catchEager(
         asked,
         (error) =>

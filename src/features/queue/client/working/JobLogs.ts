@@ -22,7 +22,9 @@ export class Writer {
   readonly #queue: QueueClient
   readonly #job: HeldJob
   #next: Batch | undefined
-  /** Waits for the lines so far, because they don't count after the end of the attempt. */
+  /**
+   * Waits until all lines so far are stored. Lines that arrive after the attempt's end are lost.
+   */
   stored: Effect.Effect<void> = Effect.void
 
   constructor(queue: QueueClient, job: HeldJob) {
@@ -30,7 +32,7 @@ export class Writer {
     this.#job = job
   }
 
-  /** Call it without interruption, so that every batch is sent. */
+  /** Adds a line to the next batch. Call it uninterruptibly, so that every batch is sent. */
   add(
     text: string,
     restore: <E>(wait: Effect.Effect<void, E>) => Effect.Effect<void, E>

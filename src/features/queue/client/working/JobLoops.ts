@@ -39,7 +39,7 @@ export const runLoops = Effect.fnUntraced(function*<R>(
       count--
       return Effect.interrupt
     })
-    // A fiber asks for its next job at once, so that the end of the last one shares the command.
+    // Don't yield between jobs, so that one command reports a job's end and asks for the next.
     return Effect.forever(unlessSpare, { disableYield: true })
   })
   slots.onChange = () => {

@@ -47,16 +47,18 @@ export class Reports {
     return Effect.forEach([...this.#pending], (latch) => latch.await, { discard: true })
   }
 
-  /** Waits for the lines so far, because they don't count after the end of the attempt. */
+  /**
+   * Waits until all lines so far are stored. Lines that arrive after the attempt's end are lost.
+   */
   get stored(): Effect.Effect<void> | undefined {
     const pending = this.#steps && this.pending
     return pending ? Effect.flatMap(pending, () => this.#writer?.stored ?? Effect.void) : this.#writer?.stored
   }
 
   /**
-   * Sends progress or a log line. If the store is full, the report is dropped, because a job that
-   * finishes may make room. In a workflow, other errors are only logged too, because the next run
-   * would not get them, and would take another path.
+   * Sends progress or a log line. If the store is full, the report is dropped, so that the job can
+   * finish, which may make room. In a workflow, other errors are only logged too. A replay would
+   * not get the same error, and so would take another path through the handler.
    */
   #send<E extends RequestError>(report: (isInStep: boolean) => Effect.Effect<unknown, E>): Effect.Effect<void, E> {
     const tracked = Effect.withFiber((fiber) => {
@@ -67,9 +69,9 @@ export class Reports {
       return Effect.acquireUseRelease(
         Effect.sync(() => pending.add(latch)),
         () => report(false),
-        // The handler goes on only after this effect has ended. So the report stays pending until
-        // the handler awaits something again, because no outcome may be stored before its next
-        // call.
+        // Keep the report pending until the handler has resumed and awaits something again. It
+        // resumes only after this effect has ended, and no outcome may be stored before it has made
+        // its next call.
         () => this.#steps === undefined ? end : Effect.forkDetach(Effect.andThen(this.#steps.settle, end))
       )
     })

@@ -1,4 +1,4 @@
-/** The steps, reports and clean-ups of one run. Each begins when the work first uses it. */
+/** The steps, reports and clean-ups of one run. Steps and clean-ups are set up on first use. */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import type * as Exit from "effect/Exit"

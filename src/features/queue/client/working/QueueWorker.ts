@@ -88,13 +88,14 @@ export class QueueWorker {
   }
 
   /**
-   * Runs an attempt. A worker that is stalled by a full store instead delays the children of
-   * younger flows, so that it reaches the jobs of the oldest flow. The delay grows with the stall,
-   * so that jobs of a low priority get their turn too.
+   * Runs an attempt, unless a full store has stalled this worker and the job is a child in a flow
+   * other than the oldest. Such a job is delayed instead, so that the worker reaches the jobs of
+   * the oldest flow. The delay grows with the stall, so that the worker also reaches those of a low
+   * priority.
    */
   unlessPassedOver<E, R>(job: HeldJob, attempt: () => Effect.Effect<Ending, E, R>): Effect.Effect<Ending, E, R> {
     const { stalledMs } = this.#reporter
-    // A delayed job would lose its place in its group.
+    // Never delay a job of a group, because it would lose its place in the group's order.
     if (stalledMs === undefined || job.header.options?.group !== undefined) return attempt()
     const passOver = delayed(this.queue, Math.min(Math.ceil(stalledMs), stall.delayMsMax), undefined, false)
     return Effect.flatMap(

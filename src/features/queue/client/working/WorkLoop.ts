@@ -50,8 +50,8 @@ export interface RunningJob {
   /** The number of attempts after which the job is not tried again. */
   readonly attempts: number
   /**
-   * A condition for transactions that is true while this attempt counts. It becomes false if this
-   * program is taken for dead, and another one gets the job.
+   * A condition for transactions that is true while this worker still holds the job. It becomes
+   * false if the cluster considers this program dead, and another one gets the job.
    */
   readonly isHeld: Txn.Condition
   /** The results of its children, in their order. A child that was removed has `undefined`. */
@@ -160,7 +160,7 @@ export interface Formats<A, B> {
 interface Performer<A, B, E, R> {
   readonly perform: (payload: A, job: WorkflowJob) => Effect.Effect<B, E, R>
   readonly formats: Formats<A, B>
-  /** For the children that a job adds. */
+  /** The queue's payload format and defaults, for the children that a job adds. */
   readonly input: Input
   readonly rules: RunRules
 }
@@ -233,7 +233,8 @@ const attempt = <A, B, E, R>(
     if (result instanceof RetryLater) return Effect.fail(result)
     return keepMsOf(job.header) === 0 ? completed : Effect.mapBoth(formats.result.encode(result), {
       onSuccess: (text): Outcome => ({ _tag: "Completed", result: Buffer.from(text) }),
-      // The work is done, so it must not be repeated.
+      // A result that can't be encoded fails the job for good, because a retry would repeat work
+      // that is done.
       onFailure: ({ message }) => withoutStack(new Unrecoverable(message))
     })
   }
@@ -278,7 +279,8 @@ export const work = <A, B, E, R>(
             const traced = () =>
               Spans.processing(queue.keys.name, job, attempt(worker, job, performer, ofWorker, restore))
             const ending = worker.unlessPassedOver(job, () => announced(job, traced()))
-            // The wait for the leader's time can be interrupted, too.
+            // `ending` can be interrupted too, while it asks for the leader's time. Release the job
+            // in that case.
             return Effect.map(Effect.exit(ending), (exit) => {
               worker.jobs.end(job, exit._tag === "Success" ? exit.value : released)
             })

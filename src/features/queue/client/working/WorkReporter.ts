@@ -33,10 +33,15 @@ export class WorkReporter {
   readonly #isQuiet = Latch.makeUnsafe(true)
   /** Waits until nothing is left to report. */
   readonly flushed: Effect.Effect<void> = this.#isQuiet.await
-  /** The capacity that the servers know. `MustAsk` forces a command, whatever they know. */
+  /**
+   * The capacity last reported to the servers. `MustAsk` forces a command even without a change.
+   */
   #reported: number | "MustAsk" = 0
   #attempts = 1
-  /** The time at which the worker became full. A parked end that finds room resets it. */
+  /**
+   * The time at which this worker first held more than `parkedMax` results that the full store
+   * refused, some of them of flows. It is reset when one of them is stored.
+   */
   #fullSinceMs: number | undefined
 
   constructor(owner: Owner, lease: WorkerLease) {
@@ -44,7 +49,7 @@ export class WorkReporter {
     this.#lease = lease
   }
 
-  /** The time for which the worker has been full, if that is long enough for a stall. */
+  /** The time since `#fullSinceMs`, once that is long enough to count as a stall. */
   get stalledMs(): number | undefined {
     const ms = this.#fullSinceMs === undefined ? 0 : this.#owner.queue.clock.elapsedMs - this.#fullSinceMs
     return ms < stall.afterMs ? undefined : ms
@@ -118,11 +123,14 @@ export class WorkReporter {
 
   #isKnown(capacity: number): boolean {
     if (this.#reported === "MustAsk") return false
-    // The worker returns a job for which it has no room any more, so a lower capacity can wait.
+    // A lower capacity needs no command, because the worker gives back any job it has no room for.
     return this.#owner.isStopping ? this.#reported === 0 : capacity <= this.#reported
   }
 
-  /** Repeats a failed batch. A refused one is split, and a refused end shrinks or is parked. */
+  /**
+   * Retries a failed batch. If it was refused for its size or a full store, its ends are sent one
+   * by one. An end that is refused alone is made smaller, or parked until there is room.
+   */
   #tryAgain(batch: ReadonlyArray<Ended>, error: RequestError): Effect.Effect<void> {
     const again = (some: ReadonlyArray<Ended>) =>
       Effect.sync(() => {
@@ -147,8 +155,8 @@ const toEnds = ({ job: { id, revision }, outcome }: Ended): ReadonlyArray<Attemp
 }
 
 /**
- * Returns the cost of an end in plain jobs. Writing a record or an error doubles it, and so does
- * passing on a group's turn.
+ * Returns the servers' cost of storing an attempt's end, where a plain job costs 1. Writing a
+ * record or an error doubles it, and so does letting the next job of a group run.
  */
 export const jobsOf = (
   { root }: QueueClient["keys"],
@@ -158,7 +166,9 @@ export const jobsOf = (
   weightOf(root + id) * (keepMsOf(header) > 0 || "error" in outcome || "details" in outcome ? 2 : 1) *
   (header.options?.group ? 2 : 1)
 
-/** The servers copy the payload into the record of a job. */
+/**
+ * Returns an end's size. A kept job's payload counts, because the servers copy it to its record.
+ */
 const bytesOf = ({ job, outcome }: Ended): number =>
   job.id.length + textSize(outcome) + (outcome.details?.length ?? 0) +
   (keepMsOf(job.header) > 0 ? job.payload.length : 0)

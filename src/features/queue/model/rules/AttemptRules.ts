@@ -17,7 +17,7 @@ const workerDied = Buffer.from(
   JSON.stringify({ tag: "WorkerDied", message: "the worker stopped during the attempt", fields: {} })
 )
 
-/** Applies the outcome of an attempt, if that attempt still counts. */
+/** Applies the outcome of an attempt, if the worker still holds the job from that attempt. */
 export const end = (context: RuleContext, worker: string, { id, outcome, revision }: AttemptEnd): void => {
   const { keys, moves, store, timeMs } = context
   const running = store.get(keys.runningAt(worker, id))
@@ -91,7 +91,10 @@ const explain = (
   Logs.appendError(store, keys, id, { attempt: attempts, atMs: timeMs, details })
 }
 
-/** Lets a job that has run wait for a worker. A more urgent one may get its turn then. */
+/**
+ * Puts a job that has run back into the queue. A more urgent job of its group may then take its
+ * right to run next (its *turn*, see `GroupRules.ts`).
+ */
 const offerAgain = ({ moves, store }: RuleContext, id: string, header: JobHeader, revision: number): void => {
   moves.offer(id, header, revision)
   const group = header.options?.group?.name

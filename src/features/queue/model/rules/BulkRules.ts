@@ -28,7 +28,7 @@ const removeExpiry = (store: Keys, keys: QueueKeys, id: string, { value }: Store
   if (header !== undefined) store.delete(keys.expiringAt(decodeOutcome(value).at + keepMsOf(header), id))
 }
 
-/** A command, and the facts about its queue that spare each job some work. */
+/** A command, and flags about its queue that let it skip needless work for each job. */
 interface Changing extends Bulk {
   readonly hasLogs: boolean
   readonly hasTurns: boolean

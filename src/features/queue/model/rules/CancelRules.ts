@@ -10,7 +10,10 @@ import { decodeHeader } from "../QueueRecords.ts"
 import { FlowRules } from "./FlowRules.ts"
 import type { Keys, Moves } from "./JobMoves.ts"
 
-/** Returns true if the job has children. A damaged record of its flow must not keep it alive. */
+/**
+ * Marks a job as cancelled in its flow, if it has children, and returns whether it did. Errors from
+ * a damaged flow record are ignored, so that the job can still be cancelled.
+ */
 const markFlow = (store: Keys, job: JobRef): boolean => {
   try {
     const found = new FlowRules(store, 0).find(job)

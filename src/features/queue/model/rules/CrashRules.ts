@@ -56,7 +56,9 @@ interface Attempt {
   readonly beganMs: number
 }
 
-/** Notes that a suspect begins in this command. `header` is the one with which it has waited. */
+/**
+ * Writes the mark of a suspect that this command starts. `header` is its header before the start.
+ */
 export const mark = (store: Keys, keys: QueueKeys, { beganMs, id, worker }: Attempt, header: JobHeader): void => {
   for (const { isLive, key } of marksAt(store, keys, worker)) if (!isLive) store.delete(key)
   const key = markOf(store, keys, worker, store.revision, id)
@@ -78,7 +80,10 @@ export const expire = (store: Keys, keys: QueueKeys, { value }: Stored): void =>
   if (mark !== undefined && readMark(store, mark).running.startsWith(keys.root)) store.delete(key)
 }
 
-/** Returns up to `count` suspects that a worker may begin now. None passes an earlier one. */
+/**
+ * Returns up to `count` suspects that a worker may begin now. No suspect overtakes an earlier one
+ * that has to wait.
+ */
 export const allowed = (store: Keys, keys: QueueKeys, worker: string, count: number): ReadonlyArray<Stored> => {
   const company = marksAt(store, keys, worker).find(({ isLive }) => isLive)?.company
   if (company === "apart") return []

@@ -93,7 +93,10 @@ const moveTo = (context: RuleContext, prefix: string, series: string, job: Place
   record(context.store, context.keys, series)
 }
 
-/** Returns false if a worker that returns the job would cost it its attempt or its `maxDelay`. */
+/**
+ * Returns true if a worker may prefetch the job. A worker may give such a job back unstarted. A
+ * debounced job would then lose its `maxDelay`, or the attempt in which it has waited in a step.
+ */
 export const mayPrefetch = (store: Keys, job: Placed): boolean =>
   seriesOfJob(store, job) === undefined
   || (!continuesAttempt(store, job.header) && job.header.options?.latestMs === undefined)
@@ -118,7 +121,8 @@ export const begin = (context: RuleContext, job: Placed): JobHeader => {
   const series = seriesOfJob(store, job)
   if (series === undefined) return job.header
   const options = job.header.options && { ...job.header.options, latestMs: undefined }
-  // Between the attempts of a step, the job is not marked as suspended, so that it can be replaced.
+  // A job that pauses between the attempts of a step is delayed, not suspended, so that a newer job
+  // can replace it. So its stored attempts are what shows that it has waited.
   const hasPaused = store.count(`${keys.stepsOf(job.id)}attempt/`) > 0
   const header: JobHeader = { ...job.header, options: hasPaused ? { ...options, hasWaited: true } : options }
   if (sizeOf(store, keys, series) === 1 && store.get(keys.orderOf(series)) === undefined) return header
@@ -155,8 +159,8 @@ const replace = (context: RuleContext, series: string, job: Placed): void => {
 }
 
 /**
- * Releases one old held job, so that it waits for a worker. If all were released, each run of the
- * series would have to hold the others back again.
+ * Lets one of the oldest held-back jobs wait for a worker again. If all were released, each run of
+ * the series would have to hold the others back again.
  */
 const releaseNext = (context: RuleContext, series: string): void => {
   const { keys, moves, store } = context

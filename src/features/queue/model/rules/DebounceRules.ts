@@ -8,13 +8,17 @@ import * as DebounceOrder from "./DebounceOrder.ts"
 import type { Keys, Moves, Stored } from "./JobMoves.ts"
 import { continuesAttempt } from "./WakeRules.ts"
 
-/** Returns a job's place if it has not begun. `attempts` is also 0 while it waits in a step. */
+/**
+ * Returns the key that holds a job's state, if the job has not begun. Checking `attempts` isn't
+ * enough, because it is also 0 while the job waits in a step.
+ */
 const unbegun = (store: Keys, keys: QueueKeys, series: string, id: string): Stored | undefined => {
   const place = store.placeOf?.(keys, id)
   const isOrdered = hasFeature(store, "debounceOrder")
   const isHeld = isOrdered && place?.key.startsWith(keys.held) === true
   if (place === undefined || (place.key.startsWith(keys.blocked) && !isHeld)) return undefined
-  // An operator has retried an old job. It will not run, so it must not get the new payload.
+  // A newer job with this key has already run, and an operator has retried this older one. It will
+  // be replaced and not run, so it must not get the new payload.
   if (isOrdered && DebounceOrder.overtakerOf(store, keys, series, id) !== undefined) return undefined
   const header = decodeHeader(place.value)
   const hasBegun = header.attempts !== 0 || continuesAttempt(store, header) || store.count(keys.stepsOf(id)) > 0
@@ -45,14 +49,15 @@ export const add = (store: Keys, keys: QueueKeys, moves: Moves, job: NewJob, tim
   const id = (place && latest) ?? debouncedId(key, store.revision)
   if (!fits(longestKey(keys, id))) throw new Error("the id of a job must fit into a key")
   const before = place && decodeHeader(place.value)
-  // An earlier caller may be waiting for the result.
+  // Don't shorten `keep`, because an earlier caller may be waiting for the result.
   if (before !== undefined && keepMsOf(before) > keepMsOf(header)) {
     header = { ...header, options: { ...header.options, keepMs: keepMsOf(before) } }
   }
   const latestMs = isOrdered ? latestMsOf(header, before, timeMs) : Infinity
   if (latestMs < Infinity) header = { ...header, options: { ...header.options, latestMs } }
   if (place !== undefined && before !== undefined) {
-    // An overdue job keeps its place, or steady calls would keep it behind a backlog forever.
+    // A job whose `maxDelay` has passed keeps its place in the queue. Otherwise, a steady stream of
+    // calls would keep moving it behind a backlog.
     if (latestMs <= timeMs && isInSameLine(before, header)) {
       store.put(keys.job(id), payload)
       store.put(place.key, encodeHeader(header, decodeTimed(place.value).timeMs))

@@ -43,8 +43,8 @@ export const toWorker = (context: RuleContext, work: Work): boolean => {
 }
 
 /**
- * Dispatches jobs to the only worker. Several workers have to ask, so that one that is paused
- * or cut off keeps no job from the others.
+ * If the queue has only one worker, dispatches jobs to it without being asked. With several
+ * workers, each has to ask, so that a paused or disconnected one keeps no job from the others.
  */
 export const toReceiver = (context: RuleContext): void => {
   const { keys, store } = context
@@ -118,7 +118,8 @@ const admitInGroup = (
   const group = header.options?.group?.name
   if (group === undefined) return true
   if (limit !== undefined && !Groups.keepsTurn(context, stored, group, limit)) return false
-  // `keepsTurn` may have withdrawn the job, also while it checked an earlier one.
+  // Check that the job still waits for a worker. `keepsTurn` may have moved it back into its
+  // group's queue, either just now or for an earlier job of this command.
   if (hasFeature(store, "revocableTurns") && store.get(stored.key) === undefined) return false
   if (continuesAttempt(store, header)) return true
   if (rate === undefined || GroupRates.start(store, keys, group, rate, moves.next++)) return true

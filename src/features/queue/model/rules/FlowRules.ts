@@ -32,7 +32,7 @@ import { type Keys, Moves, type Stored } from "./JobMoves.ts"
 import * as Steps from "./StepRules.ts"
 import { continuesAttempt, wokenPlace } from "./WakeRules.ts"
 
-/** A job of a flow, with the keys that say how far it is. */
+/** A job of a flow, with the keys that show its state. */
 interface Found extends JobRef {
   readonly member: Member
   readonly keys: QueueKeys
@@ -48,8 +48,8 @@ const indexOf = (job: FlowJob): number => job.parent?.index ?? 0
 const notTree = (): Error => new Error("a flow must be a tree that begins with its root and has each job once")
 
 /**
- * Returns the parents that are not earlier jobs of a part. Throws unless the part can belong to a
- * tree, because a cycle would keep the leader from following all other flows.
+ * Returns the parents of `jobs` that don't come earlier in `jobs` itself. Throws unless the jobs
+ * can be part of a tree, because a cycle would keep the leader from following all other flows.
  */
 const outerParents = (root: JobRef, jobs: ReadonlyArray<FlowJob>): ReadonlyArray<JobRef> => {
   if (jobs.length === 0) throw notTree()
@@ -148,7 +148,10 @@ export class FlowRules {
     return isBusy || taken.length > 0 ? { _tag: isBusy ? "Busy" : "IdsTaken", taken } : undefined
   }
 
-  /** Leaves out children whose position is in use, so that a later attempt can send all again. */
+  /**
+   * Adds the children of a step to a running job. Skips those whose position is already filled, so
+   * that a later attempt can safely send them all again.
+   */
   #addChildren(parent: JobRef, step: Extract<FlowStep, { readonly _tag: "Children" }>): PartResult {
     const store = this.#store
     const own = flowKeysOf(parent)
@@ -238,7 +241,7 @@ export class FlowRules {
     const { open, parent } = job.member
     const waiter = this.#waiterOf(job)
     if (job.state !== "present") return this.#hasPending(job) ? undefined : this.#end(job, waiter)
-    // A job can complete without the children that it has added.
+    // A job is an orphan if its parent was removed, or has completed without waiting for it.
     const isOrphan = waiter?.state === "removed" || (waiter?.state === "completed" && hasFeature(store, "steps"))
     if (isOrphan || (open !== undefined && Math.abs(this.#timeMs - open.atMs) > flowOpenMs)) {
       return this.#remove(job, place)
@@ -252,7 +255,10 @@ export class FlowRules {
     this.#unblock(job)
   }
 
-  /** Tells a parent which failed job holds up its child. A step decides itself what follows. */
+  /**
+   * Records in the parent's flow which failed job, the child or one below it, blocks this child. If
+   * a step added the child, wakes the parent, so that the step decides what to do.
+   */
   #reportFailure(job: Found, parent: Found, index: number): void {
     const store = this.#store
     const key = childKey(flowKeysOf(parent).failed, index)
@@ -283,7 +289,7 @@ export class FlowRules {
     if (found?.state === "present") this.#wake(found)
   }
 
-  /** Returns the key of a job that only its children can let go on. */
+  /** Returns the key that holds a job's state, if the job waits for nothing but its children. */
   #heldAt({ blocked, id, keys }: Found): Stored | undefined {
     return blocked ?? Steps.suspendedPlace(this.#store, keys, id, "for children")
   }
@@ -309,7 +315,10 @@ export class FlowRules {
     return failed?.state === "present" && failed.ended !== undefined ? failed : undefined
   }
 
-  /** The last child of a step wakes its parent, although another step may still have children. */
+  /**
+   * Called when a child has ended. If it was the last one of its step, wakes the parent, even if
+   * another step still has pending children.
+   */
   #afterChild(parent: Found, { member: { siblings } }: Found): void {
     this.#unblock(parent)
     if (siblings === undefined) return
@@ -335,7 +344,8 @@ export class FlowRules {
     const header = decodeHeader(held.value)
     if (failed !== undefined) {
       const error = encodeChildError(failed)
-      // A retry begins a new attempt.
+      // Clear the job's suspension, so that a retry begins a new attempt and doesn't continue this
+      // one.
       const ended = continuesAttempt(store, header) ? Steps.resumed(store, header) : header
       return this.#queue(job.queue).moves.fail(id, ended, error, this.#timeMs)
     }

@@ -1,8 +1,8 @@
 /**
  * Limits the rate at which the jobs of each group begin, from feature level 4 on. Each start writes
- * a key, and a group with too many such keys gets no turn. The leader adds the time to a start
- * later, with `Keep`. The worker's own time would not do, because its command can be applied long
- * after it has read the clock.
+ * a key, and a group with too many such keys may start no further job. The leader adds the time to
+ * a start later, with `Keep`. The worker's own time would not do, because its command can be
+ * applied long after it has read the clock.
  */
 import { keyBytesMax } from "../../../../layers/kv/model/Limits.ts"
 import { unescape } from "../../../../layers/kv/ReservedPrefixes.ts"
@@ -32,7 +32,10 @@ export const inForce = (store: Keys, keys: QueueKeys): Rate | undefined => {
   return rates.toSorted((a, b) => a.jobs / a.perMs - b.jobs / b.perMs)[0]
 }
 
-/** Returns the prefix of a group's starts. It has the period, so a new period counts from 0. */
+/**
+ * Returns the key prefix of a group's starts. It contains the rate's period, so the count begins at
+ * 0 when the period is changed.
+ */
 const startsOf = (keys: QueueKeys, group: string, { perMs }: Rate): string => `${keys.startsOf(group)}${perMs}-`
 
 /** Returns the number of jobs of a group that may begin now. */
@@ -46,7 +49,7 @@ export const start = (store: Keys, keys: QueueKeys, group: string, rate: Rate, p
   return true
 }
 
-/** Gives a start its time, and a new one after the clock was set back. */
+/** Writes the time into a start that has none, or whose time shows that the clock was set back. */
 export const stamp = (store: Keys, keys: QueueKeys, { key, value }: Stored, timeMs: number): void => {
   if (!hasFeature(store, "groupRates") || (value.length > 0 && !(Number(textOf(value)) > timeMs + clockStepMs))) return
   const { id } = splitKey(keys.starts, key)

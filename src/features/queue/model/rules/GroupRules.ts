@@ -35,14 +35,20 @@ export const limitOfWorkers = (store: Keys, keys: QueueKeys): number | undefined
 const turnOf = (store: Keys, keys: QueueKeys, group: string, id: string) =>
   decodeTurn(store.get(`${keys.turnsOf(group)}${id}`)?.value)
 
-/** Returns the job's own limit if the limit of a worker has given it its turn. */
+/**
+ * Returns the job's own group limit if its turn was given under a worker's `groupLimit`. Once that
+ * worker is gone, the turn must be checked against the job's own limit.
+ */
 export const limitAfterWorkers = (store: Keys, keys: QueueKeys, id: string, header: JobHeader): number | undefined => {
   const group = hasFeature(store, "workerGroupLimits") ? header.options?.group : undefined
   const isBorrowed = group !== undefined && turnOf(store, keys, group.name, id).isBorrowed
   return isBorrowed && !hasCoordinator(store, keys) ? group.limit : undefined
 }
 
-/** Returns a waiting job as a holder. A turn of an earlier level comes before all others. */
+/**
+ * Converts a waiting job to a `Holder`. A turn from an earlier feature level has no stored place,
+ * so it counts as the first of its priority.
+ */
 export const toHolder = (store: Keys, keys: QueueKeys, { key, value }: Stored): Holder => {
   const { id } = splitKey(keys.waiting, key)
   const header = decodeHeader(value)
@@ -89,7 +95,7 @@ const overtaking = (store: Keys, keys: QueueKeys, group: string): ReadonlyArray<
   })
 }
 
-/** Lets a holder wait for its turn again. */
+/** Takes a holder's turn away, and puts the job back into its group's queue. */
 export const withdraw = (context: RuleContext, { header, id, key, place }: Holder): void => {
   context.take(key)
   context.moves.endTurn(id, header)
@@ -122,7 +128,10 @@ const giveTurn = (context: RuleContext, group: string, { key, value }: Stored, i
   else moves.offer(id, header)
 }
 
-/** Counts the woken jobs at the head of a group, up to `max`. Its rate does not hold them up. */
+/**
+ * Counts the jobs at the head of a group that continue after a wait in a step, up to `max`. The
+ * group's rate limit doesn't apply to them.
+ */
 const countWoken = (store: Keys, waiting: string, max: number): number => {
   const jobs = store.first(waiting, max)
   const other = jobs.findIndex(({ value }) => !continuesAttempt(store, decodeHeader(value)))

@@ -60,13 +60,18 @@ export class Moves {
     this.next = next
   }
 
-  /** Earlier versions accepted groups that are too long for a key. Such jobs need no turn. */
+  /**
+   * Returns the job's group, unless its name is too long for a key. Earlier versions accepted such
+   * names, and their jobs are treated as having no group.
+   */
   #groupOf(id: string, { options }: JobHeader): string | undefined {
     const group = options?.group?.name
     return group !== undefined && fits(longestKey(this.#keys, id, group)) ? group : undefined
   }
 
-  /** Lets a job wait for a worker. If it belongs to a group, it must have its turn. */
+  /**
+   * Lets a job wait for a worker. A job of a group must already have its turn (`GroupRules.ts`).
+   */
   offer(id: string, header: JobHeader, revision: number = this.#revision): void {
     this.offerAt(id, header, placeAfter(revision, this.next++, header.options?.priority))
   }
@@ -77,7 +82,10 @@ export class Moves {
     this.waiting++
   }
 
-  /** Lets a job wait for a worker, or first for its turn. Without a place, it goes to the end. */
+  /**
+   * Lets a job wait for a worker, or first in its group's queue. `given` is its place in the queue.
+   * By default, it goes to the end.
+   */
   wait(id: string, header: JobHeader, given?: string): void {
     const group = this.#groupOf(id, header)
     const place = given ?? placeAfter(this.#revision, this.next++, header.options?.priority)

@@ -25,7 +25,7 @@ export const lastLines = (parts: ReadonlyArray<Uint8Array>, bytesMax: number = l
   return all.subarray(all.indexOf(lineBreak, all.length - bytesMax - 1) + 1 || all.length)
 }
 
-/** Adds lines to a log, while the attempt counts. */
+/** Adds lines to a job's log, if the worker still holds the job from this attempt. */
 export const append = (store: Keys, keys: QueueKeys, log: Extract<Action, { readonly _tag: "Log" }>): void => {
   const { id, lines, revision, worker } = log
   if (store.get(keys.runningAt(worker, id))?.createRevision !== revision) return
@@ -50,8 +50,8 @@ export const appendError = (store: Keys, keys: QueueKeys, id: string, error: Sto
 }
 
 /**
- * Deletes a log, with the errors and steps, if its job is gone. With `isEnding`, this command
- * removes the job.
+ * Deletes a log, with the errors and steps, if its job is gone. `isEnding` means that this command
+ * is removing the job, so they are deleted in any case.
  */
 export const sweep = (store: Keys, keys: QueueKeys, id: string, isEnding: boolean = false): void => {
   const log = store.get(keys.log(id))

@@ -43,8 +43,8 @@ const expire = ({ keys, moves, store }: RuleContext, due: Stored): void => {
   const { id } = splitKey(keys.expiring, due.key)
   Suspects.expire(store, keys, due)
   GroupRates.expire(store, keys, moves, due)
-  // Follow the job before its record is deleted. If a worker of an earlier version has completed
-  // it, its parent may still lack the result.
+  // Update the job's flow before its record is deleted. If a worker of an earlier version has
+  // completed the job, its parent may still lack the result.
   store.follow?.(id)
   const ended = store.get(keys.endOf(id))
   // A record with another revision belongs to a later job with this id.
@@ -65,7 +65,10 @@ const correct = (context: RuleContext, key: string): void => {
   else if (key.startsWith(keys.delayed)) correctDelay(context, found)
 }
 
-/** Lets a group give out its turns again, and frees the turn of a job that has ended. */
+/**
+ * Makes the command check which jobs of a group may run next. If the key is the *turn*
+ * (`GroupRules.ts`) of a job that has ended, frees it.
+ */
 const correctGroup = (context: RuleContext, key: string, found: Stored | undefined): void => {
   const { keys, moves, store } = context
   const isTurn = key.startsWith(keys.turns)
@@ -87,7 +90,10 @@ const correctDelay = (context: RuleContext, { key, value }: Stored): void => {
   }
 }
 
-/** Takes a job from a dead worker once there is another one. Until then, the first may return. */
+/**
+ * Takes a job from a dead worker, but only once the queue has another worker. Until then, the dead
+ * one may come back and go on with it.
+ */
 const recover = (context: RuleContext, running: Stored): void => {
   const { keys, store } = context
   const { id, part: worker } = splitKey(keys.running, running.key)

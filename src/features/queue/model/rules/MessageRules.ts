@@ -57,7 +57,10 @@ class Inbox {
     return undefined
   }
 
-  /** Returns the first free place. Ends the waits before it whose time has passed. */
+  /**
+   * Returns the first free place. An empty place whose wait has passed its deadline is marked as
+   * timed out, and skipped.
+   */
   freePlace(): number {
     const cursor = pathOf("inbox", this.#name)
     const stored = this.#numberIn(cursor) ?? 1

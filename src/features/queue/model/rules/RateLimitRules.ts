@@ -21,10 +21,13 @@ interface Limit extends RateWindow {
 /** The period is divided into this many parts. Starts in one part share an entry, to save space. */
 const parts = 50
 
-/** Starts so far in the future show that the clock was set back. */
+/** A start that lies more than this far in the future shows that the clock was set back. */
 const setBackMs = 1000
 
-/** Returns the time for which a start counts. A worker needs a moment to begin its job. */
+/**
+ * Returns how long a start counts towards the limit: the period, plus a margin because a worker
+ * needs a moment to begin its job.
+ */
 export const countsMs = (perMs: number): number => perMs + Math.min(25, Math.ceil(perMs / 10))
 
 const sum = (list: ReadonlyArray<Starts>): number => list.reduce((total, [, count]) => total + count, 0)
@@ -81,7 +84,7 @@ export const count = (store: Keys, limits: ReadonlyArray<Limit>, jobs: number): 
   }
 }
 
-/** Gives this time to the starts up to the revision `seen`, and forgets old ones. */
+/** Gives `timeMs` to the starts up to the revision `seen`, and drops those that no longer count. */
 export const maintain = (store: Keys, keys: QueueKeys, timeMs: number, seen: number = Infinity): void => {
   for (const { fresh, key, perMs, timed } of limitsOf(store, keys)) {
     const isSeen = ([revision]: Starts): boolean => revision <= seen || revision > store.revision

@@ -21,7 +21,7 @@ export const restart = (store: Keys, keys: QueueKeys, moves: Moves, { place, rev
   const stored = store.get(place)
   if (state === undefined || stored?.createRevision !== revision) return { count: 0 }
   const id = idIn(keys, state, place)
-  // The children of the old run would go on beside those of the new one.
+  // Refuse while the job has pending children, which would go on beside those of the new run.
   const hasChildren = store.count(flowKeysOf({ queue: keys.name, id }).pending) > 0
   if (hasChildren || state === keys.blocked) return { count: 0, last: id }
   const header = state === keys.failed ? decodeIfSound("failed", stored.value) : decodeHeader(stored.value)

@@ -31,5 +31,8 @@ export class RuleContext {
   }
 }
 
-/** Returns true if an older worker gives out the groups' turns. It expects nobody else to. */
+/**
+ * Returns true if a worker of an earlier version decides which jobs of groups run next. Such a
+ * worker expects that the servers don't do so too.
+ */
 export const hasCoordinator = (store: Keys, keys: QueueKeys): boolean => givesTurns(store.get(keys.coordinator)?.value)

@@ -30,7 +30,10 @@ export interface ScheduleRecord extends Progress {
 export const encodeSchedule = ({ former, header, nextMs, payload, sinceMs, times }: ScheduleRecord): string =>
   [[nextMs, sinceMs, ...former].join(" "), times, header, payload].join("\n")
 
-/** The longest header, times and payload, with which a schedule fits whatever its progress. */
+/**
+ * The most bytes of a schedule's header, times and payload. It leaves room in the value for the
+ * longest possible `Progress`.
+ */
 export const contentBytesMax = valueBytesMax - (2 + formerMax) * `${timeMax} `.length - 2
 
 export const decodeSchedule = (value: Uint8Array): ScheduleRecord => {
@@ -73,7 +76,7 @@ export const fire = (
     if (schedule?.nextMs !== dueMs || nextMs === undefined) return []
     const [progress, addsJob] = advance(schedule, nextMs, isEarly, timeMs)
     const moved = Buffer.from(encodeSchedule({ ...schedule, ...progress }))
-    // A damaged schedule must not block the others.
+    // Skip a schedule that is too large to store. It is damaged, and must not block the others.
     if (moved.length > valueBytesMax) return []
     store.put(keys.schedules + name, moved)
     if (progress.nextMs < timeMax) store.put(keys.dueAt(progress.nextMs, name), "")

@@ -16,7 +16,7 @@ import * as Logs from "./LogRules.ts"
 import type { RuleContext } from "./RuleContext.ts"
 import { originalPlace, wokenPlace } from "./WakeRules.ts"
 
-/** Returns false if the job has this step already, or if the attempt counts no more. */
+/** Stores a step. Returns false if the job has it already, or if the worker has lost the job. */
 export const add = (store: Keys, keys: QueueKeys, { id, name, revision, value, worker }: NewStep): boolean => {
   const job = store.get(keys.job(id))
   const key = keys.stepsOf(id) + name
@@ -79,8 +79,8 @@ export const leaveToNewer = (
   { header, id, stored }: { readonly header: JobHeader; readonly id: string; readonly stored: Stored }
 ): boolean => {
   if (!wouldMisread(store, keys, worker, id)) return false
-  // Its key may be gone: while checking an earlier job, this command can have taken back this job's
-  // turn in its group.
+  // Its key may be gone: while checking an earlier job, this command can have moved this one back
+  // into its group's queue.
   if (store.get(stored.key) === undefined) return true
   store.delete(stored.key)
   const reason = "a worker of an earlier version can't read the history of this job; start a worker of this version"
@@ -102,7 +102,7 @@ export const suspendedPlace = (
   return reason !== undefined && reason === (only ?? reason) ? place : undefined
 }
 
-/** Lets a suspended job run again, or a running one as soon as it would wait. */
+/** Lets a suspended job run again. A running job instead runs again as soon as it tries to wait. */
 export const wake = (store: Keys, keys: QueueKeys, moves: Moves, id: string): void => {
   const suspended = suspendedPlace(store, keys, id)
   if (suspended !== undefined) {

@@ -21,7 +21,7 @@ const pauseMs = (runs: number): number => stuckPauses.firstMs[runs - 1] ?? stuck
 
 export const mark = (context: RuleContext, id: string, header: JobHeader): void => {
   if (runsOf(context, header) === 0) return
-  // Give the job a log, because `Logs.sweep` deletes the mark of a removed job with it.
+  // Give the job a log, because a removed job's key below `stuck` is deleted only with its log.
   Logs.begin(context.store, context.keys, id)
   context.store.put(context.keys.stuck + id, "")
 }
@@ -30,7 +30,7 @@ export const unmark = (context: RuleContext, id: string, header: JobHeader): voi
   if (runsOf(context, header) > 0) context.store.delete(context.keys.stuck + id)
 }
 
-/** Returns the header after a run that has ended in another way. */
+/** Returns the header without `stuck`, for a job whose latest run did not get stuck. */
 export const cleared = (context: RuleContext, header: JobHeader): JobHeader =>
   runsOf(context, header) === 0 ? header : { ...header, options: { ...header.options, stuck: undefined } }
 

@@ -13,9 +13,10 @@ export const continuesAttempt = (store: Keys, { options }: JobHeader): boolean =
   options?.suspended !== undefined && hasFeature(store, "wokenKeepsPlace")
 
 /**
- * Returns about the place that a job had when it was added: just ahead of the jobs that were added
- * with it and have not begun. Storing the exact place would cost every job space. So jobs that were
- * added together are ordered by their first step, which creates their log.
+ * Returns roughly the place in the queue that a job had when it was added: just ahead of the jobs
+ * that were added with it and have not begun. The exact place isn't stored, because that would make
+ * every job larger. Jobs that were added together are instead ordered by when their first step ran,
+ * which the revision of their log shows.
  */
 export const originalPlace = (store: Keys, keys: QueueKeys, id: string, header: JobHeader): string => {
   const added = store.get(keys.job(id))?.createRevision ?? store.revision

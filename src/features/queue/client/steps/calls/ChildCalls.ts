@@ -22,7 +22,10 @@ const refOf = ({ job, queue }: JobSteps): JobRef => ({ queue: queue.keys.name, i
 const refuseIf = (problem: string | undefined): Effect.Effect<void, Unrecoverable> =>
   problem === undefined ? Effect.void : Effect.fail(new Unrecoverable(problem))
 
-/** Returns the positions of a step's children. The record reserves them before they are added. */
+/**
+ * Returns the range of indexes that this call's children have among all children of the job. The
+ * range is stored in the history before the children are added, so later runs use the same one.
+ */
 const place = Effect.fnUntraced(function*(run: JobSteps, path: string, count: number) {
   const { job, journal, queue } = run
   const known = journal.known(path)
@@ -68,7 +71,8 @@ const resultsOf = Effect.fnUntraced(function*(run: JobSteps, name: string, range
   if (cached !== undefined) return (JSON.parse(cached) as Array<{ value?: unknown }>).map(({ value }) => value)
   const all = yield* journal.patiently(Children.read(queue.store, refOf(run), range))
   if (typeof all === "string") {
-    // The usual reason is that the job was cancelled.
+    // The results are gone, usually because the job was cancelled. `look` checks that this worker
+    // still holds the job.
     yield* journal.look()
     const problem = `the results of the children of step ${JSON.stringify(name)} are gone; add the job again`
     return yield* Effect.fail(new Unrecoverable(problem))

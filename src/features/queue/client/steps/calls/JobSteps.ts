@@ -40,11 +40,13 @@ export interface RunRules extends ScopeRules {
   readonly around?: <A, E, R>(run: JobSteps, handler: Effect.Effect<A, E, R>) => Effect.Effect<A, E, R>
   /** Runs when the handler has ended, even if it has made no call. */
   readonly checkEnd?: (run: JobSteps, exit: Exit.Exit<unknown, unknown>, restore: Restore) => Effect.Effect<void>
-  /** Returns the retries of a step, or nothing if the work gets its first error. */
+  /**
+   * Returns a step's retry policy, or `undefined` if its first error goes straight to the handler.
+   */
   readonly retriesOf: (own: StepRetries, around: StoredOptions | undefined) => RetryPolicy | undefined
   /** With promises, a job stays in its worker for a step's pause of up to this length. */
   readonly pauseInWorkerMs: number
-  /** True if only stored outcomes reach the work. Any other error of a call ends the run. */
+  /** True if the handler sees only stored outcomes. Any other error of a call then ends the run. */
   readonly hidesOwnErrors: boolean
   /**
    * Runs when a wait for a message begins while an earlier one with its name is open, which may
@@ -105,7 +107,7 @@ export class JobSteps implements RunOfScopes {
 
   /** The position of the next child among those of the job. */
   nextChild: number | undefined
-  /** The places of messages whose waits were interrupted, by their name. */
+  /** By message name: the message numbers that interrupted waits have left to the next wait. */
   readonly sparePlaces = new Map<string, ReadonlyArray<number>>()
   readonly messageWaits = new MessageWaits()
   /** Set once the job leaves its worker, to wait or to begin again. */
@@ -217,7 +219,8 @@ export class JobSteps implements RunOfScopes {
   }
 
   /**
-   * Makes a call. `run` begins at the call's first turn, unless the history has a failure for it.
+   * Makes a call. Once the sequencer lets the call proceed, this replays its stored failure if the
+   * history has one, and otherwise executes `run`.
    */
   call<A, E, R>(
     calling: Calling,
@@ -330,8 +333,9 @@ export class JobSteps implements RunOfScopes {
   suspend(waits: ReadonlyArray<Wait>): Effect.Effect<never> {
     if (this.#isOver) return Effect.interrupt
     const dueMs = Math.min(timeMax, ...waits.map((wait) => wait.dueMs))
-    // A debounced job that awaits a retry is delayed, not suspended, so that a newer job replaces
-    // it. Otherwise, the older job would write last.
+    // Report a debounced job that awaits a retry as delayed, not suspended, so that a newer job
+    // with its key replaces it. Otherwise, the older job could run after the newer one, and write
+    // last.
     const awaitsRetry = seriesOf(this.job.id) !== undefined && waits.every((wait) => wait.isBackoff)
     this.suspension = awaitsRetry
       ? { _tag: "Delayed", dueMs, isCounted: false }
@@ -340,7 +344,10 @@ export class JobSteps implements RunOfScopes {
     return this.#interrupt()
   }
 
-  /** Suspends a job that can't stay in its worker. Its steps reject, which frees their limiters. */
+  /**
+   * Suspends a job that can't stay in its worker. The promises of its steps reject, so that any
+   * concurrency limiter around them frees its slots.
+   */
   evict(waits: ReadonlyArray<Wait>): Effect.Effect<never> {
     this.isEvicted ||= !this.#isOver
     return this.suspend(waits)
@@ -393,7 +400,9 @@ export class JobSteps implements RunOfScopes {
     return this.clock.elapsedMs - this.job.sinceMs < this.#stayMs || this.host.mustStay()
   }
 
-  /** The time from the start of a run before which no wait suspends the job. */
+  /**
+   * How long a run stays in its worker, from its start, before a wait may suspend it. See `wentOn`.
+   */
   get #stayMs(): number {
     const stayMs = Number(this.journal.known(pathOf("message", overrun))?.text ?? 0) || 0
     // `stayMs` is twice what the work needs. Shorten it to fit the time limit, but at most by half.

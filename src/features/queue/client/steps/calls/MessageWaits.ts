@@ -1,6 +1,7 @@
 /**
- * The open waits for messages of a run. A promise doesn't learn that it has lost a race, so its
- * wait stays open, and would take the message of the next wait with its name.
+ * Tracks a run's open `waitFor` calls, to detect those that may have lost a race. A promise doesn't
+ * learn that it has lost, so its wait stays open, and would take the message that is meant for the
+ * next wait with the same name.
  */
 import { parsePath } from "../../../model/StepRecords.ts"
 
@@ -15,7 +16,10 @@ export interface OpenWait {
 
 export class MessageWaits {
   readonly #open = new Set<OpenWait>()
-  /** The number of outcomes that the work has got. Calls with the same number begin together. */
+  /**
+   * Counts the outcomes that the handler has received. Calls that begin at the same count are
+   * treated as beginning together, so they may be racing.
+   */
   moment = 0
 
   /** Opens a wait. Also returns the open waits with its name that began at an earlier moment. */
@@ -31,12 +35,13 @@ export class MessageWaits {
     this.#open.delete(wait)
   }
 
-  /** Notes the outcome of a call that began at `moment`. A call inside of a step has none. */
+  /** Notes the outcome of a call that began at `moment`, which is `undefined` inside of a step. */
   noteOutcome(call: string, moment: number | undefined): void {
     if (moment === undefined) return
     this.moment++
     const { name } = parsePath(call)
-    // Waits with one name share its messages, and are no rivals.
+    // Other waits that began together with this call may have lost to it. Waits with the same name
+    // don't count, because each of them gets its own message.
     for (const wait of this.#open) wait.mayHaveLost ||= wait.moment === moment && wait.name !== name
   }
 }

@@ -9,8 +9,9 @@ const passed = "gets false from job.patched, as jobs of earlier code should; "
   + "if it began with this code, call patched at the start of the handler too"
 
 /**
- * Warns that `patched` may wrongly have returned false. A new job that left its worker during a
- * request before the patch has the same history as a job of older code.
+ * Warns that `patched` may wrongly have returned false. That happens if a new job left its worker
+ * while its handler, before reaching `patched`, was awaiting something outside of steps. Its
+ * history then looks like that of a job that older code began.
  */
 const warnIfInferred = (run: JobSteps, name: string): Effect.Effect<void> =>
   run.root.sequencer.timeline?.patches.has(name)

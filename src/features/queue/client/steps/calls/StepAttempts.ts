@@ -40,8 +40,9 @@ const storeAttempt = (
 const spareMs = ({ clock, job, limitAtMs }: JobSteps): number => (job.sinceMs + limitAtMs) / 2 - clock.elapsedMs
 
 /**
- * Returns true if the job stays in its worker for a pause. If it leaves, the promise of the step
- * never settles, and a limiter around it loses a slot.
+ * Returns true if the job stays in its worker during a step's pause. Staying is preferred with
+ * promises: if the job leaves, the step's promise never settles, so a concurrency limiter around it
+ * never gets its slot back.
  */
 const staysFor = (run: JobSteps, { jitterMs = 0 }: RetryPolicy, ms: number): boolean =>
   run.pausesInWorker && Math.floor(ms) <= run.rules.pauseInWorkerMs + jitterMs && ms <= spareMs(run)
@@ -85,7 +86,7 @@ export const withAttempts = Effect.fnUntraced(function*<A, E, R>(
 ): Effect.fn.Return<A, E | StepError, R> {
   const { clock, queue, rules } = run
   const { failures, sequencer } = scope
-  // A job can't leave inside of a step, so the attempts of an inner step need no records.
+  // A job can't leave its worker while a step runs, so an inner step's attempts aren't stored.
   const isInner = scope !== run.root
   const policy = rules.retriesOf(retries, isInner ? (yield* Within)?.policy : run.options)
   if (rules.hidesOwnErrors) yield* refuseRepeatedParts(run, call, path)
@@ -102,7 +103,7 @@ export const withAttempts = Effect.fnUntraced(function*<A, E, R>(
     if (Exit.isSuccess(exit) || Cause.hasInterruptsOnly(exit.cause)) return yield* exit
     if (policy === undefined) {
       // Don't store the failure if the handler has already ended. It can't react to the failure, so
-      // the end of the attempt would reopen it at once.
+      // the end of the attempt would only remove it from the history again.
       const isKept = !sequencer.isClosed
       return yield* isKept ? failures.store(call, exit.cause) : exit
     }

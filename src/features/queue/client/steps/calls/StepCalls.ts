@@ -15,7 +15,10 @@ import type { StepWork } from "./CallScope.ts"
 import type { JobSteps } from "./JobSteps.ts"
 import { withAttempts } from "./StepAttempts.ts"
 
-/** Stores or reads a result. The step has succeeded, so the work must not get an error from it. */
+/**
+ * Runs an effect that stores or reads a step's result, and ends the run if that fails. The step
+ * itself has succeeded, so the handler must not see the error as the step's failure.
+ */
 const orFailRun = <A>(run: JobSteps, name: string, effect: Effect.Effect<A, StepError>): Effect.Effect<A, StepError> =>
   Effect.catchCauseIf(
     effect,
@@ -47,7 +50,7 @@ export const step = <A, E, R>(
         sequencer.commit(call, { path, text }),
         () => decode(name, format, journal.known(path)?.text ?? text)
       )
-    // The work is done, so a worker that stops still tries to store it.
+    // If the worker stops after the step's work is done, still try briefly to store the result.
     const hurry = () =>
       done === undefined || journal.known(path) !== undefined || run.job.isLost === true || run.suspension !== undefined
         ? Effect.void
@@ -58,7 +61,10 @@ export const step = <A, E, R>(
     )
   })
 
-/** Runs a transaction step. `commit` runs the transaction, and adds its result's `Seal` to it. */
+/**
+ * Runs a transaction step. `commit` runs the transaction, and adds the `Seal` to it, which stores
+ * the step's result in the same commit.
+ */
 export const transaction = <A, E, R>(
   run: JobSteps,
   name: string,
@@ -79,7 +85,7 @@ export const transaction = <A, E, R>(
     })
     const committed = Effect.suspend(() => commit(seal, within)).pipe(
       Effect.map((): StepRecord => ({ atMs: 0, text })),
-      // A commit without an answer may have succeeded.
+      // The commit may have succeeded although it got no answer, so look for its record.
       Effect.catch((error) => Effect.filterOrFail(journal.reread(path), isNotUndefined, () => error))
     )
     return journal.patiently(committed).pipe(

@@ -96,7 +96,7 @@ class MessageWait {
     return this.#inherited.find((place) => this.#at(place)?.text !== timedOut) ?? this.#own
   }
 
-  /** The timeout is stored in the place of the message, so only one of the two ever counts. */
+  /** Stores a timeout under the message's own key, so that only one of the two ever counts. */
   #close(place: number): Effect.Effect<KnownRecord, StepError> {
     return this.#run.journal.write({ path: pathOf("message", this.#name, place), text: timedOut })
   }
@@ -130,7 +130,8 @@ class MessageWait {
     }
     const isThere = this.#at(this.#place) !== undefined && journal.known(id) === undefined
     const dueMs = isThere ? timeMax : yield* deadlineOf(this.#run, id, "timeout", timeout ?? timeMax)
-    // Close the empty inherited places, or the servers would apply their old timeouts.
+    // Mark inherited places that are still empty as timed out. Otherwise, the servers would apply
+    // the timeouts of the interrupted waits that they came from.
     while (this.#place !== this.#own && this.#at(this.#place) === undefined) yield* this.#close(this.#place)
     const check = Effect.sync(() => void (wait.event = this.#at(this.#place)))
     const wait: Wait = { dueMs, isForChildren: false, check, event: this.#at(this.#place) }

@@ -18,7 +18,10 @@ export class Patience {
     this.#limitAtMs = limitAtMs
   }
 
-  /** Returns the time for which the calls in `asking` wait at a gate, from `sinceMs` on. */
+  /**
+   * Returns how long the replay waits for a missing call, from `sinceMs` on. The calls in `asking`
+   * are held back meanwhile.
+   */
   ms(
     { begunAt, reopenedAt, entryOf }: Timeline,
     { gate, position }: Blocked,
@@ -27,8 +30,8 @@ export class Patience {
   ): number {
     const mustRun = (id: string): boolean => !entryOf.has(id) && (reopenedAt.has(id) || !begunAt.has(id))
     const isRetry = gate.slowMs === 0 && asking.some((id) => mustRun(id) && reopenedAt.has(id))
-    // Wait only briefly in these cases. The calls are held back during this wait, so a timeout in
-    // the handler could otherwise end a step that had no chance to run.
+    // Wait only briefly if a held-back step probably has to run, or if the recorded order is only a
+    // guess. Otherwise, a timeout in the handler could end a step that had no chance to run.
     if (gate.isLifted === true || gate.isGuessed === true || isRetry || asking.every(mustRun)) {
       return Math.min(this.#ms, changedWorkMs)
     }

@@ -25,7 +25,7 @@ interface Given {
   readonly path: string
   readonly failure: Failure
   readonly error: unknown
-  /** The number of calls that had begun when the work got it. */
+  /** The number of calls that had begun when the handler received this failure. */
   readonly callCount: number
   /** Its position in the timeline, if an earlier run has stored it. */
   readonly position?: number
@@ -39,7 +39,7 @@ interface Given {
 const mayBeMisread = ({ copy, failure }: Given): boolean =>
   copy !== undefined && copy.missed.size > 0 && !copy.isListed && failure.isLast !== true
 
-/** One transaction reopens so many failures. */
+/** The most failures that one transaction reopens. */
 const batchSize = 16
 
 export class ReopenedFailures implements Failures {
@@ -99,8 +99,9 @@ export class ReopenedFailures implements Failures {
   }
 
   /**
-   * Handles a replayed error that the handler throws, although an earlier run caught it and went
-   * on. The reason may be that the copy lacks its class, so the class counts as missed.
+   * Notes the replayed errors that the handler throws, although an earlier run caught them and went
+   * on. The cause may be that the copy lacks the error's class, so this assumes that the handler
+   * has tested for that class.
    */
   noteThrown(cause: Cause.Cause<unknown>): void {
     for (const given of this.#thrownBy(cause)) if (this.#unconfirmed.has(given)) given.copy?.suspectClass()
@@ -117,7 +118,8 @@ export class ReopenedFailures implements Failures {
   #thrownBy(cause: Cause.Cause<unknown>): ReadonlyArray<Given> {
     if (this.#given.length === 0) return []
     // Leave out an error that an earlier run caught and went on from, if the handler throws it now
-    // only because its copy lacks a part. Its step must not run again after that compensation.
+    // only because its copy lacks a part. The earlier run has already acted on the failure, for
+    // example by compensating for it, so the step must not run again.
     const isMistaken = (given: Given): boolean =>
       given.copy?.isListed === true && given.copy.missed.size > 0 && this.#unconfirmed.has(given)
     const latest = new Map(this.#given.map((given) => [given.error, given]))
@@ -139,8 +141,9 @@ export class ReopenedFailures implements Failures {
   }
 
   /**
-   * Reopens the failures whose stored errors have led the work off its history, for example past an
-   * `instanceof`. Returns true if the work must therefore begin again.
+   * Reopens the failures that the handler may have treated differently than in earlier runs because
+   * the stored copy lacks a part, for example the class for an `instanceof`. Returns true if there
+   * were any, so the run must start over.
    */
   restartIfMisread(cause?: Cause.Cause<unknown>): Effect.Effect<boolean, StepError> {
     if (!this.#given.some(mayBeMisread)) return Effect.succeed(false)
@@ -169,14 +172,15 @@ export class ReopenedFailures implements Failures {
         )
       }
       if (exit === undefined || run.suspension !== undefined || !this.#given.some(mayBeMisread)) return
-      // A result that may rest on a misread error must not complete the job.
+      // Don't complete the job if its result may come from mishandling an incomplete copy.
       const checked = yield* Effect.exit(restore(Effect.orDie(this.restartIfMisread(cause))))
       if (Exit.isFailure(checked)) run.suspension = released
     }
   )
 
   afterAttempt(cause: Cause.Cause<unknown>, ending: Effect.Effect<Ending>, restore: Restore): Effect.Effect<Ending> {
-    // Parallel branches throw their errors one at a time, which must not cost an attempt each.
+    // Parallel branches can fail together, but the handler throws only one of their errors per run.
+    // So an error that an earlier attempt has stored doesn't use up another attempt.
     const isFree = this.#isStale(cause) && !find(cause, Unrecoverable) && !find(cause, RetryLater)
     if (!isFree) return Effect.tap(ending, ({ _tag }) => this.#tryReopening(cause, _tag === "Failed", restore))
     // Spare the attempt only if the failures were reopened. Otherwise, the job would restart and
@@ -227,8 +231,8 @@ export class ReopenedFailures implements Failures {
   }
 
   /**
-   * Reopens failures after the work has thrown. With `isForGood`, only an operator lets the job run
-   * again.
+   * Reopens failures after the handler has thrown. `isForGood` means that the job has failed for
+   * good, so it runs again only if an operator retries it.
    */
   reopen(cause: Cause.Cause<unknown>, isForGood: boolean = false): Effect.Effect<void, StepError> {
     const ignored = this.#run.host.ignored()
@@ -250,7 +254,10 @@ export class ReopenedFailures implements Failures {
     )
   }
 
-  /** Deletes the records, so that a job can fail any number of times without growing. */
+  /**
+   * Reopens failures by deleting their records, so that the history doesn't grow however often the
+   * job fails.
+   */
   #reopen(all: ReadonlyArray<Given>, isMisread: true | undefined): Effect.Effect<void, StepError> {
     const reopenSome = (some: ReadonlyArray<Given>): Effect.Effect<void, StepError> => {
       const put = reopenedRecords(some.map(({ failure }) => ({ ...failure, isMisread })))

@@ -8,7 +8,7 @@ import type { ErrorClass } from "../../../model/JobOptions.ts"
 import { ErrorCopy, type Gaps } from "../records/ErrorCopy.ts"
 import type { StoredError } from "../records/StoredErrors.ts"
 
-/** Effect and promises look for these members on any value. */
+/** Effect and promises look for these members on any value, so such a read isn't recorded. */
 const probed = /^(?:~|then$|cause$|_tag$)/
 
 const watchedGaps = (missed: Set<string>): Gaps => {
@@ -18,7 +18,7 @@ const watchedGaps = (missed: Set<string>): Gaps => {
   }
   return {
     field: (shown, path, set) => ({ get: () => miss(`the field ${path}`, shown), set }),
-    // This stands in for the class. `instanceof` and the lookup of a method pass through it.
+    // A proxy replaces the missing class's prototype, to record `instanceof` and method lookups.
     prototype: (className, nearest) =>
       new Proxy(Object.create(nearest), {
         getPrototypeOf: () => miss(`the class ${className}`, nearest),

@@ -1,6 +1,7 @@
 /**
  * Tracks the state of each call (step, sleep or wait) that a handler, or the work of one step, has
- * made. `Sequencer.ts` moves calls between these states, and explains *turns*.
+ * made. `Sequencer.ts` moves calls between these states. It lets one call go on at a time, and that
+ * call has the *turn*.
  */
 import type * as Deferred from "effect/Deferred"
 import type * as Effect from "effect/Effect"
@@ -18,9 +19,14 @@ export type Turn = Entry | "Implied" | "New"
 export interface Call {
   readonly id: string
   readonly isWait: boolean
-  /** Returns true if the call's own records show that it had succeeded before a gate. */
+  /**
+   * Returns true if the call's own records show that it had succeeded before the point `gate` in
+   * the history.
+   */
   readonly endedBefore?: ((gate: Gate, id: string) => Effect.Effect<boolean, StepError>) | undefined
-  /** The time of its outcome by the leader's clock. Set only if some call was waiting then. */
+  /**
+   * The time of its outcome by the leader's clock. Set only if any call was in a wait at that time.
+   */
   endedAtMs?: number
 }
 

@@ -5,7 +5,9 @@ import type { LeaderClock } from "../../LeaderClock.ts"
 export class CallTimes {
   readonly #clock: LeaderClock
   readonly #startMs: number
-  /** The beginnings of the steps that a timer of the work may be racing, the oldest first. */
+  /**
+   * The start times of the open steps, the oldest first. A timer of the handler may be racing them.
+   */
   readonly #rivals = new Map<string, number>()
   #interruptedAgeMs = 0
 

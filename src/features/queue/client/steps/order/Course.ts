@@ -44,8 +44,8 @@ export const strictCourse = (stop: Stop): Course => ({
     if (next._tag !== "Entry" || replay.firstNew === undefined) return next
     // The handler has made a call that the history lacks. That call is held back, and so is its
     // branch of the handler. Handing over the next stored outcome could then let another branch win
-    // a race that it had lost. So an outcome is handed over only if it belongs to a step, and the
-    // handler has made all recorded calls. That case must work, because a concurrency limiter can
+    // a race that it had lost, so the replay blocks. The exception is a step's outcome when the
+    // handler has made all recorded calls. That must be allowed, because a concurrency limiter can
     // make steps overlap differently in each run.
     return isBehind || !isStep(next.entry.call) ? replay.blockedAt(next.entry) : next
   },

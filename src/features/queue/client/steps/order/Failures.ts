@@ -14,7 +14,7 @@ import type { Call, Sequencer } from "./Sequencer.ts"
 /** The `restore` of an uninterruptible region: it lets the worker interrupt an effect again. */
 export type Restore = <A, S>(work: Effect.Effect<A, never, S>) => Effect.Effect<A, never, S>
 
-/** The run of a job, as its failures see it. */
+/** The parts of a job's run that the implementations of `Failures` need. */
 export interface RunOfFailures {
   readonly worker: StepWorker
   readonly job: HeldJob
@@ -24,7 +24,10 @@ export interface RunOfFailures {
   suspension: Ending | undefined
 }
 
-/** Workflows implement only one optional method, `isStored`. The others are for `work`. */
+/**
+ * Handles the failed calls of one scope. `workflow` and `work` each have an implementation. Of the
+ * optional methods, `isStored` is for `workflow`, and the others are for `work`.
+ */
 export interface Failures {
   /** Stores the failure of a call, and then fails. */
   store<E>(call: Call, cause: Cause.Cause<E>, more?: Partial<Failure>): Effect.Effect<never, E | StepError>
@@ -98,7 +101,7 @@ export class FinalFailures implements Failures {
     const isFollowed = (): boolean => this.#sequencer.callCount > callCount || (timeline?.lastBegunAt ?? 0) > position
     const error = Cause.squash(cause)
     this.#given.push({ path, failure, error, isFollowed })
-    // Programs tell tagged errors apart without their classes.
+    // Don't warn about an error with a `_tag`, because programs can recognize it without its class.
     const warning = missingClass === undefined || "_tag" in propertiesOf(error) ? Effect.void : steps.warnOnce(
       `gets the error of a step without its class ${missingClass}, so instanceof is false for it; list the class in the worker's option errors`
     )

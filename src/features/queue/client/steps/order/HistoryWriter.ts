@@ -1,4 +1,7 @@
-/** Appends outcomes to one timeline, with the notes that a replay needs to repeat their order. */
+/**
+ * Appends the outcomes of calls to the history of a handler, or of one step's work. It also writes
+ * *notes*: records of what a replay needs to repeat the order, such as which calls had begun.
+ */
 import * as Effect from "effect/Effect"
 import { noteCallsMax } from "../../../model/Limits.ts"
 import { callOf, type Note, type PatchAnswer, type TimerFact } from "../records/History.ts"
@@ -21,9 +24,12 @@ export class HistoryWriter {
   readonly #facts: Array<TimerFact> = []
   readonly #scope: string | undefined
   readonly #isWorkflow: true | undefined
-  /** The calls of this run that no note lists yet, each with its `slowMs`. */
+  /**
+   * The calls of this run that no note lists yet, each with the time that a replay should wait for
+   * it to begin (`Note.slowMs`).
+   */
   readonly #unlisted = new Map<string, number>()
-  /** The call whose outcome is stored, although the work has not got it. */
+  /** The call whose outcome is stored but not yet handed to the handler. */
   #unseen: string | undefined
   /** The answers of `job.patched` in this run, and those that no note has yet. */
   readonly #patches = new Map<string, boolean>()
@@ -49,7 +55,7 @@ export class HistoryWriter {
     this.#unlisted.set(call, slowMs)
   }
 
-  /** Keeps the calls of a failed handler that have not started out of the history. */
+  /** Called when the handler has failed. Keeps its unstarted calls out of the history. */
   withdraw(): void {
     this.#hasFailed = true
     this.#unlisted.clear()
@@ -98,7 +104,10 @@ export class HistoryWriter {
     return true
   }
 
-  /** Stores calls and jumps in as many notes as they need. The last one goes with the `outcome`. */
+  /**
+   * Writes `calls` and the replay's unstored jumps, split over as many notes as necessary. The last
+   * note is written together with `outcome`.
+   */
   readonly #write = Effect.fnUntraced(
     function*(this: HistoryWriter, replay: Replay, calls: ReadonlyArray<string>, own: Note, outcome?: NewRecord) {
       this.#facts.push(...this.#timers.takeFacts())

@@ -2,7 +2,10 @@
 import * as Effect from "effect/Effect"
 import type { StepError, StepJournal } from "../records/StepJournal.ts"
 
-/** A time of the leader. Events in the store also have a revision, which is exact. */
+/**
+ * When an event happened, by the leader's clock. An event in the store also has a revision, which
+ * orders it exactly.
+ */
 export interface Moment {
   readonly atMs: number
   readonly revision?: number | undefined
@@ -36,7 +39,9 @@ type Waiting<C> = ReadonlyMap<string, { readonly call: C; readonly wait: Wait }>
 export class OpenWaits<C> {
   readonly #journal: StepJournal
   readonly #waiting: Waiting<C>
-  /** The result of `journal.look` at the last check of each wait. */
+  /**
+   * The result of `journal.look` at each wait's last check. If it is unchanged, no message is new.
+   */
   readonly #checked = new WeakMap<Wait, number>()
 
   constructor(journal: StepJournal, waiting: Waiting<C>) {

@@ -61,7 +61,7 @@ export class Pacing {
     return isLate ? [Math.floor(slowAtMs - (nowMs - sinceMs)), slowAtMs] : undefined
   }
 
-  /** Returns the time of this machine before which the work must not get an outcome. */
+  /** Returns the earliest time, by this machine's clock, for handing over a stored outcome. */
   dueMs(entry: Entry): number {
     const { atMs } = entry.gate
     const period = this.#timeline.paced.find(([fromMs, toMs]) => fromMs < atMs && atMs <= toMs)

@@ -1,8 +1,8 @@
 /**
  * Chooses the next stored outcome to give to a run. It follows the order of the timeline
- * (`History.ts`), including the jumps that runs of `work` have stored. The replay is *blocked* if
- * the handler has not yet made a call that the next outcome needs. The run's `Course` decides what
- * happens then.
+ * (`History.ts`), including its *jumps*: the points at which an earlier run of `work` went on in
+ * another order. The replay is *blocked* if the handler has not yet made a call that the next
+ * outcome needs. The run's `Course` decides what happens then.
  */
 import type { Entry, Gate, Jump, Timeline } from "../records/History.ts"
 import type { Call, CallStates } from "./CallStates.ts"
@@ -24,14 +24,18 @@ export type Next =
 export class Replay {
   readonly timeline: Timeline
   readonly #calls: CallStates
-  /** The required calls that may not have begun, the last one first. */
+  /**
+   * The recorded calls that the handler must make again, in reverse order. `missing` pops those
+   * that have begun.
+   */
   readonly #awaited: Array<string>
   /** The calls that no earlier run has made. `firstNew` drops those that are no longer `Asking`. */
   readonly #new = new Set<string>()
   readonly #given = new Set<Entry>()
   /**
-   * For each gate, how many of its first calls are known to have begun. `missingAt` continues from
-   * there, because a gate can have thousands.
+   * A *gate* lists the calls that must have begun before an entry. This counts, for each gate, how
+   * many at the front of its list have begun. `missingAt` continues from there, because a list can
+   * have thousands.
    */
   readonly #passed = new Map<Gate, number>()
   /**
@@ -79,7 +83,7 @@ export class Replay {
     if (isEarly && this.pacing.isBlocked && !unseen.has(cause)) this.passedOver ??= cause
   }
 
-  /** Notes that a timer has ended a call before its first turn. */
+  /** Notes that a timer has interrupted a call before it got its stored outcome or could start. */
   drop(call: string): void {
     if (this.timeline.entryOf.has(call) && !this.timeline.unseen.has(call)) this.passedOver ??= call
   }
@@ -126,7 +130,9 @@ export class Replay {
     return this.#calls.in("Gone").has(call)
   }
 
-  /** Returns the point before an entry, or behind the last one. */
+  /**
+   * Returns a `Blocked` for the point before `entry`, or for the end of the history without one.
+   */
   blockedAt(entry: Entry | undefined): Blocked {
     const { entries, tail } = this.timeline
     return { _tag: "Blocked", gate: entry?.gate ?? tail, position: entry?.position ?? entries.length }
@@ -149,7 +155,7 @@ export class Replay {
     }
   }
 
-  /** Returns a call for which a gate waits. */
+  /** Returns a call that must still begin, or be interrupted, before the replay can pass `gate`. */
   missingAt(gate: Gate): string | undefined {
     let passed = this.#passed.get(gate) ?? 0
     while (this.#calls.hasBegun(gate.begun[passed] ?? "")) passed++

@@ -17,7 +17,10 @@ type AnyFiber = Fiber.Fiber<unknown, unknown>
 
 type Watching = Tracer.Tracer & { readonly unwatched?: Tracer.Tracer }
 
-/** Restores the clock and the tracer of the worker, for steps and for Titan's own work. */
+/**
+ * Restores the worker's own clock and tracer, so that steps and Titan's own work aren't tracked as
+ * requests.
+ */
 export const unwatchedIn = <R>(context: Context.Context<R>): Context.Context<R> => {
   const { unwatched }: Watching = Context.get(context, Tracer.Tracer)
   const clocked = Context.add(context, Clock.Clock, baseOf(Context.get(context, Clock.Clock)))
@@ -44,7 +47,7 @@ export class Requests {
     return latestMs + requestStayMs
   }
 
-  /** Runs a call or a timer, which is no request. */
+  /** Runs a call or a timer, and keeps its fiber from counting as a request meanwhile. */
   except<A, E, R>(fiber: AnyFiber, effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> {
     const state = this.#fibers.get(fiber)
     if (state === undefined || this.#known.has(fiber)) return effect

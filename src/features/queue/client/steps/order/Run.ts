@@ -9,7 +9,7 @@ export interface Run {
   readonly clock: LeaderClock
   /** The time of this machine at which the run reaches its time limit. */
   readonly limitAtMs: number
-  /** Lets the work go on until it awaits something. */
+  /** Yields, so that the handler can run until it next awaits something. */
   readonly settle: Effect.Effect<void>
   /** Waits for pending log lines and progress reports. `undefined` if there are none. */
   readonly reports: Effect.Effect<void> | undefined
@@ -25,7 +25,10 @@ export interface Run {
 
 /** The parts of a run in which promises differ from effects. */
 export interface Host {
-  /** The signal of work with promises. Such work runs no `finally` when its job leaves. */
+  /**
+   * The abort signal, present only for a handler with promises. Such a handler runs no `finally`
+   * blocks when its job leaves the worker.
+   */
   readonly signal?: AbortSignal
   readonly settle: Effect.Effect<void>
   /** Called when the job would leave to wait. Returns true if it must stay in its worker. */

@@ -119,7 +119,7 @@ export class Sequencer {
     return this.#nextTurn((turn) => ({ _tag: "Asking", call, turn }))
   }
 
-  /** Waits for the turn of a timer of the handler. */
+  /** Implements a sleep of the handler outside of steps. It ends when its timer gets the turn. */
   sleep(ms: number): Effect.Effect<number> {
     return Effect.withFiber((fiber) => {
       const timer = this.timers.watch(ms, () => {
@@ -130,7 +130,10 @@ export class Sequencer {
     })
   }
 
-  /** Answers `job.patched` before the next outcome, so that the question decides no race. */
+  /**
+   * Answers `job.patched`. The answer comes before the next outcome is handed over, so that asking
+   * can't make a branch of the handler lose a race.
+   */
   patched(name: string): Effect.Effect<boolean, StepError> {
     if (this.#isClosed) return Effect.interrupt
     // A workflow fixes the answer now, because the wait for the turn below may be interrupted.
@@ -223,12 +226,13 @@ export class Sequencer {
     this.#hasChanged.openUnsafe()
     if (this.#isRunning) return
     this.#isRunning = true
-    // The loop serves all calls, so the interruption of one must not end it.
+    // Run the loop in its own fiber, because it serves all calls and must survive the interruption
+    // of the one that started it.
     const fork = Effect.runForkWith(unwatchedIn(context))
     fork(Effect.onError(this.#loop(), (cause) => this.#fail(Exit.failCause(cause))))
   }
 
-  /** Waits for a change, at most until this time of the machine. */
+  /** Waits for a change, but no longer than until `dueMs` on this machine's clock. */
   #until(dueMs: number): Effect.Effect<unknown> {
     if (dueMs === Infinity) return this.#hasChanged.await
     return Effect.timeoutOption(this.#hasChanged.await, Math.max(1, dueMs - this.#run.clock.elapsedMs))
@@ -253,7 +257,8 @@ export class Sequencer {
   #fail(failure: Effect.Effect<never, StepError>): Effect.Effect<void> {
     this.#isRunning = false
     this.timers.close()
-    // The work can begin further calls at once, which start another loop.
+    // Clear `#isRunning` before this, because a resumed handler can begin further calls at once,
+    // and those must start a new loop.
     for (const { call } of this.#calls.open) this.#resume(call, failure)
     return Effect.void
   }
@@ -323,7 +328,7 @@ export class Sequencer {
   #goOn(replay: Replay, starting: ReadonlyArray<Call>): Effect.Effect<unknown, StepError> {
     this.timers.endReplay()
     if (starting.some(({ isWait }) => isWait) || (starting.length > 0 && !this.timers.isOverdue)) {
-      // A wait stores its own beginning.
+      // Only steps need a note that they have begun, because a wait writes a record of its own.
       const needsNote = (id: string): boolean => this.#course.recordsAll && this.#asking.get(id)?.call.isWait === false
       const noting = this.writer.noteCalls(replay, needsNote)
       return noting === undefined ? this.#start(starting) : this.timers.pausedFor(noting)

@@ -28,7 +28,7 @@ export interface Timer {
   readonly name: string
   readonly place: string
   readonly ms: number
-  /** The time of this machine from which it counts. */
+  /** The time from which its duration counts, by this machine's clock. */
   sinceMs: number
   /** The due time that this run has stored for it, by the leader's clock. */
   storedMs?: number
@@ -79,7 +79,7 @@ export class Timers {
     return this.#pending.size
   }
 
-  /** True if the history must get facts before the next call starts. */
+  /** True if there are facts about timers that must be stored before the next call starts. */
   get hasNews(): boolean {
     return this.#facts.length > 0
   }
@@ -107,7 +107,10 @@ export class Timers {
     if (!this.#timeline.unseen.has(call)) this.#facts.push(["dropped", call])
   }
 
-  /** See `WatchedClock.make`. */
+  /**
+   * Registers a timer of `ms`, and waits until it fires. Returns the milliseconds that the real
+   * clock must still wait, as `WatchedClock.make` expects.
+   */
   watch(ms: number, onChange: () => void): Effect.Effect<number> {
     return Effect.callback((resume) => {
       if (this.#isClosed) return resume(Effect.succeed(ms))
@@ -169,7 +172,7 @@ export class Timers {
     return this.dueMs(this.first()) <= this.#anchor.atMs
   }
 
-  /** Returns the next timer that has fired before this point in an earlier run. */
+  /** Returns the first pending timer that an earlier run fired before this point in the history. */
   firedBefore({ fired }: Gate): Timer | undefined {
     return this.#pending.get(fired.find((name) => this.#pending.has(name)) ?? "")
   }
@@ -237,7 +240,10 @@ export class Timers {
     return this.#facts.splice(0)
   }
 
-  /** Returns true if a job that only waits must stay in its worker. See `Timeline.wakes`. */
+  /**
+   * Returns true if a job that only waits must stay in its worker because of its timers. `wakes`
+   * lists the timers that were pending each time the job left since its last outcome.
+   */
   keepsJob(wakes: Timeline["wakes"], limitAtMs: number): boolean {
     const { atMs } = this.#anchor
     const halfMs = (atMs + limitAtMs) / 2

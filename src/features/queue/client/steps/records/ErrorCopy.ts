@@ -9,7 +9,7 @@ const copies = new WeakSet<object>()
 /** Returns true for a rebuilt error. Titan must pass it on without inspecting it. */
 export const isCopy = (error: unknown): boolean => copies.has(propertiesOf(error))
 
-/** Fills the places of the parts that a copy lacks. */
+/** Supplies substitutes for the parts of an error that were not stored or can't be rebuilt. */
 export interface Gaps {
   /** Describes a field that was stored only as `shown`. `path` is like "response.data". */
   readonly field: (shown: unknown, path: string, set: (value: unknown) => void) => PropertyDescriptor
@@ -19,7 +19,7 @@ export interface Gaps {
 
 const plainGaps: Gaps = {
   field: (value) => ({ value, writable: true }),
-  // Logs and the errors of the job still show the name of the class.
+  // Make an empty class with that name, so that logs and the job's errors still show the name.
   prototype: (className, nearest) => {
     const value = Object.defineProperty(function() {}, "name", { value: className })
     value.prototype = Object.create(nearest, { constructor: { value, writable: true, configurable: true } })

@@ -16,10 +16,16 @@ export interface StoredRecord extends StepRecord {
 /** The records of a job by their paths, the oldest first. */
 export type Records = ReadonlyMap<string, StoredRecord>
 
-/** A replay has left the stored order: the outcome of `to` has followed the outcome of `from`. */
+/**
+ * A point at which a run departed from the stored order: it handed over the outcome of the call
+ * `to` right after that of `from`.
+ */
 export type Jump = readonly [from: string, to: string]
 
-/** Workers of 0.4.0 ignore `isAtOnce`, and pause at every patch. */
+/**
+ * An answer of `job.patched`. With `isAtOnce`, a replay gives it without pausing the handler.
+ * Workers of 0.4.0 ignore `isAtOnce`, and pause at every patch.
+ */
 export type PatchAnswer = readonly [name: string, isPatched: boolean, isAtOnce?: true]
 
 /** A fact about the timers of a handler with Effect. `Timers.ts` names them. */
@@ -41,7 +47,7 @@ export interface StoredTimer {
   readonly name: string
   readonly ms: number
   due?: number
-  /** The calls of its gate that had begun when it fired. */
+  /** The calls that had begun between the previous entry and the firing of this timer. */
   after?: ReadonlySet<string>
 }
 
@@ -50,7 +56,7 @@ export interface StoredTimer {
  * a step that runs alone needs no note.
  */
 export interface Note {
-  /** The step in whose work the calls were made. The work of the job has none. */
+  /** The path of the step whose work made the calls. Absent for calls of the handler itself. */
   readonly scope?: string | undefined
   /** The call whose outcome was stored together with this note, at the same revision. */
   readonly call?: string | undefined
@@ -62,7 +68,9 @@ export interface Note {
    * calls in `begun` began.
    */
   readonly before?: string | undefined
-  /** Code outside of steps, such as a timer, may have needed this time to begin the calls. */
+  /**
+   * An upper estimate of how long code outside of steps, such as a timer, took to begin the calls.
+   */
   readonly slowMs?: number | undefined
   readonly jumps?: ReadonlyArray<Jump> | undefined
   /** The answers that `job.patched` has given since the last note. */
@@ -77,7 +85,9 @@ export interface Note {
   readonly isContinued?: true | undefined
   /** A period whose outcomes a replay hands over at their original pace (`Pacing.ts`). */
   readonly paced?: readonly [fromMs: number, toMs: number] | undefined
-  /** True if a workflow has stored it, so that retries by an operator follow its rules. */
+  /**
+   * True if a workflow wrote this note. An operator's retry then follows the rules of workflows.
+   */
   readonly isWorkflow?: true | undefined
 }
 
@@ -141,7 +151,10 @@ export const attemptsPath = (call: string): string => `attempt/${escape(call)}/`
 /** The history of the work of a job, or of the work of one step. */
 export class Timeline {
   readonly entries: Array<Entry> = []
-  /** The latest entry of each call. A worker of format 1 runs a failed step again. */
+  /**
+   * The latest entry of each call. A call can have several, because workers that write format 1 run
+   * a failed step again.
+   */
   readonly entryOf = new Map<string, Entry>()
   /** The number of entries that there were when a call began. */
   readonly begunAt = new Map<string, number>()
@@ -156,7 +169,7 @@ export class Timeline {
    * code had no call there, so a pause would change the order of its timers.
    */
   readonly patchesAtOnce = new Set<string>()
-  /** The timers that notes list, by their names and by their places. */
+  /** The timers that notes list. Each is there under its name and under its position (`place`). */
   readonly timers = new Map<string, StoredTimer>()
   /** The names for which each run must call `job.patched`. */
   readonly requiredPatches = new Set<string>()
@@ -188,7 +201,7 @@ export class Timeline {
   tail: Gate = newGate()
   /** The number of entries that there were when the last call began. */
   lastBegunAt = 0
-  /** True if a call has begun after a timer of the work, or after other code outside of steps. */
+  /** True if a call began late, because it waited for a timer or other code outside of steps. */
   hasSlowCalls = false
 
   /** Returns true if an earlier run has made this call. */
@@ -285,7 +298,7 @@ export class Timeline {
   }
 }
 
-/** Returns the timelines of a job by their scopes. The scope of its own work is empty. */
+/** Returns the timelines of a job by their scopes. The handler's own has the scope "". */
 export const read = (records: Records): ReadonlyMap<string, Timeline> => {
   const timelines = new Map<string, Timeline>()
   const of = (scope: string = ""): Timeline => {
@@ -313,7 +326,8 @@ export const read = (records: Records): ReadonlyMap<string, Timeline> => {
         of().addCall(path, record)
         break
       case "transaction":
-        // The record doesn't tell its scope or occurrence, so it can't be part of a gate.
+        // A transaction's record doesn't say which step made the call, or which call of that name
+        // it was. So it can't be listed in a gate.
         of().lastBegunAt = of().entries.length
         of().reach(record)
         of().sealed.add(path)
@@ -339,7 +353,8 @@ export const read = (records: Records): ReadonlyMap<string, Timeline> => {
         break
     }
   }
-  // A transaction inside of a step is no call of the handler.
+  // Every transaction was added to the handler's `required` above. Remove those that were made
+  // inside of a step.
   for (const { begunAt } of timelines.values()) {
     for (const call of begunAt.keys()) if (!of().begunAt.has(call)) of().required.delete(call)
   }
@@ -348,7 +363,10 @@ export const read = (records: Records): ReadonlyMap<string, Timeline> => {
 
 export const failureIn = ({ text }: StepRecord): Failure => JSON.parse(text)
 
-/** Returns the texts that replace reopened failures, by their paths. The last of a name counts. */
+/**
+ * Returns the records that replace reopened failures, as texts by their paths. Of several failures
+ * with the same name, the last one is kept.
+ */
 export const reopenedRecords = (failures: ReadonlyArray<Failure>): ReadonlyMap<string, string> => {
   const records = new Map<string, string>()
   for (const failure of failures) {

@@ -5,11 +5,14 @@ import type { Records } from "./History.ts"
 
 const hashLength = 8
 
-/** One record has so many hashes. */
+/** The most hashes of lines that one record holds. */
 const recordLinesMax = 500
 
 export class LoggedLines {
-  /** Counts the earlier lines by their hash, so that a loop can log one text in each round. */
+  /**
+   * How often earlier runs logged each line, by its hash. It is a count because a loop can log the
+   * same text in each round.
+   */
   readonly #earlier = new Map<string, number>()
   #unstored: Array<string> = []
   #count = 0

@@ -24,7 +24,7 @@ import type { StepWorker } from "./WorkerSteps.ts"
  */
 export type StepError = Unrecoverable | JobLost | RequestError
 
-/** The parts that store a step in a transaction of a database. */
+/** The condition and the write that store a step as part of a database transaction. */
 export interface Seal {
   readonly condition: Txn.Condition
   readonly operation: Txn.Operation<unknown>
@@ -40,7 +40,10 @@ export interface NewRecord {
 /** A record whose revision is known if this run has read it. */
 export type KnownRecord = StepRecord & { readonly revision?: number }
 
-/** Only `write` stores these kinds, so a run knows all such records of its own. */
+/**
+ * The kinds of records that only `write` stores. If the store has one that this run doesn't know,
+ * another run has written it (see `isOutdated`).
+ */
 const written: ReadonlySet<string> = new Set(["step", "sleep", "wait", "children", "end", "ended", "failed", "attempt"])
 
 export class StepJournal {
@@ -83,8 +86,8 @@ export class StepJournal {
   }
 
   /**
-   * Handles a full store. After `roomMs`, the job gives up its worker and its group's turn if other
-   * jobs wait, because their completion makes room.
+   * Handles a full store. Once a write has waited for `roomMs`, the job leaves its worker if other
+   * jobs are waiting, and lets the next job of its group run. Their completion can make room.
    */
   readonly #lackRoom = Effect.fnUntraced(function*(this: StepJournal, error: RequestError, sinceMs: number) {
     const { clock, keys, store } = this.#queue
@@ -98,8 +101,9 @@ export class StepJournal {
   }, (waiting) => Effect.ignore(waiting))
 
   /**
-   * Postpones a job without steps while room is short, so that the rest goes to jobs that have
-   * begun. An empty write to the job's log tests whether there is room again.
+   * Called for a job that has no steps yet while the store is nearly full. Postpones the job, so
+   * that the remaining room goes to jobs that have begun. An empty write to the job's log tests
+   * whether there is room again.
    */
   #admit(): Effect.Effect<void, RequestError> {
     const { id, revision, worker } = this.#job
@@ -209,7 +213,7 @@ export class StepJournal {
     }))
   }
 
-  /** Tells the worker that the attempt counts no more. */
+  /** Marks the job as lost, tells the worker, and fails with `JobLost`. */
   readonly lost: Effect.Effect<never, JobLost> = Effect.suspend(() => {
     this.#job.isLost = true
     this.#job.onLost?.()
@@ -227,7 +231,7 @@ export class StepJournal {
     return text === undefined ? undefined : { path: this.newPath("logged"), text }
   }
 
-  /** Stores a record with its note, unless the job has it already. Returns the one that counts. */
+  /** Stores a record with its note, unless the job has one at that path. Returns the stored one. */
   readonly write = Effect.fnUntraced(
     function*(this: StepJournal, record: NewRecord, note?: NewRecord): Effect.fn.Return<KnownRecord, StepError> {
       const { path, text } = record

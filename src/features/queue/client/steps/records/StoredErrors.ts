@@ -44,7 +44,10 @@ const bytesMax = 16 << 10
 const stackMax = 1000
 const depthMax = 6
 
-/** Clients attach their requests and settings to errors, with secrets under any name. */
+/**
+ * Fields that are never stored. Client libraries attach their requests and settings to errors under
+ * these names, and those can hold secrets under any name.
+ */
 const requestPattern = /^(?:config|options|settings|req|request|headers)$/i
 
 const builtIn = {
@@ -59,7 +62,9 @@ const builtIn = {
   URIError
 }
 
-/** A prefix keeps these apart from classes of programs that have the same name. */
+/**
+ * Effect's error classes. The prefix keeps them apart from a program's classes of the same name.
+ */
 const ofEffect: Readonly<Record<string, ErrorClass>> = {
   "effect/Error": Data.Error,
   "effect/IllegalArgumentError": Cause.IllegalArgumentError,
@@ -74,7 +79,7 @@ const nameOf = (prototype: object): string =>
   ErrorIdentity.nameOf(prototype) ?? Object.keys(ofEffect).find((name) => ofEffect[name]?.prototype === prototype)
     ?? String(prototype.constructor.name).slice(0, 100)
 
-/** `listed` has the option `errors` of the worker. */
+/** Finds an error class by its stored name. `listed` is the worker's option `errors`. */
 export const classOf = (name: string, listed: ReadonlyArray<ErrorClass>): ErrorClass | undefined =>
   listed.find((one) => nameOf(one.prototype) === name) ?? ErrorIdentity.classOf(name) ?? standard.get(name)
 
@@ -87,12 +92,18 @@ const prototypesOf = (value: object): ReadonlyArray<object> => {
 const gettersOf = (prototype: object): ReadonlyArray<string> =>
   Object.entries(Object.getOwnPropertyDescriptors(prototype)).flatMap(([name, { get }]) => get ? [name] : [])
 
-/** The native check comes first, because a `WatchedCopy` would notice `instanceof`. */
+/**
+ * Tries the native check first, because a `WatchedCopy` would record an `instanceof` as a test by
+ * the handler.
+ */
 const isError = (value: unknown): value is Error => types.isNativeError(value) || value instanceof Error
 
 const standardNames: ReadonlySet<string> = new Set(["_tag", "name", "message", "code", "cause", "errors"])
 
-/** Returns true if an object keeps a field of its own out of `shown`, its public form. */
+/**
+ * Returns true if an object hides or masks one of its own fields in `shown`, the form that its
+ * `toJSON` or `Redactable` gives. Such a field may be a secret.
+ */
 const isConcealed = (owner: object, shown: object, name: string): boolean =>
   Object.hasOwn(owner, name) && !(isError(owner) && standardNames.has(name))
   && !(Object.prototype.propertyIsEnumerable.call(shown, name) && Reflect.get(shown, name) === Reflect.get(owner, name))
@@ -104,9 +115,12 @@ interface Walk {
   /** The most entries of a list, and of an object below the error. It also bounds texts. */
   readonly width: number
   readonly budget: { characters: number }
-  /** The objects around the present value. */
+  /** The objects that contain the current value, the outermost first. */
   readonly path: ReadonlyArray<object>
-  /** False in the nested objects of an error that is neither listed nor tagged. */
+  /**
+   * False if strings are left out because they may be secrets, as in the nested objects of an error
+   * that has no `_tag` and whose class isn't in `listed`.
+   */
   readonly keepsText: boolean
 }
 

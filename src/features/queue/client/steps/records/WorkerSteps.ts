@@ -23,7 +23,7 @@ export interface StepWorker {
 const sum = (steps: ReadonlyArray<NewStep>, of: (step: NewStep) => number): number =>
   steps.reduce((total, step) => total + of(step), 0)
 
-/** The memory of a record or a job in the cache, apart from its texts. */
+/** The estimated memory that a cached record or job needs in addition to its texts. */
 const overheadBytes = 150
 
 const warningsMax = 100
@@ -84,7 +84,7 @@ export class WorkerSteps {
     }
   }
 
-  /** Logs a warning about the work unless this worker has done so, because each job would. */
+  /** Logs a warning about the handler once per worker, because every job would repeat it. */
   warnOnce(problem: string): Effect.Effect<void> {
     return this.logOnce("Warn", problem)
   }
