@@ -17,7 +17,8 @@ const wrapped = (member: unknown, wrappers: Wrappers): unknown => {
   if (Stream.isStream(member)) return wrappers.stream?.(member as Stream.Stream<unknown>) ?? member
   if (typeof member !== "function") return member
   const wrapper = (...args: Array<unknown>): unknown => wrapped(member(...args), wrappers)
-  // Typed calls must reach the node in the same form as on a real server.
+  // A function may have a second form that takes a typed call in parts. Wrap that form too, so that
+  // typed calls reach the node in the same form as on a real server.
   const apart = Envelope.apartOf(member as Envelope.SendBytes<unknown>)
   if (apart !== undefined) {
     Envelope.takeApart(wrapper as Envelope.SendBytes<unknown>, (...args) => wrappers.effect(apart(...args)))

@@ -1,4 +1,7 @@
-/** Runs a cluster on a clock of its own, with which calls return by themselves. */
+/**
+ * Runs a cluster on its own simulated clock. The clock advances while a call waits, so the call
+ * returns without the test adjusting the time.
+ */
 import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -57,8 +60,9 @@ const simulatedTime = Effect.fnUntraced(function*(startTime: LayerOptions["start
 })
 
 /**
- * Wraps a client so that simulated time passes during its requests. Each successful write restarts
- * the minute that may pass by itself, because a test that writes is not stuck.
+ * Wraps a client so that simulated time passes during its requests. The clock advances by itself
+ * for at most a minute. Each successful write restarts that minute, because a test that writes is
+ * not stuck.
  */
 const passingTime = (time: SimulatedTime, client: Client): Client => {
   const { lane, propose } = client

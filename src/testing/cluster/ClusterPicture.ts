@@ -30,7 +30,7 @@ const always: Limits = { happenings: 2000, states: 100, snapshotBytes: 32 << 20 
 /** The recording limits of a test that sets the option `picture`. */
 const wanted: Limits = { happenings: 400_000, states: 10_000, snapshotBytes: 512 << 20 }
 
-/** The beginning of the text of a partition. */
+/** The start of the text that describes a network partition in the picture. */
 const split = "the network is split:"
 
 /** The number of requests that are kept. */
@@ -149,8 +149,8 @@ export class ClusterPicture {
   }
 
   /**
-   * Writes the picture if the test wants it, or if there is a violation. Then the error names the
-   * file.
+   * Writes the picture if the test set the option `picture`, or if there is a violation. The
+   * violation's message then names the file.
    */
   finish(violation: Violation | undefined, exit: Exit.Exit<unknown, unknown>): void {
     const { picture, seed } = this.#options

@@ -11,15 +11,18 @@ import type { Process } from "./Process.ts"
 
 /** The nodes of a cluster that are up. */
 export interface Nodes {
-  /** All nodes, also those that are down. Without them, no connection breaks during a pause. */
+  /**
+   * The processes of all nodes, including those that are down. If this is absent, a connection to a
+   * paused node never breaks.
+   */
   readonly processes?: ReadonlyMap<NodeId, Process>
   readonly running: () => ReadonlyArray<NodeId>
   readonly node: (id: NodeId) => RaftNode.RaftNode["Service"]
 }
 
 /**
- * Fails when the process has been paused for about two seconds, as a connection over the network
- * does, which probes its server.
+ * Fails when the process has been paused for about two seconds. This imitates a real connection,
+ * which probes its server and breaks if no answer comes.
  */
 const silence = (
   process: Process | undefined,

@@ -90,7 +90,10 @@ const followTransaction = <T extends OpenTransaction>(transaction: T, time: Prog
 }
 
 export const followClient = <C extends Client>(client: C, time: ProgramTime): C => {
-  /** Pass on a value that is not a function unchanged, so that the client still rejects it. */
+  /**
+   * Runs a callback through `time`. A value that is not a function is passed on unchanged, so that
+   * the client still rejects it.
+   */
   const followed = <P, A>(callback: (given: P) => Promise<A> | A): typeof callback =>
     typeof callback === "function" ? (given) => time.run(() => callback(given)) : callback
   const members: Omit<Client, "close"> = {

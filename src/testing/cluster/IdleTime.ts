@@ -114,13 +114,16 @@ export class IdleTime {
     this.#awake.openUnsafe()
   }
 
-  /** Like `onRoutine`, and lets every loop that polls ask once more. */
+  /** Like `onRoutine`, and makes every polling loop poll once more, so that it sees the change. */
   onChange(): void {
     this.onRoutine()
     this.#changedAtMs = monotonicMs(this.#clock)
   }
 
-  /** Like `onActivity`, and lets every loop look at the clock once more. */
+  /**
+   * Like `onActivity`, for a wall clock that was set. Loops that are in `pause` continue when their
+   * delay ends, even if the cluster sleeps by then, so that they see the new time.
+   */
   onClockSet(): void {
     this.onActivity()
     this.#clockChanges++
@@ -167,7 +170,8 @@ export class IdleTime {
       const endMs = this.#nowMs + ms
       return Effect.flatMap(Effect.sleep(ms), () => {
         if (this.#asleepSinceMs === undefined || this.#clockChanges > clockChanges) return Effect.void
-        // A renewed lease ages only while the cluster is awake, so most wakes need no renewal.
+        // A loop without `dueInMs` renews a lease. That lease ages only while the cluster is awake,
+        // so wait until `ms` of awake time have passed, instead of renewing at every wake.
         if (dueInMs === undefined && !this.#isRecovering) return this.#park(endMs)
         const restMs = dueInMs?.() ?? Infinity
         if (restMs <= 0) return Effect.void
@@ -181,14 +185,15 @@ export class IdleTime {
    * change.
    */
   #pausePolling(ms: number): Effect.Effect<void> {
-    // A poll can use the answer of the previous one.
+    // The last poll may have reused an earlier answer, so it may have missed a change that happened
+    // up to `answerMsMax` before this pause.
     const seenMs = monotonicMs(this.#clock) - ms - answerMsMax
     return this.pause(ms, () => this.#changedAtMs >= seenMs ? 0 : Infinity)
   }
 
   /**
-   * Runs `pause` only for a fiber on the test's clock; others sleep normally. A program with its
-   * own clock can be paused, which the cluster would not notice.
+   * Runs `pause` only for a fiber on the test's clock; other fibers sleep for `ms`. A program with
+   * its own clock can be frozen by the test, and the sleeping cluster would not notice that.
    */
   #onOwnClock(ms: number, pause: () => Effect.Effect<void>): Effect.Effect<void> {
     return Effect.clockWith((clock) => clock === this.#clock ? pause() : Effect.sleep(ms))
@@ -242,7 +247,8 @@ export class IdleTime {
           aheadMs = wallAheadMs()
           this.onActivity()
         }
-        // The pauses double while a request or a fault keeps the cluster awake.
+        // Choose the time until the next check. It doubles for as long as a request or a fault
+        // keeps the cluster awake, up to `longMs`.
         const ms = leftMs() < roundingMs ? Math.min(longMs, this.#nowMs - this.#activeAtMs) : leftMs()
         this.#unpark(ms)
         yield* this.#clock.sleep(Duration.millis(ms))

@@ -170,15 +170,15 @@ export const skipsIdleTime = (options: Options, clock: Clock.Clock): boolean => 
   return asTestClock(clock) !== undefined && (options.skipIdleTime ?? !wouldNotice)
 }
 
-/** Shorter moves of Effect's `TestClock` skip nothing. */
+/** No idle time is skipped when the test advances Effect's `TestClock` by less than this. */
 const longMoveMs = 60_000
-/** A longer move runs its last milliseconds without skipping. */
+/** In a longer advance of the clock, these last milliseconds run without skipping. */
 const lastPartMs = 100
 
 /**
- * Runs `skipping` during long moves of Effect's `TestClock`, until the scope closes. Short moves
- * keep their heartbeats: that clock runs forked fibers only between two timers, so a test relies on
- * the heartbeat timers to let its fibers run.
+ * Runs `skipping` whenever the test advances Effect's `TestClock` by `longMoveMs` or more, until
+ * the scope closes. Shorter advances keep their heartbeats: that clock runs forked fibers only
+ * between two timers, so a test relies on the heartbeat timers to let its fibers run.
  */
 const duringLongMoves = (clock: TestClock, skipping: Effect.Effect<never>): Effect.Effect<void, never, Scope.Scope> => {
   const { adjust, currentTimeMillisUnsafe: now, setTime } = clock
@@ -200,7 +200,7 @@ const quietTimes = (settings: Required<Settings.Settings>): QuietTimes => ({
   shortMs: announcementDelayMs(settings) + 1,
   // Raft reacts to every change within an election timeout.
   longMs: settings.electionTimeoutMsMax,
-  // This includes the first comparison of the states.
+  // Long enough for the nodes to compare their states for the first time.
   recoveryMs: Settings.defaults.compareIntervalMs + 4 * settings.electionTimeoutMsMax
 })
 

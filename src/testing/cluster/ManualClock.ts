@@ -25,9 +25,15 @@ export const isManual = (clock: Clock.Clock): boolean => "withLive" in clock && 
  */
 class ClockWatch {
   readonly work: RealWork = new RealWork({ onBegun: (type) => this.#onBegun(type), claim: () => this.#claim() })
-  /** The id of the fiber for which time passes. Older fibers belong to the test. */
+  /**
+   * The id of the fiber that `keepPace` last received. Fibers with lower ids are older and belong
+   * to the test, so the clock doesn't wait for their real timers.
+   */
   passingId = Infinity
-  /** The youngest fiber that has begun a promise or a timer, and so may wait for later timers. */
+  /**
+   * The youngest fiber that has created a promise or a real timer. A timer that is set later,
+   * outside of any fiber, is attributed to this fiber.
+   */
   #waiter: AnyFiber | undefined
   readonly #clock: Clock.Clock
   #clusters = 0
@@ -84,7 +90,10 @@ const watches = new WeakMap<Clock.Clock, ClockWatch>()
 
 export const workOf = (clock: Clock.Clock): RealWork | undefined => watches.get(baseOf(clock))?.work
 
-/** Pauses for `ms` of real time if real work is under way, for which `fiber` may wait. */
+/**
+ * Pauses for `ms` of real time if real work is under way, because `fiber` may be waiting for that
+ * work, and simulated time would otherwise run ahead of it.
+ */
 export const keepPace = (ms: number, fiber: AnyFiber): Effect.Effect<void> =>
   Clock.clockWith((clock) => {
     const shared = watches.get(clock)
@@ -93,7 +102,11 @@ export const keepPace = (ms: number, fiber: AnyFiber): Effect.Effect<void> =>
     return shared.work.holdsClock() ? Effect.promise(() => unseen(() => RealTime.sleep(ms))) : Effect.void
   })
 
-/** Watches until the scope closes. Returns a client that counts its calls. */
+/**
+ * Watches the current clock for real work and stalls until the scope closes. Returns a client that
+ * counts its calls, so that a finished call counts as progress and the stall warning can mention a
+ * pending one.
+ */
 export const watch = <C extends RaftClient["Service"]>(client: C): Effect.Effect<C, never, Scope.Scope> =>
   Clock.clockWith((clock) => {
     const shared = watches.get(clock) ?? new ClockWatch(clock)

@@ -168,7 +168,7 @@ export class Process implements Scheduler.Scheduler, Scheduler.SchedulerDispatch
     return Effect.flatMap(clock.sleep(Duration.millis(ms / this.#rate)), () => this.#admitted)
   }
 
-  /** Lets a sleeper that wakes during a pause continue when the pause is over. */
+  /** Waits until the process is not paused. A sleep that ends during a pause waits here. */
   readonly #admitted = Effect.suspend(() =>
     this.#isPaused
       ? Effect.callback<void>((resume) => this.scheduleTask(() => resume(Effect.void)))

@@ -43,11 +43,14 @@ const threadMsMax = 200
  */
 const hasThreads = (): boolean => isMainThread && process.getActiveResourcesInfo().includes("MessagePort")
 
-/** Fake timers move by a tenth of the time since the program's last action, within these limits. */
+/**
+ * The limits of one step of fake timers. Within them, a step is a tenth of the time since the
+ * program's last action.
+ */
 const stepMsMin = 10
 const stepMsMax = 60_000
 
-/** The names that `async_hooks` has for Node's operations. */
+/** Matches the `async_hooks` types of Node's own operations, such as I/O and timers. */
 const operations = /^(?!PROMISE$)(?:[A-Z\d_]+|Timeout|Immediate)$/
 
 const advice = "Only calls move the clock, each by up to a minute. "
@@ -64,7 +67,7 @@ interface Callback {
   hasWaitedForThread: boolean
   hasDoneRealWork?: true
   hasEnded: boolean
-  /** The real time since which the clock waits for it. */
+  /** The real time at which the clock began to wait for this callback. */
   sinceMs?: number | undefined
 }
 
@@ -107,7 +110,10 @@ export class ProgramTime implements Pace {
   readonly #callbacks = new Set<Callback>()
   /** The calls that the test awaits, with the time until which each lets time pass. */
   readonly #awaited = new Map<Call, number>()
-  /** The transactions of `begin` that have the lock, with the time at which each may lose it. */
+  /**
+   * The open transactions of `begin` that hold the write lock, each with the time at which it may
+   * lose the lock for being idle.
+   */
   readonly #turns = new Map<object, number>()
   readonly #sleeps = new Set<{ readonly endMs: number }>()
   #requests = 0
@@ -140,7 +146,10 @@ export class ProgramTime implements Pace {
     return callback?.hasEnded === false ? callback : undefined
   }
 
-  /** Notes the answer to a statement of a transaction that has no callback. */
+  /**
+   * Records that a statement of a transaction from `begin` was answered, which restarts the
+   * transaction's idle time. With `isLast`, the transaction has ended and is forgotten.
+   */
   onStatement(transaction: object, isLast: boolean): void {
     if (isLast) this.#turns.delete(transaction)
     else this.#turns.set(transaction, this.#time.nowMs + databaseDefaults.transactionIdleMs)
@@ -329,7 +338,7 @@ export class ProgramTime implements Pace {
     return Math.max(this.#time.nowMs, ...ends)
   }
 
-  /** Returns whether work is under way that has become due. */
+  /** Returns true while requests move the clock, `realWork` runs, or a callback is working. */
   get isBusy(): boolean {
     return this.#requestsEndMs > this.#time.nowMs || this.#time.work.hasNamed || [...this.#callbacks].some(isWorking)
   }

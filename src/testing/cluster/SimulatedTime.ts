@@ -31,7 +31,10 @@ import { Timers } from "./Timers.ts"
 /** How much simulated time may pass by itself while a test waits, in milliseconds. */
 export const patienceMs = 60_000
 
-/** The simulated time by which `adjust` may go too far, in milliseconds. */
+/**
+ * The most simulated time that `adjust` adds after its end, so that the cluster can deliver what it
+ * has committed, in milliseconds.
+ */
 const finishMsMax = 20
 
 /**
@@ -60,7 +63,10 @@ const longJumpMs = 10 * 365 * 86_400_000
 const longJumpWarning = "TestClock.setTime passes every night since the clock's start, with its scheduled jobs. "
   + "To begin at a date, give TestCluster.layer the option startTime."
 
-/** The clock that waits for the real work of a fiber. `adjust` doesn't wait within `withLive`. */
+/**
+ * The simulated clock that waits for a fiber's real work. Within `withLive` the value is "live",
+ * and no clock waits for the fiber's work.
+ */
 export const WatchingClock = Context.Reference<object | "live" | undefined>("titan/testing/WatchingClock", {
   defaultValue: () => undefined
 })
@@ -86,7 +92,10 @@ export interface Pace {
   /** Returns the simulated time that may pass in `realMs` of real work. */
   allowedMs(realMs: number): number
   onBegun(type: string): void
-  /** Returns a `Claim` if the clock may have to wait for the real timer that is being created. */
+  /**
+   * Called when a real timer is created. Returns a `Claim`, which says when the clock must wait for
+   * that timer, or `undefined` if the program can't be waiting for it.
+   */
   claim(): Claim | undefined
   /** Returns whether a sleep of the program ends before this monotonic time. */
   wakesBefore(atMs: number): boolean
@@ -110,7 +119,7 @@ export class SimulatedTime implements Scheduler.Scheduler, Scheduler.SchedulerDi
   #wallAheadMs: number
   readonly #timers = new Timers()
   #tasks: Array<() => void> = []
-  /** The end of the `adjust` that is under way. */
+  /** The target of the `adjust` that is under way, and the function to call on reaching it. */
   #goal: { readonly atMs: number; readonly reached: () => void } | undefined
   readonly #adjusting = Semaphore.makeUnsafe(1)
   #patientUntilMs = patienceMs
@@ -118,7 +127,7 @@ export class SimulatedTime implements Scheduler.Scheduler, Scheduler.SchedulerDi
   /** The number of effects that run on the live clock. */
   #live = 0
 
-  /** Fibers with lower ids were there before this clock. */
+  /** Fibers with lower ids were created before this clock. */
   readonly #firstId: number
   #latest: AnyFiber | undefined
   /**
@@ -154,7 +163,10 @@ export class SimulatedTime implements Scheduler.Scheduler, Scheduler.SchedulerDi
   #isScheduled = false
   #isInTurn = false
   #sliceEndMs = 0
-  /** False after `close`, and in runtimes without hooks for promises. */
+  /**
+   * True once the hook for resolved promises has fired. It is false after `close`, and in runtimes
+   * without such hooks.
+   */
   #seesPromises = false
   #hasMicrotasks = false
   #hasTicks = false
@@ -192,7 +204,8 @@ export class SimulatedTime implements Scheduler.Scheduler, Scheduler.SchedulerDi
       this.pace?.onBegun(type)
       return true
     }
-    // Outside of the cluster's layer, this clock would not see the end of a fiber's wait.
+    // Track only the waits of fibers inside the cluster's layer. For a fiber outside of it, this
+    // clock would not see the wait end.
     const watching = fiber.getRef(WatchingClock)
     // A `nextTick` is not a wait: a Node stream schedules one even if no data ever arrives.
     if (watching === this && this.#isOfTest.has(fiber) && type !== "TickObject") this.#promised.begin(fiber)
@@ -336,8 +349,8 @@ export class SimulatedTime implements Scheduler.Scheduler, Scheduler.SchedulerDi
     const realMs = RealTime.nowMs() - held.realMs
     const allowedMs = this.pace?.allowedMs(realMs) ?? (this.#requests > 0 ? realMs - stillMs : 0)
     if (toMs < held.nowMs + allowedMs) return false
-    // Restart the measurement while no time may pass, so that the clock doesn't catch up on it
-    // later.
+    // While no simulated time may pass, restart the measurement of real time. Otherwise the clock
+    // would later jump ahead by all the real time that it has waited.
     if (allowedMs === 0) this.#held = undefined
     if (!this.#isPolling) void unseen(() => RealTime.sleep(1).then(this.#poll))
     this.#isPolling = true
@@ -365,7 +378,8 @@ export class SimulatedTime implements Scheduler.Scheduler, Scheduler.SchedulerDi
     if (this.pace !== undefined && nextMs > this.#nowMs) return this.#follow(this.pace, nextMs)
     if (this.pace !== undefined) this.renewPatience()
     else if (this.#isHeld(nextMs)) return false
-    // Finish this wall-clock millisecond first: a job due in it may have a slightly later timer.
+    // End the `adjust` only if no timer is left in the wall-clock millisecond of its target. A job
+    // that is due in that millisecond may have a timer slightly after the target.
     if (goal !== undefined && this.#wallMsAt(goal.atMs) < this.#wallMsAt(firstMs)) {
       this.#nowMs = Math.max(this.#nowMs, goal.atMs)
       goal.reached()
@@ -396,7 +410,7 @@ export class SimulatedTime implements Scheduler.Scheduler, Scheduler.SchedulerDi
     return Effect.callback<void>((resume) => {
       const ms = lengthMs()
       if (!Number.isFinite(ms)) return resume(Effect.die(new Error(`the clock of a cluster can't move by ${ms} ms`)))
-      // Only the wall clock can be set back.
+      // A negative `ms` sets only the wall clock back, because monotonic time never decreases.
       this.#wallAheadMs += Math.min(0, ms)
       const end = () => void (this.#goal = undefined)
       const reached = (): void => {

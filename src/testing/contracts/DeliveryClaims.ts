@@ -1,4 +1,4 @@
-/** The claims about the messages that a transport delivers, and their receivers. */
+/** The contract's checks of which messages a transport delivers, and to whom. */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Queue from "effect/Queue"

@@ -1,4 +1,4 @@
-/** The claims about snapshots that a storage receives or prepares, and then installs. */
+/** The contract's checks of snapshots that a storage receives or prepares, and then installs. */
 import * as Effect from "effect/Effect"
 import { Buffer } from "node:buffer"
 import type { Install } from "../../domain/Command.ts"

@@ -1,4 +1,4 @@
-/** The claims about a transport that announces feature levels itself. */
+/** The contract's checks of a transport that announces feature levels itself. */
 import * as Effect from "effect/Effect"
 import * as Queue from "effect/Queue"
 import type { NodeId } from "../../domain/NodeId.ts"

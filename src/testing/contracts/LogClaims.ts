@@ -1,4 +1,4 @@
-/** The claims about the log, the vote and the other small values of a storage. */
+/** The contract's checks of the log, the vote and the other small values of a storage. */
 import * as Effect from "effect/Effect"
 import { ofVoters } from "../../domain/Configuration.ts"
 import { type Entry, origin } from "../../domain/Entry.ts"
@@ -128,7 +128,8 @@ export const log: ReadonlyArray<Claim<StorageLayer>> = [
     ]
     let before = noKnownDisks
     for (const known of memories) {
-      // Called twice before recovery. The last call counts.
+      // Call `rememberDisks` twice, without recovering the storage first. The next opening must
+      // find the value of the second call.
       yield* opened((storage) => {
         Expect.equal("knownDisks", storage.knownDisks, before)
         return Effect.andThen(storage.rememberDisks(noKnownDisks), storage.rememberDisks(known))

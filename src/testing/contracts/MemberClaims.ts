@@ -1,4 +1,4 @@
-/** The claims about a transport's configurations and contacts. */
+/** The contract's checks of how a transport follows configurations and reports who is reached. */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Queue from "effect/Queue"

@@ -17,8 +17,8 @@ export const heartbeat = (round: number): Message => ({
 const everyByte = Uint8Array.from({ length: 256 }, (_, i) => i)
 
 /**
- * A configuration in the middle of a joint change. One server has the name of a property that every
- * object has.
+ * A configuration in the middle of a joint change. One server is named after a property that every
+ * object has, to catch code that uses a plain object as a map.
  */
 export const jointConfiguration = Configuration.make({
   voters: ["n1", "n2", "n3"],
@@ -58,7 +58,10 @@ const snapshot: Snapshot = {
 
 const answerChunk = { _tag: "InstallSnapshotResponse", term: 3, last: snapshot.last } as const
 
-/** Messages of every kind. No field has a value that a decoder could use as a default. */
+/**
+ * Messages of every kind. No field has a value that a decoder could use as a default, so a field
+ * that gets lost is noticed.
+ */
 export const everyMessage: ReadonlyArray<PeerMessage> = [
   { _tag: "RequestVote", term: 4, last: { term: 3, index: 12 }, isTransfer: true },
   { _tag: "RequestVote", term: 1, last: { term: 0, index: 0 }, isTransfer: false },

@@ -48,7 +48,10 @@ export const receive = (storage: Service, { bytes, snapshot }: ReturnType<typeof
     return yield* writer.finish
   }))
 
-/** Returns snapshots that differ from their announcements, each with a hint at the difference. */
+/**
+ * Returns snapshots whose bytes don't match the metadata sent with them. Each comes with a short
+ * text that names the difference.
+ */
 export const wrongSnapshots = (): ReadonlyArray<readonly [string, ReturnType<typeof sent>]> => {
   const other = ofVoters(["n2", "n7"])
   const good = sent(idOf(2, 6), "the state of the leader", other)

@@ -1,4 +1,4 @@
-/** The claims about a storage's own snapshots, and the compaction of its log. */
+/** The contract's checks of a storage's own snapshots, and of the compaction of its log. */
 import * as Cause from "effect/Cause"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"

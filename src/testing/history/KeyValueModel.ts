@@ -11,7 +11,7 @@ import { byKey, type Output, type Recorded } from "./History.ts"
 import * as Linearizability from "./Linearizability.ts"
 
 type Stored = {
-  /** `undefined`: a value that no read has returned. */
+  /** `undefined` stands for any value that no read has returned. */
   readonly value: string | undefined
   /**
    * `undefined`: written by a command whose answer nobody saw. The first answer that shows the
@@ -28,7 +28,10 @@ type Stored = {
  * @since 0.1.0
  */
 export interface State {
-  /** The last revision of the key that an answer shows. The following one is in `Evidence`. */
+  /**
+   * The latest of the key's revisions so far that some answer shows. `Evidence` tells which shown
+   * revision must come next.
+   */
   readonly last: number
   /**
    * The lowest possible revision of the key's last mutation. It is exact if that revision is known.
@@ -87,8 +90,9 @@ export type Evidence = ReadonlyMap<number, Shown>
 const noEvidence: Evidence = new Map()
 
 /**
- * Returns the state right after a mutation to `item` whose revision became known as `revision`, or
- * `undefined` if the evidence excludes it.
+ * Returns the state after a mutation that left `item` at `revision`. Returns `undefined` if the
+ * evidence excludes that: the revision doesn't directly follow `last` among those that answers
+ * show, or a read saw another version at it.
  */
 const settled = (evidence: Evidence, last: number, revision: number, item: Stored | undefined): State | undefined => {
   const shown = evidence.get(revision)
@@ -100,8 +104,8 @@ const settled = (evidence: Evidence, last: number, revision: number, item: Store
 const findCeiling = (evidence: Evidence, { last }: State): number => evidence.get(last)?.ceiling ?? Infinity
 
 /**
- * Returns the state in which the key has this revision, or `undefined` if that is impossible.
- * Revision 0 means that the key does not exist.
+ * Returns `state` with the added knowledge that the key has this revision, or `undefined` if it
+ * can't have it. Revision 0 means that the key does not exist.
  */
 const pinned = (evidence: Evidence, state: State, revision: number): State | undefined => {
   const { floor, item, last } = state
@@ -111,7 +115,9 @@ const pinned = (evidence: Evidence, state: State, revision: number): State | und
   return settled(evidence, last, revision, { ...item, revision })
 }
 
-/** Returns the state in which the command's condition holds, or `undefined`. */
+/**
+ * Returns `state` narrowed so that the command's `ifRevision` holds, or `undefined` if it can't.
+ */
 const admitted = (evidence: Evidence, state: State, { expected }: Input): State | undefined =>
   expected === null ? state : pinned(evidence, state, expected)
 
@@ -226,11 +232,11 @@ export const modelOf = (evidence: Evidence = noEvidence): Linearizability.Model<
     return next === undefined ? [] : [next]
   },
   keyOf: stateKey,
-  // A state with a lower floor allows more continuations, and each mutation raises all floors
-  // alike. If the revision is known, the floor equals it.
+  // The floor is the rank, because a state with a lower floor allows more continuations, and each
+  // mutation raises all floors alike. If the revision is known, the floor equals it.
   rank: ({ floor }) => floor,
-  // A read that shows a revision is possible only until the next mutation, and one that shows a
-  // missing key never changes the state.
+  // Any answer that reports no mutation may be placed at once. If it shows a revision, it is
+  // possible only until the next mutation. If it shows a missing key, it never changes the state.
   isRead: (_, output) => output._tag !== "Written" && output._tag !== "Deleted",
   isOver: ({ floor }, { expected }) => expected !== null && expected > 0 && expected < floor,
   inputKey: ({ expected, isRead, op, value }) => `${op} ${expected ?? "-"}${isRead ? ` ${value ?? ""}` : ""}`,
@@ -396,7 +402,10 @@ const revisionFindings = (history: ReadonlyArray<Recorded>): ReadonlyArray<strin
   )
 }
 
-/** The state limit for each search in `explain`. A moment that exceeds it counts as correct. */
+/**
+ * The state limit for each search in `explain`. If a search exceeds it, the history up to that
+ * moment counts as linearizable.
+ */
 const explanationStatesMax = 20_000
 
 /**
@@ -411,9 +420,9 @@ const knownAt = (records: ReadonlyArray<Recorded>, ns: number): ReadonlyArray<Re
   })
 
 /**
- * Explains the first wrong answer. A linearizable history is linearizable at each moment, so
- * bisection finds the earliest moment at which this one is not. Answers of that moment are checked
- * against the evidence, so they are not part of it.
+ * Explains the first wrong answer. Every prefix of a linearizable history is linearizable, so
+ * bisection finds the earliest moment at which this one is not. The answers given at that moment
+ * are the ones in doubt, so they are left out of the evidence that they are checked against.
  */
 const explain = (records: ReadonlyArray<Recorded>): string | undefined => {
   const options = { statesMax: explanationStatesMax }

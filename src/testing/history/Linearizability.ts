@@ -131,12 +131,12 @@ export interface Options {
 const statesMaxDefault = 500_000
 
 /**
- * The end of one order: the state that it leads to, its last operation, and the order without that
- * operation.
+ * A sequence of placed operations, as a linked list from its end: the state that it leads to, its
+ * last operation, and the sequence before that operation.
  */
 interface Reached<S, I, O> {
   readonly state: S
-  /** The number of operations of unknown outcome that the order uses, by group. */
+  /** How many operations of unknown outcome the sequence uses, for each group of equal inputs. */
   readonly used: ReadonlyArray<number>
   readonly before: Reached<S, I, O> | undefined
   readonly operation: Operation<I, O> | undefined
@@ -147,8 +147,8 @@ interface Move<S, I, O> extends Reached<S, I, O> {
 }
 
 /**
- * One set of placed operations of known outcome, on the path from the root to the current point of
- * the search.
+ * A frame of the depth-first search's stack. It stands for one set of placed operations of known
+ * outcome.
  */
 interface Frame<S, I, O> {
   /** The operation whose placement made this frame; `undefined` for the root. */
@@ -161,12 +161,15 @@ interface Frame<S, I, O> {
   readonly next: ReadonlyArray<number>
   readonly deadline: number
   /**
-   * Chains of operations of unknown outcome, shortest first. The search has followed those before
-   * `at`.
+   * The chains to try before the next operation of known outcome, shortest first. A chain is a
+   * sequence of operations of unknown outcome. Those before index `at` have been tried.
    */
   readonly chains: Array<Reached<S, I, O>>
   at: number
-  /** The moves not tried yet. The next one is the last element. */
+  /**
+   * The untried ways to place an operation of known outcome after the current chain. The last
+   * element is tried next.
+   */
   moves: Array<Move<S, I, O>>
 }
 
@@ -185,8 +188,8 @@ class Unplaced {
    */
   private readonly bits: Uint16Array
   /**
-   * The highest operation placed, for each number of operations placed, because placing is undone
-   * in reverse order.
+   * A stack with the highest placed operation after each `place`. A stack is enough, because
+   * placing is undone in reverse order.
    */
   private readonly highest: Array<number> = [-1]
   private readonly end: number
@@ -215,8 +218,8 @@ class Unplaced {
   }
 
   /**
-   * Returns the operations that no other one precedes, in the order of their calls, and the first
-   * return.
+   * Returns the operations that may be placed next, in the order of their calls, and the time of
+   * the earliest return. They are the unplaced operations that were called before that return.
    */
   first(): { readonly next: ReadonlyArray<number>; readonly deadline: number } {
     const next: Array<number> = []
@@ -273,14 +276,14 @@ const isCovered = (less: ReadonlyArray<number>, cost: ReadonlyArray<number>): bo
 }
 
 /**
- * The most ways of using operations of unknown outcome that are remembered for one pair. Comparing
- * more would take longer than searching.
+ * The most costs that `Visited` remembers for one pair (operations placed, state). Comparing more
+ * would take longer than searching.
  */
 const rememberedMax = 100
 
 /**
- * The pairs (operations placed, state) that the search has reached, with the cost of each (rule 2
- * above).
+ * The pairs (operations placed, state) that the search has reached, with their costs. A cost lists
+ * how many operations of unknown outcome were used to reach the pair (rule 2 in the file's header).
  */
 class Visited {
   count = 0
@@ -366,8 +369,8 @@ class Search<S, I, O> {
 
   private isNew(setKey: string, { state, used }: Reached<S, I, O>): boolean {
     const { isOver, keyOf, rank } = this.model
-    // An operation that can no longer take effect counts as unused. A higher rank counts like more
-    // used operations.
+    // Compute the cost for `Visited`. An operation that can no longer take effect counts as unused.
+    // The rank is part of the cost, because a higher rank also leaves fewer ways to continue.
     const cost = used.map((n, g) => {
       const input = this.groups[g]?.[0]?.input
       return n > 0 && input !== undefined && isOver?.(state, input) === true ? 0 : n

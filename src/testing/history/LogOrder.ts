@@ -69,7 +69,7 @@ class Judge<S, C, R, Q, A> {
   readonly #positions = new Map<number, number>()
   /** The earliest log position at which every request that has returned so far has taken effect. */
   #floor: Seen = { position: 0, what: "the start" }
-  /** The floor at the time of each request's call. */
+  /** The value of `#floor` when each request was called. The request can't take effect earlier. */
   readonly #floorAtCall = new Map<number, Seen>()
 
   constructor(options: Options<S, C, R, Q, A>) {
@@ -142,8 +142,8 @@ class Judge<S, C, R, Q, A> {
   }
 
   /**
-   * Checks a command whose client stopped waiting, and returns its position if it was answered, or
-   * 0.
+   * Checks the outcome of a command against the log. Returns the command's position in the log if
+   * it was answered, and otherwise 0.
    */
   #written(recorded: Recorded<C, R, Q, A>, floor: Seen): number {
     const { id, outcome } = recorded
@@ -170,8 +170,8 @@ class Judge<S, C, R, Q, A> {
   }
 
   /**
-   * Returns the first position at which the query has its answer. A later position would only make
-   * later answers harder to explain.
+   * Checks a read. Returns the first position from `floor` on at which the query gives the recorded
+   * answer. The first is best, because a later one would leave fewer positions for later requests.
    */
   #read(recorded: Recorded<C, R, Q, A>, query: Q, floor: Seen): number {
     const { outcome } = recorded

@@ -26,7 +26,10 @@ export class Messages {
   readonly #positions: ReadonlyMap<NodeId, number>
   /** By message and receiver: the copies that were sent. Messages are recognized by identity. */
   readonly #copies = new Map<PeerMessage, Map<NodeId, Array<Draft>>>()
-  /** The index that the last heartbeat or answer reported, by sender, receiver, kind and term. */
+  /**
+   * The index that the last heartbeat or answer reported, by sender, receiver, kind and term. A
+   * message that repeats it tells nothing new.
+   */
   readonly #news = new Map<string, LogIndex>()
 
   constructor(positions: ReadonlyMap<NodeId, number>) {
@@ -89,7 +92,7 @@ export class Messages {
     if (draft === undefined) return
     draft.fate = fate
     draft.endMs = atMs
-    // The transfer of a snapshot is not a step of the core, so nothing will look it up.
+    // No step of the core handles a piece of a snapshot, so `received` will never look it up.
     if (isSnapshot(message)) this.#copies.delete(message)
   }
 

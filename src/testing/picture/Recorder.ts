@@ -12,12 +12,12 @@ import type { Observed } from "../rules/Observed.ts"
 import type { Violation } from "../rules/Violation.ts"
 import type { Mark, RecordedCall } from "./Recording.ts"
 
-/** Returns the state of a state machine as it was when this function was made. */
+/** A function that returns the state that a state machine had when the function was created. */
 type Captured = ReturnType<Inspection["state"]>
 
 /**
- * A happening with the state of a state machine. The recorder drops the oldest states, because each
- * may hold a copy of all the user's data.
+ * Part of a `Happening` that also holds the state of a state machine. The recorder drops the oldest
+ * states, because each may hold a copy of all the user's data.
  */
 export interface WithState {
   state: Captured | undefined
@@ -57,7 +57,10 @@ export interface Limits {
   readonly happenings: number
   /** The number of recent state machine states that are kept. */
   readonly states: number
-  /** The bytes of snapshots in messages. Beyond it, the older half of the happenings is dropped. */
+  /**
+   * The most bytes of snapshots in recorded messages. Beyond this limit, the older half of the
+   * happenings is dropped.
+   */
   readonly snapshotBytes: number
 }
 
@@ -77,7 +80,10 @@ export class Recorder {
   readonly #inspections = new Map<NodeId, Inspection>()
   /** Decodes commands for display. One is enough, because all nodes have the same state machine. */
   inspection: Inspection | undefined
-  /** Nodes whose state machine may have changed other than by commands. */
+  /**
+   * Nodes whose state must be captured again, because a start or a restored snapshot has changed it
+   * without any command.
+   */
   readonly #uncaptured = new Set<NodeId>()
   readonly #down = new Set<NodeId>()
 
@@ -172,8 +178,8 @@ export interface RecordedRun {
 }
 
 /**
- * The recorder of the clusters that this fiber makes, if a simulation provides one. Otherwise
- * (`undefined`) each `TestCluster` has its own.
+ * Set by a simulation, to give the clusters that this fiber makes its recorder, which may be
+ * absent. If the reference itself is `undefined`, each `TestCluster` creates its own recorder.
  */
 export const CurrentRecorder = Context.Reference<{ readonly recorder: Recorder | undefined } | undefined>(
   "titan/testing/CurrentRecorder",

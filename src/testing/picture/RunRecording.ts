@@ -44,7 +44,10 @@ class Assembly {
   readonly #positions: ReadonlyMap<NodeId, number>
   readonly #texts: EntryTexts
   readonly #servers = new Map<NodeId, ServerChanges>()
-  /** The event that sends a message, or the write that the message waits for. */
+  /**
+   * For each message, the position of the event that sends it, or the disk write that must finish
+   * before it is sent.
+   */
   readonly #senders = new Map<PeerMessage, number | Persist>()
   readonly #synced = new Map<Persist, number>()
   readonly #lastEvents = new Map<NodeId, number>()
@@ -107,7 +110,8 @@ class Assembly {
   sent(atMs: number, { message, node, to }: Of<"Sent">): void {
     const sender = this.#senders.get(message) ?? null
     if (sender === null || typeof sender === "number") return this.messages.sent(node, to, message, atMs, sender)
-    // The message has waited for this write, which must be durable now.
+    // The message was held back until this write was durable, so add a "Sync" event for the write,
+    // once, and show it as the sender.
     const event = this.#synced.get(sender) ?? this.#add(atMs, node, writeText(sender), ["Sync"])
     this.#synced.set(sender, event)
     this.messages.sent(node, to, message, atMs, event)
@@ -130,8 +134,9 @@ class Assembly {
   }
 
   /**
-   * Finds the evidence for a violation that a check found after the run: the first event that
-   * applied the entry in its text, or else the first time in it.
+   * Finds where the picture should show a violation that a check found after the run. If `detail`
+   * names a log entry, that is the first event that applied the entry. Otherwise it is the first
+   * time that `detail` mentions.
    */
   locate(detail: string): Pick<NonNullable<Recording["violation"]>, "atMs" | "event"> | undefined {
     const event = this.#firstApplied.get(Number(/\bentry (\d+)/.exec(detail)?.[1]))

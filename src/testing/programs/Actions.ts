@@ -1,4 +1,7 @@
-/** Decodes a service's requests, to describe them in a report and to time the aimed faults. */
+/**
+ * Decodes a service's requests, to describe them in a report, and so that the faults of `Aim.ts`
+ * can strike at a particular read or write.
+ */
 import { Buffer } from "node:buffer"
 import { jobCommands } from "../../features/queue/model/JobCodecs.ts"
 import { machinePrefix } from "../../features/sql/model/Limits.ts"
@@ -23,7 +26,8 @@ export interface Action {
 const textOf = (bytes: Uint8Array = new Uint8Array()): string => Buffer.from(bytes).toString()
 
 /**
- * Titan's clients manage the keys in these areas themselves, so they are no actions of the service.
+ * Titan's clients manage the keys in these areas themselves, so requests for those keys don't count
+ * as actions of the service.
  */
 const routine: ReadonlyArray<Area> = ["cron", "elections", "flows", "locks", "queues", "runs", "semaphores"]
 
@@ -84,7 +88,7 @@ export type Outcome =
   | { readonly _tag: "Refused" }
 
 export interface Meaning {
-  /** Missing for the routine of a client, such as the renewal of a lease. */
+  /** `undefined` for a request that the client makes by itself, such as the renewal of a lease. */
   readonly action: Action | undefined
   /** Returns the outcome of a write, if it concerns a lease or was refused. */
   readonly outcomeOf?: (answer: Uint8Array) => Outcome | undefined
@@ -92,7 +96,9 @@ export interface Meaning {
 
 const refused: Outcome = { _tag: "Refused" }
 
-/** The first byte of the store's answer says whether the request was understood. */
+/**
+ * Strips the first byte of the store's answer, which only says whether it understood the request.
+ */
 const bodyOf = (answer: Uint8Array): Uint8Array => answer.subarray(1)
 
 const storeOutcomeOf = (answer: Uint8Array): Outcome | undefined => {

@@ -70,7 +70,10 @@ export class Activity {
     program.link.onCall = (call) => this.#passage(program, call)
   }
 
-  /** Returns the hook `holding` for the client of a program. */
+  /**
+   * Returns the test hook `holding` for a program's client. The hook records a hold, such as a
+   * lock, until its scope closes.
+   */
   readonly holdingOf = (programName: string) => ({ key, name, ttlMs }: Holding) => {
     const program = this.#programs.get(programName)
     if (program === undefined) return Effect.void
@@ -107,7 +110,10 @@ export class Activity {
     if (this.holds.delete(hold)) this.lengthsMs.set(hold.noun, this.#stage.nowMs - hold.sinceMs)
   }
 
-  /** A key with a lease is held until its next write, or until the lease is revoked. */
+  /**
+   * Updates the holds after a write. A key that is written with a lease counts as held until its
+   * next write, or until the lease is revoked.
+   */
   #followLeases(program: Program, action: Action | undefined, outcome: Outcome | undefined): void {
     if (outcome?._tag === "Refused") return
     if (outcome?._tag === "Granted") {

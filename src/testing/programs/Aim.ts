@@ -14,13 +14,19 @@ import { seconds, type Story, textsOf } from "./Story.ts"
 /** The polling interval of a fault that waits for its moment. */
 const lookMs = 200
 
-/** How long a holder's fault insists on its preferred moment before it accepts any other. */
+/**
+ * For this long, a holder's fault strikes only at its preferred moment (`holderMoments`).
+ * Afterwards it accepts any moment.
+ */
 const choosyMs = 2000
 
 /** The extra time that a holder's fault waits for a new holder, if the current one was killed. */
 const successorMs = 10_000
 
-/** The time for which the other programs make requests at the beginning of a holder's fault. */
+/**
+ * The other programs keep making requests for this long after a holder's fault begins. Then they
+ * stop until the lease's `ttl` has passed (`isQuiet`).
+ */
 const busyMs = 1000
 
 /**
@@ -148,7 +154,10 @@ export class Aim implements Director {
     }
   }
 
-  /** Offers moments to a trap, until it strikes or the time for faults is over. */
+  /**
+   * Calls `trap` at each moment at which an undisturbed program reads, writes or holds something,
+   * until it begins a fault or the time for faults is over. Then runs the rest of that fault.
+   */
   readonly #ambush = Effect.fnUntraced(
     { self: this },
     function*(this: Aim, trap: Trap, draws: Draws, overtimeMs = (): number => 0) {
@@ -175,7 +184,10 @@ export class Aim implements Director {
     }
   )
 
-  /** Strikes at one of the next moments of a kind, so that every call of a request has a chance. */
+  /**
+   * Strikes at a randomly chosen one of the next moments of kind `at`. Always taking the first
+   * would spare the later calls of a request.
+   */
   #at(at: Moment["at"], draws: Draws, strike: Trap): Effect.Effect<void> {
     return this.#ambush((moment) => moment.at === at && draws.happens(0.4) ? strike(moment) : undefined, draws)
   }

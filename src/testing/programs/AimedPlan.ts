@@ -10,7 +10,10 @@ interface Rate {
   readonly ms: number
 }
 
-/** A lost answer and a late write last longer than a client's deadline. */
+/**
+ * Returns how often each kind of fault occurs, and for how long. `LoseAnswer` and `LateWrite` last
+ * longer than a client's deadline.
+ */
 const ratesOf = (deadlineMs: number): Record<Aimed["_tag"], Rate> => ({
   PauseHolder: { everyMs: 10_000, ms: 2500 },
   CutHolder: { everyMs: 50_000, ms: 2500 },
@@ -23,8 +26,8 @@ const ratesOf = (deadlineMs: number): Record<Aimed["_tag"], Rate> => ({
 })
 
 /**
- * Caps the client deadline that a fault outlasts. The other programs keep making requests for the
- * whole fault, so a longer one would make the run slow.
+ * The longest client deadline that a fault waits out. The other programs keep making requests
+ * during the whole fault, so a longer fault would make the run slow.
  */
 const deadlineMsMax = 60_000
 

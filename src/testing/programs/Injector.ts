@@ -59,7 +59,7 @@ export class Injector {
       yield* end
     })
 
-  /** Tells the director when a fault strikes and when it ends. */
+  /** Wraps `begin` so that the run's `Director`, if any, learns when the fault begins and ends. */
   #told(begin: Effect.Effect<Ending>, fault: Fault, program?: Program): Effect.Effect<Ending> {
     const director = this.#director
     return director === undefined ? begin : Effect.suspend(() => {
@@ -205,7 +205,8 @@ export class Injector {
           return {
             end: Effect.sync(() => {
               link.lateRatio = 0
-              // Keep the trouble open until the last delayed answers have arrived.
+              // Keep reporting the program as "Unreachable" until the last delayed answers have
+              // arrived.
               this.#stage.simulator.after(2 * fault.delayMsMax, end)
             })
           }

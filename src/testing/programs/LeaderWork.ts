@@ -15,8 +15,8 @@ export const make = (servers: Servers): (program: Program) => OnEachNode => {
   const hosts = new WeakMap<object, Program>()
   const claim = (program: Program, node: object): Effect.Effect<void> =>
     Effect.suspend(() => {
-      // A new leader also wakes the programs that have died. Keep them out, because they would
-      // freeze in the middle of the work, while they hold the node's permits.
+      // When a node becomes the leader, it also wakes the programs that have died. Don't let them
+      // claim it: they would freeze in the middle of the work, while they hold the node's permits.
       if (program.isDead) return Effect.never
       const host = hosts.get(node) ?? program
       if (host !== program && !host.isDead) return Effect.delay(claim(program, node), pauseMs)

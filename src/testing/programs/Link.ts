@@ -48,11 +48,14 @@ export interface Call {
   readonly requests: ReadonlyArray<Uint8Array>
 }
 
-/** Follows one call. */
+/** Hooks that observe one call, and can delay it. */
 export interface Passage {
-  /** Calls `send` when the call may leave. */
+  /** Receives the function that sends the call. Call it at once, or later to delay the call. */
   readonly admit: (send: () => void) => void
-  /** Takes the server's answers, before the program can know them. A refused request has none. */
+  /**
+   * Called with the server's answers before they travel back to the program. A refused request has
+   * no answer.
+   */
   readonly answered: (answers: ReadonlyArray<Uint8Array | undefined>) => void
 }
 
@@ -72,10 +75,13 @@ export class Link {
   /** The fraction of requests and answers that arrive late, and their longest delay. */
   lateRatio = 0
   lateMsMax = 0
-  /** Called before a write is sent, and when it has taken effect but the program can't know yet. */
+  /**
+   * Listeners that are called before a write is sent, and again when it has taken effect but its
+   * answer has not yet reached the program.
+   */
   readonly onWrite = new Set<(moment: "Before" | "After") => void>()
   onCall: ((call: Call) => Passage) | undefined
-  /** The origin of the latest data that the program has received, on which it acts. */
+  /** The origin of the latest answer or message that the program has received. */
   latest: Origin = { cluster: 0, sentMs: 0 }
 
   constructor(parts: Parts) {
@@ -150,7 +156,10 @@ export class Link {
     return Effect.andThen(Effect.repeat(twice, { until: (is) => is }), Effect.fail(lost))
   }
 
-  /** Reads a subscription outside of the program, because the server does not pause with it. */
+  /**
+   * Reads a subscription outside of the program's process, because the server keeps sending while
+   * the program is paused.
+   */
   #subscribe(url: string, subscribe: Subscribe): Subscribe {
     const { servers: { clusters: cluster }, simulator } = this.#parts
     return (request) =>

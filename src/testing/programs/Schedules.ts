@@ -1,4 +1,7 @@
-/** Finds a start time at which a scheduled job of a service meets the faults of a run. */
+/**
+ * Chooses the wall-clock time at which a run starts, so that a scheduled job of the service becomes
+ * due while faults are injected.
+ */
 import type { Timetable } from "../../services/time/TestHooks.ts"
 import type { Plan } from "./plan.ts"
 

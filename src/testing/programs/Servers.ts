@@ -28,13 +28,13 @@ import { Process } from "../cluster/Process.ts"
 import type { Simulator } from "../simulation/Simulator.ts"
 
 /**
- * The wall-clock gap between a cluster and its replacement. A restored or recovered cluster skips
- * as many revisions as the clock gives a new cluster in half a day, so the gap must be longer than
- * the time that the simulation lets pass.
+ * The wall-clock gap between a cluster and its replacement. A new cluster derives its first
+ * revision from the clock, while a restored or recovered one skips half a day's worth of revisions.
+ * So the time that the simulation lets pass is too short a gap.
  */
 const betweenMs = 24 * 3_600_000
 
-/** Finds only defects, and the mistakes of users' machines. */
+/** Returns observers that report only defects and the mistakes of users' state machines. */
 const watching = (defect: Servers["onDefect"]): Watching => ({
   started: () => {},
   halted: (id, _, cause) => {
@@ -88,7 +88,7 @@ export class Servers {
   readonly #options: Options
   /** Called when a server stops because of a defect, or its machine breaks `property`. */
   onDefect: (text: string, property?: string) => void = () => {}
-  /** The servers that start with the state machine of an earlier release. */
+  /** For each server that still runs an earlier release, the state machine that it starts with. */
   readonly earlier = new Map<NodeId, Layer.Layer<StateMachine>>()
   /** The state machine of the other servers, from their next start on. */
   stateMachine: Layer.Layer<StateMachine>

@@ -213,7 +213,7 @@ const run = Effect.fnUntraced(
   Effect.uninterruptible
 )
 
-/** The number of last events in a report. */
+/** The most events that a report lists, counted from the end of the run. */
 const eventsMax = 20
 
 const differs = "This seed gave another run when it was repeated. Take time and random numbers from Effect, "

@@ -39,7 +39,7 @@ const withFewRequests = Effect.fnUntraced(function*(failing: Ran, rerun: Rerun) 
   for (let tooFew = 0; best.requests - tooFew > 1;) {
     const count = Math.floor((tooFew + best.requests) / 2)
     const fewer = yield* rerun(numbersOf(failing), count)
-    // Without any success, a rule can break for lack of data.
+    // Require a successful request. In a run without one, a rule can break merely for lack of data.
     if (isAlike(fewer, failing) && fewer.succeeded > 0) best = fewer
     else tooFew = count
   }

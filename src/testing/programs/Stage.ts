@@ -21,16 +21,19 @@ import { inProcess, type Needs, Program } from "./Program.ts"
 import type { Options as ServerOptions, Servers } from "./Servers.ts"
 import { type Kind, Troubles } from "./Troubles.ts"
 
-/** Injects the aimed faults of a run, and keeps the other faults out of their way. */
+/**
+ * Injects the faults that wait for an action of a program (`Aim.ts`), and postpones the other
+ * faults while one of those waits for a lease to expire.
+ */
 export interface Director {
   readonly inject: (
     planned: Planned,
     fault: Aimed,
     succeed: (place: number) => Effect.Effect<void>
   ) => Effect.Effect<void>
-  /** True while a fault outlasts a lease. No other fault begins meanwhile. */
+  /** True while a fault lasts until a lease has expired. No other fault begins meanwhile. */
   readonly isOutlasting: boolean
-  /** Sleeps until a time of the plan, which stands still while a fault outlasts a lease. */
+  /** Sleeps until the plan's time `plannedMs`. That time stands still while `isOutlasting`. */
   readonly until: (plannedMs: number) => Effect.Effect<void>
   /**
    * Records that a fault other than an aimed one begins. Call the returned function when it ends.
@@ -40,11 +43,11 @@ export interface Director {
   readonly ttlMsLongest: number
 }
 
-/** One feature in one run: the work of its programs, and the model that judges them. */
+/** The part of a run that is specific to its feature: the programs' work, and the checks of it. */
 export interface Session {
   /** The work of one program. It ends soon after `stage.isOver`. */
   readonly work: (program: Program) => Effect.Effect<void, unknown, Needs>
-  /** Runs in a program without faults, from the beginning of the run. */
+  /** Runs from the beginning of the run in the operator's program, which no fault disturbs. */
   readonly operate?: (program: Program) => Effect.Effect<void, unknown, Needs>
   /** The time between the end of all `work` and `end`. */
   readonly settleMs?: number
@@ -96,7 +99,7 @@ export class Stage {
   /** True once the faults have ended. The programs finish what they do, and end. */
   isOver = false
   violation: Violation | undefined
-  /** A fault that waits for a cue listens here. */
+  /** Called by `cue`. A fault that waits for a named moment sets this listener. */
   onCue: (cue: string) => void = () => {}
   readonly #feature: Feature
   readonly #nodesOf: (program: Program) => LocalNodes.OnEachNode
@@ -111,7 +114,7 @@ export class Stage {
     this.troubles = new Troubles(() => simulator.nowMs)
   }
 
-  /** The time since the beginning of the run, which no program knows. */
+  /** The true time since the beginning of the run. Programs see only their own clocks. */
   get nowMs(): number {
     return this.simulator.nowMs
   }
@@ -140,7 +143,7 @@ export class Stage {
     return [this.troubles, program.troubles].some((troubles) => troubles.has(sinceMs, kinds, untilMs))
   }
 
-  /** Returns the program that is alive at a place. */
+  /** Returns the live program on the simulated host with the number `place`. */
   at(place: number): Program | undefined {
     return this.programs.find((program) => program.place === place && !program.isDead)
   }

@@ -72,12 +72,15 @@ export class Story {
     }
   }
 
-  /** Leaves out all later events, such as the reads of the rules. */
+  /** Stops recording, so that the story leaves out later events, such as the reads of the rules. */
   close(): void {
     this.#isClosed = true
   }
 
-  /** Returns what the victim did around a fault, and what others did with the same things. */
+  /**
+   * Returns what the program that a fault struck did before, during and after the fault, and what
+   * other programs did meanwhile with the same keys, locks, jobs or databases.
+   */
   #around({ from, to }: Strike): ReadonlyArray<Event> {
     const events = this.#events
     const isOwn = ({ program }: Event): boolean => program === events[from]?.program

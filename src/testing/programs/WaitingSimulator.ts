@@ -21,7 +21,8 @@ const waitMsMax = 4000
 const sliceMs = 200
 
 /**
- * Real work that is no longer waited for. All runs share it, so endless work delays only the first.
+ * The real work that has lasted too long, and that the simulator no longer waits for. All runs
+ * share this map, so endless work delays only the first run.
  */
 const background: Background = new Map()
 
@@ -35,7 +36,10 @@ export class EndlessWait extends Error {
 
 export class WaitingSimulator extends Simulator {
   readonly #fibers = new WeakSet<AnyFiber>()
-  /** The fibers whose last operation has begun something real, with Node's name for that. */
+  /**
+   * The fibers whose last operation has begun a promise or real I/O, each with Node's name for that
+   * kind of resource.
+   */
   readonly #waiting = new Map<AnyFiber, string>()
   readonly #held: Array<() => void> = []
   readonly #work = new RealWork({

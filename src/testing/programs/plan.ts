@@ -24,7 +24,10 @@ export type Fault =
   | Operation
   | Aimed
 
-/** The kinds of faults that wait until any program of a service does what they aim at. */
+/**
+ * The kinds of faults that wait until a program of the service does something, such as taking a
+ * lock or sending a write, and strike at that moment.
+ */
 export const aimedKinds = [
   "PauseHolder",
   "CutHolder",
@@ -177,8 +180,8 @@ const drawFault = (kind: Common, draws: Draws, programs: number, { lateMsMax }: 
 }
 
 /**
- * Draws the faults of a run. Half of the runs have only one or two kinds, which makes the checks
- * stricter: fewer faults can excuse a surprising result.
+ * Draws the faults of a run. Half of the runs have only one or two kinds of faults. That makes the
+ * checks stricter, because there are fewer faults that could excuse a surprising result.
  */
 const drawFaults = (
   draws: Draws,

@@ -58,7 +58,7 @@ const startingAt = (clock: Clock.Clock, epochMs: number): Clock.Clock => {
 /** The time in which every program must end once the faults are over, in milliseconds. */
 const patienceMsMin = 120_000
 
-/** Waits until all programs that are alive have ended. */
+/** Waits until every program that was not killed has finished its work. */
 const ended = (stage: Stage, director: Director | undefined): Effect.Effect<void> => {
   const patienceMs = patienceMsMin + (director?.ttlMsLongest ?? 0)
   const living = () =>

@@ -12,7 +12,7 @@ import { votersText } from "./Majorities.ts"
 import type { Observed } from "./Observed.ts"
 import { demand } from "./Violation.ts"
 
-/** Clocks that run too fast or too slowly have times with rounding errors. */
+/** The tolerance for comparing times, because a clock with a changed rate has rounding errors. */
 const roundingMs = 1e-6
 
 const without = (ids: ReadonlyArray<NodeId>, others: ReadonlyArray<NodeId>): ReadonlyArray<NodeId> =>
@@ -31,8 +31,9 @@ export class AutomaticChanges {
     for (const peer of heardMs.keys()) if (!role.progress.has(peer)) heardMs.delete(peer)
     for (const peer of role.progress.keys()) if (!heardMs.has(peer)) heardMs.set(peer, nowMs)
     if (event._tag !== "Received" || event.message.term !== term) return
-    // Only answers count, because a server that doesn't hear this leader is of no use as a member.
-    // A learner that has no data yet answers with its request (rule M8).
+    // Only answers count as hearing from a server, because one that doesn't hear this leader is of
+    // no use as a member. A learner that has no data yet answers with a `RequestReadIndex` instead
+    // (rule M8).
     const { from, message } = event
     const isJoiner = message._tag === "RequestReadIndex" && isJoinAsk(message.ask)
       && after.configuration.latest.learners.includes(from)

@@ -28,7 +28,9 @@ interface Joiner {
 /** The facts that a leader has learned from messages in its term. */
 interface Told {
   readonly term: Term
-  /** The leader's last index when a request first arrived, by joiner and number. */
+  /**
+   * The leader's last index when a joiner's request first arrived, by joiner and request number.
+   */
   readonly askedAt: Map<string, number>
 }
 
@@ -65,7 +67,7 @@ export class JoinRules {
 
   saw(observed: Observed): void {
     const { after, before, event } = observed
-    // A transport can find out that this server is one of the first members after all.
+    // This server is no joiner if its transport reports that it is one of the first members.
     if (event._tag === "Begins" && isMember(after.configuration.latest, before.id)) this.#joiners.delete(before.id)
     const joiner = this.#joiners.get(before.id)
     if (joiner !== undefined) this.#joinerStepped(observed, joiner)

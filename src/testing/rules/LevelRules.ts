@@ -8,7 +8,7 @@ import type { StateMachine } from "../../services/StateMachine.ts"
 import { demand } from "./Violation.ts"
 
 export class LevelRules {
-  /** The levels of the committed log. */
+  /** The feature levels that the committed log has set, each with the index of its entry. */
   #raised: Levels.Levels = []
   /** The levels of the latest version of the program that has run. */
   #newest: StateMachine["Service"]["levels"]
@@ -18,7 +18,7 @@ export class LevelRules {
     if (levels !== undefined && levels.supported > (this.#newest?.supported ?? 0)) this.#newest = levels
   }
 
-  /** An entry was committed, right after the one before it. */
+  /** Checks a committed entry. The caller passes the entries in log order, without gaps. */
   committed(entry: Entry): void {
     const { index, payload } = entry
     if (payload._tag !== "Level") return

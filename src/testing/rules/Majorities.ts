@@ -22,7 +22,7 @@ const isMajority = (group: ReadonlyArray<NodeId>, has: (id: NodeId) => boolean):
 export const decide = ({ outgoing, voters }: Voters, has: (id: NodeId) => boolean): boolean =>
   isMajority(voters, has) && (outgoing.length === 0 || isMajority(outgoing, has))
 
-/** Returns the greatest value that enough servers for a decision have reached. */
+/** Returns the greatest value that a quorum has reached, such as the index that it has stored. */
 export const reached = (configuration: Voters, valueOf: (id: NodeId) => number): number => {
   const ids = [...configuration.voters, ...configuration.outgoing]
   const values = ids.map(valueOf)

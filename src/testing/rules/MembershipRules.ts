@@ -91,10 +91,7 @@ export class MembershipRules {
   readonly #diskOf: DiskOf
   readonly #automatic = new AutomaticChanges()
   readonly #along = new Map<NodeId, Along>()
-  /**
-   * The last index of each leader's log and when it reached that, over the last two election
-   * timeouts.
-   */
+  /** For each leader, how its last log index has grown over the last two election timeouts. */
   readonly #lengths = new Map<NodeId, { readonly term: Term; readonly lengths: Array<Length> }>()
 
   constructor(figure3: Figure3, diskOf: DiskOf) {
@@ -246,9 +243,10 @@ export class MembershipRules {
   }
 
   /**
-   * Checks that a new voter has caught up. A learner that needs less than an election timeout for
-   * each of two rounds has everything that the leader's log held before those rounds. Its disk
-   * proves nothing if a later leader may have cut its log since, or if it has just lost its state.
+   * Checks that a new voter has caught up. A learner is promoted after two rounds of replication
+   * that each took less than an election timeout. So its disk must hold every entry that the leader
+   * had two election timeouts ago. The disk proves nothing if a later leader may have cut its log
+   * since, or if the learner has just lost its state.
    */
   #caughtUp({ before, event }: Observed, last: Configuration, next: Configuration): void {
     if (isJoint(last)) return
@@ -272,8 +270,8 @@ export class MembershipRules {
       `${id}, ${after.role._tag} in term ${after.term}, with ${after.commitIndex} of ${alongText(along)}`
     if (isLeader(after)) {
       const isDecided = last.index <= after.commitIndex && Log.termAt(after.log, after.commitIndex) === after.term
-      // A joint configuration is not the end of a change. The leader leaves it first, but not while
-      // it hands over (M7).
+      // A joint configuration is only the first half of a change. A removed leader appends the
+      // second half before it steps down, but not during a leadership transfer (M7).
       const isLeaving = isJoint(last.configuration) && after.role.transfer !== undefined
       const isOut = isDecided && !isLeaving && !isVoter(last.configuration, id)
       return demand(!isOut, "a leader that is removed steps down once that is committed (M6)", detail)

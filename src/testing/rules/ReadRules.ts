@@ -41,18 +41,24 @@ export class ReadRules {
   readonly #answered = new WeakMap<AppendEntriesResponse, Asked>()
   /** The step in which each read arrived, by server. */
   readonly #came = new Map<NodeId, Map<RequestId, number>>()
-  /** The latest of a leader's messages that each server has answered. */
+  /**
+   * By leader, term and server: when the leader sent the latest message that the server answered.
+   */
   readonly #latest = new Map<string, Point>()
   /**
-   * The step that sent a follower's question, and when that question arrived, by leader, follower
-   * and number.
+   * A question is a follower's `RequestReadIndex`. `#questions` has the step that sent each one.
+   * `#pending` also has the step in which it arrived, by leader, follower and the question's
+   * number.
    */
   readonly #questions = new WeakMap<RequestReadIndex, number>()
   readonly #pending = new Map<string, { readonly came: number; readonly sent: number; readonly term: number }>()
-  /** The step that sent the question, by the answer to it. */
+  /** For each answer to a question, the step in which the follower sent that question. */
   readonly #replies = new WeakMap<RequestReadIndexResponse, number>()
 
-  /** By leader and term: the end of its lease, and whether it has told another server to stand. */
+  /**
+   * By leader and term: `#leases` has the end of the leader's lease, and `#handedOver` lists the
+   * leaders that have told another server to start an election.
+   */
   readonly #leases = new Map<string, number>()
   readonly #handedOver = new Set<string>()
 
@@ -133,7 +139,7 @@ export class ReadRules {
         this.#questions.set(message, at.step)
         return
       case "RequestReadIndexResponse": {
-        // A joiner's answer serves no read, and `JoinRules.ts` checks it.
+        // An answer to a server that waits to be added serves no read. `JoinRules.ts` checks it.
         if (message.readIndex === undefined || isJoinAsk(message.ask)) return
         const pending = this.#pending.get(`${by.id} ${to} ${message.ask}`)
         // The follower has sent its question after its reads arrived. If it had the leader's term
@@ -166,8 +172,9 @@ export class ReadRules {
   }
 
   /**
-   * Extends a lease and returns its end. It counts from the sending of a message that a majority of
-   * the current configuration has answered, whichever configuration comes later.
+   * Extends a leader's lease and returns its end. The lease counts from the sending of the latest
+   * message that a majority of the current configuration has answered. A later change of the
+   * configuration doesn't shorten it.
    */
   #earn(leader: NodeState, at: Point): number {
     const key = `${leader.id} ${leader.term}`
@@ -187,7 +194,11 @@ export class ReadRules {
     else this.#confirmed(before, came, `read ${request}`)
   }
 
-  /** Uses the configuration before the step, because anything that the step appends comes later. */
+  /**
+   * Checks that a majority has answered messages that the leader sent in step `came` or later. The
+   * caller passes the state before the step, because a configuration that the step appends takes
+   * effect only after the read.
+   */
   #confirmed({ configuration: { latest }, id, term }: NodeState, came: number, what: string, asker?: NodeId): void {
     const hasConfirmed = (voter: NodeId): boolean =>
       voter === id || voter === asker || (this.#latest.get(`${id} ${term} ${voter}`)?.step ?? 0) >= came

@@ -23,6 +23,9 @@ const canWrite = (schema: AnySchema, reply: Uint8Array): boolean => {
 const exceeds = ({ reply, schema }: Computed, other: Computed): boolean =>
   schema !== undefined && other.schema !== undefined && canWrite(schema, reply) && !canWrite(other.schema, reply)
 
-/** Returns true if one result has a part that the other program lacks. Real servers allow that. */
+/**
+ * Returns true if one result has a part, such as a field, that the other program's schema can't
+ * express. Real servers tolerate such a difference.
+ */
 export const differInForm = (a: Computed, b: Computed): boolean =>
   a.reply[0] === understood && b.reply[0] === understood && (exceeds(a, b) || exceeds(b, a))

@@ -105,14 +105,14 @@ const describeBoth = (one: Uint8Array, other: Uint8Array, inspection: Inspection
 }
 
 export class SessionRules {
-  /** Shows results to people. */
+  /** Decodes results for the text of a violation. */
   inspection: Inspection | undefined
   /** The table after every entry that changed it, ascending. */
   readonly #tables: Array<{ readonly index: LogIndex; readonly table: Table }> = []
   readonly #fates = new Map<LogIndex, Fate>()
   /**
-   * By command: the entry that was executed, and the commands that were not because their session
-   * had expired.
+   * `#executed` has the index of the entry at which each command was executed. `#expired` lists the
+   * commands that were not executed because their session had expired.
    */
   readonly #executed = new Map<string, LogIndex>()
   readonly #expired = new Set<string>()
@@ -129,7 +129,9 @@ export class SessionRules {
     return this.#tables.findLast((one) => one.index <= index)?.table ?? nothing
   }
 
-  /** An entry was committed, right after the one before it. */
+  /**
+   * Applies a committed entry to the sessions. The caller passes entries in order, without gaps.
+   */
   committed({ index, payload }: Entry): void {
     const last = this.#tableAt(index)
     if (payload._tag === "OpenSession") {

@@ -27,11 +27,11 @@ export const machineOf = <S, C, R, Q, A>(given: TestedMachine<S, C, R, Q, A>): M
   return PlainMachine.reducerOf(answering) as unknown as Machine<S, C, R, Q, A>
 }
 
-/** Returns the newest version of a machine as one that never had another. */
+/** Returns a machine that has only the newest version of `machine`, as its version 1. */
 export const newestOf = <S, C, R, Q, A>(machine: Machine<S, C, R, Q, A>): Machine<S, C, R, Q, A> => {
   const newest = definitionsOf(machine)?.at(-1)
   if (newest === undefined || newest.version === 1) return machine
   const { reducer, schemas, usesTime } = newest
-  // A definition has forgotten the types of its machine.
+  // The cast restores the type parameters, which a `Definition` doesn't keep.
   return make({ ...schemas, ...reducer, usesTime, version: 1 } as never) as unknown as Machine<S, C, R, Q, A>
 }

@@ -21,7 +21,8 @@ interface Timing {
 }
 
 /**
- * The number of equal draws in a row that cannot be chance, given at least fifty possible values.
+ * This many equal election timeouts in a row show that they aren't random, provided that there are
+ * at least fifty possible values.
  */
 const equalDrawsMax = 12
 

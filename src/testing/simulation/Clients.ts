@@ -33,8 +33,8 @@ export interface Client {
   readonly number: number
   readonly draws: Draws
   /**
-   * True for one of many requests to the same node in the same instant. They make logs diverge if
-   * that node is cut off.
+   * True if the request is part of a burst: many requests to the same node in the same instant. A
+   * burst makes logs diverge if that node is cut off.
    */
   readonly isBurst: boolean
   /** Makes a request and waits as long as this client does. */
@@ -85,7 +85,7 @@ type Options = Clients & {
   readonly needsNoEntry?: ((command: Uint8Array) => boolean) | undefined
 }
 
-/** A client that gives up early does not learn the outcome of its request. */
+/** Draws how long a client waits. It sometimes gives up early, and so never learns the outcome. */
 const drawPatience = (draws: Draws, patienceMs: number): number =>
   draws.happens(0.05) ? draws.between(1, 20) : patienceMs
 

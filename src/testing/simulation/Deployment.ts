@@ -43,7 +43,10 @@ export class Deployment {
     this.stateMachine = Layer.unwrap(Effect.map(StartingNode, (id) => this.#upgraded.has(id) ? present : noted))
   }
 
-  /** Checks that the cluster has waited for a member that still has the earlier program. */
+  /**
+   * Checks that no newly added machine accepts requests yet, given that member `id` still runs the
+   * earlier program, which lacks that machine.
+   */
   #checkWaitedFor(cluster: TestCluster, id: NodeId): void {
     if (!isMember(cluster.figure3.committedConfiguration ?? unknown, id)) return
     for (const machine of cluster.running().map(cluster.machine)) {

@@ -66,8 +66,9 @@ const recording = (
   return StateMachine.around(machine.layer, {
     apply: (next, commands) => {
       commands.filter(({ command }) => CommandLevels.read(command).level === 0).forEach(keep)
-      // Record a command that needs a feature level only if this server could read it. If such a
-      // command comes too early, it reaches only servers that can't.
+      // Record a command that needs a feature level only if this server could read it. A command
+      // that is sent before its level is in force reaches only the state machines that can't read
+      // it.
       return Effect.tap(
         next,
         (replies) =>
@@ -88,8 +89,9 @@ const start = (previous: Program, next: Program, programs: Programs, nowNs: () =
     const value = isRead ? query(draws) : command(draws)
     const ended = calls.begin(number, nowNs(), () => ({ text: `${name}: ${isRead ? "read " : ""}${lineOf(value)}` }))
     const outcome = yield* ask((asked) => {
-      // `passingAll` makes requests carry the layouts that the client expects, as those of real
-      // clients do, even at version 1. A client then survives a result that its schema lacks.
+      // `passingAll` makes each request name the data layouts that its client expects, even at
+      // version 1, as real clients do. The client then doesn't fail on a result that its schema
+      // lacks.
       const access = machine.on(passingAll(asked))
       return isRead ? access.read(value) : access.propose(value)
     })

@@ -6,11 +6,14 @@ import type { Kind } from "./Faults.ts"
 
 export interface Drill {
   /**
-   * The drill's number in the option `keep`, like that of a fault. It follows all others of the
-   * run.
+   * The number by which the option `keep` selects the drill, as it does a fault. It is higher than
+   * all other numbers of the run.
    */
   readonly number: number
-  /** Decides its faults and requests, which depend on the voters at the end of the run. */
+  /**
+   * The seed for the drill's faults and requests. They can't be planned ahead, because they depend
+   * on the voters at the end of the run.
+   */
   readonly seed: number
 }
 

@@ -242,7 +242,8 @@ export class Injector {
     })
 
   /**
-   * Injects a fault until the scope closes. `Busy` needs the times of `inject`.
+   * Injects a fault until the scope closes. A `Busy` fault has no effect here, because only
+   * `inject` runs its pauses.
    *
    * @internal
    */
@@ -297,7 +298,7 @@ export class Injector {
     }
   }
 
-  /** Takes as long as the fault lasts. */
+  /** Waits for the duration of a fault. For `Busy`, pauses and resumes the node meanwhile. */
   #last({ fault, node }: Active, { fromMs, number, toMs }: Planned): Effect.Effect<void> {
     if (fault._tag !== "Busy" || node === undefined) return Effect.sleep(toMs - fromMs)
     const draws = new Draws(Math.imul(number, 0x9e3779b1) ^ fromMs)
@@ -496,7 +497,7 @@ export class Injector {
         this.#starting.delete(id)
         const isWanted = this.#again.delete(id)
         if (!this.#cluster.running().includes(id)) return isWanted ? this.#settle() : Effect.void
-        // A crash fault may have begun while the start was pending, and missed it. Apply it now.
+        // A crash fault that began while the node was starting has missed it. Crash the node now.
         if (this.#laidDown.has(id) || this.#isUnder(id, ["Crash"])) return this.#kill(id, 0)
         const paused = this.#isUnder(id, ["Pause"]) ? this.#cluster.pause(id) : Effect.void
         return Effect.andThen(paused, this.watch(id))
@@ -515,7 +516,7 @@ export class Injector {
         })
       ),
       Effect.andThen(this.#settle()),
-      // A defect is a violation, and the cluster keeps it.
+      // Ignore a defect here, because the cluster has already recorded it as a violation.
       Effect.ignoreCause,
       Effect.forkDetach,
       Effect.asVoid

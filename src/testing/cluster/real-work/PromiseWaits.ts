@@ -45,12 +45,15 @@ export class PromiseWaits {
     if (this.#waits.size > 0) this.#waits.delete(fiber)
   }
 
-  /** Notes that a known fiber runs outside of the scheduler. */
+  /**
+   * Notes that the current Node callback has resumed a known fiber, outside of the scheduler.
+   * `onStarted` then treats the fibers that start in this callback as forks.
+   */
   onContinued(): void {
     if (executionAsyncId() !== this.#startingId) this.#resumingId = executionAsyncId()
   }
 
-  /** Notes a fiber that the scheduler has not started. */
+  /** Adds a fiber that the scheduler has not started to each wait's `siblings` or `later`. */
   onStarted(fiber: AnyFiber): void {
     const isFork = executionAsyncId() === this.#resumingId
     if (!isFork) this.#startingId = executionAsyncId()
@@ -70,8 +73,9 @@ export class PromiseWaits {
   }
 
   /**
-   * Notes a call of `adjust`. A promise that races with `adjust` is taken for a real time limit of
-   * the test and doesn't hold the clock, unless the promise has a timeout itself.
+   * Notes that `fiber` calls `adjust`. If it was forked while a promise is pending, the promise is
+   * assumed to be a real-time limit that the test races against `adjust`. Such a promise doesn't
+   * stop the clock, unless it has a timeout itself.
    */
   onAdjust(fiber: AnyFiber | undefined): void {
     for (const { hasTimeout, later, siblings } of this.#waits.values()) {

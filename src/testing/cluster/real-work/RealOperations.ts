@@ -12,27 +12,33 @@ export interface Resource {
 }
 
 export interface Operation {
-  /** Such as "a file". */
+  /** Describes the operation in warnings, such as "a file". */
   readonly name: string
   /**
-   * When the clock stops waiting for an operation, it ignores all with the same source. Default:
-   * the name.
+   * Groups operations. Once the clock has given up waiting for one, it ignores all others with the
+   * same source. Default: `name`.
    */
   readonly source?: object
   readonly endsWithCallback?: boolean
-  /** The further turns of the event loop that Node needs after that callback. */
+  /** How many more turns of the event loop the work lasts after its callback has run. */
   readonly laterTurns?: number
-  /** A `pause` doesn't stop the clock, but explains why a test does nothing. */
+  /**
+   * Returns the current state. Only "working" stops the clock. "pause" doesn't, but it suppresses
+   * the warning about a test that hangs.
+   */
   readonly state: () => "working" | "pause" | "idle" | "ended"
 }
 
-/** Tells whether the program waits for a timer of this length now. */
+/**
+ * Returns true if the program is now waiting for a real timer of this length. The simulated clock
+ * then waits for that timer too, and the timer is said to be claimed.
+ */
 export type Claim = (ms: number, isInterval: boolean) => boolean
 
 /** Timers at least this long are taken for time limits or heartbeats, in milliseconds. */
 export const limitMsMin = 1000
 
-/** Claims short timers for as long as their owner waits. */
+/** Returns a `Claim` that makes the clock wait for short one-shot timers while `isWaiting()`. */
 export const claimWhile = (isWaiting: () => boolean): Claim => (ms, isInterval) =>
   !isInterval && ms < limitMsMin && isWaiting()
 

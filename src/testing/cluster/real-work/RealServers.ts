@@ -72,7 +72,10 @@ export class RealServers {
     }
   }
 
-  /** Claims a timer of the running handler, for as long as a client waits for its answer. */
+  /**
+   * Returns a `Claim` for a timer that the running handler sets. It makes the clock wait for the
+   * timer while a client waits for the handler's answer.
+   */
   claim(timer: object): Claim | undefined {
     const { handler } = this
     if (handler === undefined) return undefined

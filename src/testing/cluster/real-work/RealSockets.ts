@@ -3,10 +3,13 @@ import type { IncomingMessage } from "node:http"
 import { Server, Socket } from "node:net"
 import * as RealTime from "../../../services/time/RealTime.ts"
 
-/** The real time in which the rest of an answer arrives, in milliseconds. */
+/** After a part of an answer has arrived, the clock waits this many real ms for the rest. */
 const answerRestMs = 5
 
-/** The longest gap in a stream of an unknown protocol, in milliseconds. */
+/**
+ * After data that answers no request, the clock waits this many real milliseconds for more. This
+ * applies to sockets of an unknown protocol.
+ */
 const streamGapMs = 100
 
 /**
@@ -81,14 +84,17 @@ export class RealSockets {
     return this.#byAsyncId.size === 0
   }
 
-  /** Takes all earlier traffic as finished. */
+  /** Treats all earlier requests on open sockets as answered, so that no data is expected. */
   reset(): void {
     for (const socket of referencedHandles().filter(isOpenSocket)) {
       this.#traffic.set(socket, { read: socket.bytesRead, answered: socket.bytesWritten, expectedUntilMs: 0 })
     }
   }
 
-  /** Notes data that has arrived, before the program can react with its next question. */
+  /**
+   * Records the data that has arrived on a socket before its callback runs. The callback may write
+   * the next request, which must not count as answered by this data.
+   */
   beforeCallback(asyncId: number): void {
     const socket = this.#byAsyncId.get(asyncId)
     if (socket !== undefined) this.#update(socket)
@@ -123,7 +129,10 @@ export class RealSockets {
     return nowMs - (traffic.askedAtMs ??= nowMs) < answerMsMax || isOwnServer || this.#isAwaited()
   }
 
-  /** Returns whether back-pressure stops the data. The reader may be waiting for the clock. */
+  /**
+   * Returns true if back-pressure stops the socket's data. The clock must not wait for such data,
+   * because the reader may itself be waiting for the clock.
+   */
   #isBlocked(socket: NodeSocket): boolean {
     const { _handle: handle, _httpMessage: message, readableLength } = socket
     return readableLength > 0 && (handle?.reading === false || this.requests.has(socket) || Boolean(message))

@@ -71,8 +71,9 @@ const isClusterTask = (type: string): boolean => {
 const isContext = (type: string): boolean => type === "effect/Fiber" || type === Handoffs.resourceType
 
 /**
- * Returns true for a long timer that a fiber sets, which is taken for a time limit. Streams claim
- * only short timers, so there is no need to look up where it was set.
+ * Returns true for a long timer that a fiber sets, which is assumed to be a time limit. Its call
+ * site needn't be looked up: that would tell whether a stream set it, but the clock waits only for
+ * the short timers of streams anyway.
  */
 const isLimitOfFiber = ({ _idleTimeout: ms = 0 }: RealOperations.Resource): boolean =>
   ms >= RealOperations.limitMsMin && Fiber.getCurrent() !== undefined
@@ -97,9 +98,15 @@ interface Options {
   /** Called when work begins that the test has wrapped in `realWork`. */
   readonly onNamed?: () => void
   readonly onResolved?: () => void
-  /** Claims a timer that the running code begins, unless that code is the test itself. */
+  /**
+   * Called when a real timer is created. Returns a `Claim`, which says when the clock must wait for
+   * that timer, or `undefined` if the test itself has set the timer.
+   */
   readonly claim?: () => RealOperations.Claim | undefined
-  /** Suspends the claim of a new timer while a simulated sleep is due before it. */
+  /**
+   * Wraps the `Claim` of a new real timer, so that the clock doesn't wait for the timer while a
+   * simulated sleep is due before it.
+   */
   readonly inOrder?: (claim: RealOperations.Claim) => RealOperations.Claim
   /** Returns whether the program is known to wait for something other than Titan. */
   readonly isAwaited?: () => boolean
@@ -123,7 +130,8 @@ export class RealWork {
   )
   readonly servers: RealServers = new RealServers(this.#sockets)
   /**
-   * Claims the short timers of streams, except during `adjust`: a stream may set timers forever.
+   * Makes the clock wait for the short timers that streams set. It doesn't apply during `adjust`,
+   * because a stream may set timers forever.
    */
   readonly #streamClaim = RealOperations.claimWhile(() => this.#options.isAdjusting?.() !== true)
   readonly #background: Background
@@ -137,7 +145,10 @@ export class RealWork {
   #isEnabled = false
   #seesCallbacks = false
   readonly #beginnings: ReturnType<typeof createHook>
-  /** Slows every fiber, so it is enabled only while there are operations or sockets. */
+  /**
+   * A hook around Node's callbacks. It slows every fiber, so it is enabled only while there are
+   * operations or sockets to watch.
+   */
   readonly #callbacks = createHook({
     before: (id) => {
       this.#sockets.beforeCallback(id)
@@ -166,7 +177,7 @@ export class RealWork {
     "undici:client:sendHeaders": (message: unknown): void => {
       const { request, socket } = message as { readonly request: HttpRequest; readonly socket: Socket }
       this.#operations.delete(request)
-      // A WebSocket never completes its request.
+      // Leave out a request for an upgrade, such as to a WebSocket, because it never completes.
       if (!Reflect.get(request, "upgrade")) this.#sockets.requests.set(socket, request)
     },
     ...this.servers.channels
@@ -232,8 +243,8 @@ export class RealWork {
   #ofTimer(timer: RealOperations.Resource): RealOperations.Operation | undefined {
     const ofProgram = this.#options.claim?.()
     const ofServer = this.servers.claim(timer)
-    // Skip the stack trace here. It takes longer than a step of a node, and `TestClock` sets such a
-    // time limit for each step.
+    // Don't capture a stack trace for a fiber's time limit. That takes longer than a step of a
+    // node, and `TestClock` sets such a limit for each step.
     if ((ofProgram ?? ofServer) === undefined && isLimitOfFiber(timer)) {
       return RealOperations.ofTimer(timer, "a fiber", undefined)
     }
@@ -284,7 +295,10 @@ export class RealWork {
     return found.filter(({ name, source = name }) => !this.#background.has(source))
   }
 
-  /** Returns whether the program is at work or in a pause, or has been since the last call. */
+  /**
+   * Returns true if the program does real work or waits for a real timer, or has begun either since
+   * the last call. The test is then not reported as hanging.
+   */
   showsLife(): boolean {
     const hasBegun = this.#hasBegun && this.#background.size === 0
     this.#hasBegun = false
@@ -292,7 +306,7 @@ export class RealWork {
       || [...this.#operations.values()].some(({ state }) => state() === "pause")
   }
 
-  /** Begins a new wait, because the test has made progress. */
+  /** Restarts the time limit on waiting for real work, because the test has made progress. */
   renew(): void {
     this.#wait = undefined
   }
