@@ -25,7 +25,7 @@ export class ChunkReader<Bytes extends Uint8Array = Uint8Array> {
     return this.#bytes.length - this.#at + this.#waitingBytes
   }
 
-  /** The number of next bytes that can be read without a copy. */
+  /** The number of bytes, from the current position, that can be read without a copy. */
   get contiguous(): number {
     return this.#bytes.length - this.#at || (this.#waiting[0]?.length ?? 0)
   }

@@ -15,7 +15,9 @@ export const firstLevel = {
 
   // Users' state machines
 
-  /** Plain machines get no legacy drafts (`JsonDraft.make`). */
+  /**
+   * Plain machines use the stricter drafts of their state, not the legacy ones (`JsonDraft.make`).
+   */
   strictDrafts: 3,
   /** Machines have ordered snapshots, time and subscriptions. */
   ownMachines: 5,
@@ -23,7 +25,9 @@ export const firstLevel = {
   exactStates: 6,
   /** An entry switches a machine to its next version (`VersionEntries.ts`). */
   machineVersions: 6,
-  /** Servers note checksums of results and states. Earlier versions would leave them outdated. */
+  /**
+   * Servers store checksums of results and states. Earlier releases wouldn't keep them up to date.
+   */
   checkedReplays: 6,
   /** Snapshots keep the values that Effect's schemas would round (`state/PreciseValues.ts`). */
   preciseValues: 7,
@@ -46,7 +50,9 @@ export const firstLevel = {
   transactions: 1,
   /** The store keeps changes, for watches and reads of earlier revisions. */
   keyHistory: 1,
-  /** Every version with timelines restores a backup to at least this level. */
+  /**
+   * The cluster has timelines. Every release with them restores a backup to at least this level.
+   */
   timelines: 2,
   /** The size of a failure's reply does not depend on its text. */
   fixedSizeFailures: 2,
@@ -55,7 +61,7 @@ export const firstLevel = {
   /** A command can carry the rights of a limited token. */
   scopedCommands: 3,
   etcdTransactions: 3,
-  /** Snapshots have the keys that the compacted revision has deleted. */
+  /** Snapshots keep the keys that were deleted at the revision up to which history is compacted. */
   compactedDeletions: 3,
   /** The store's part of a database's transaction has wider limits (`DatabasePart.ts`). */
   databaseParts: 4,
@@ -87,7 +93,7 @@ export const firstLevel = {
 
   /** A job keeps the details of its attempts' errors. */
   attemptErrors: 4,
-  /** The jobs of a dead worker become suspects (`CrashRules.ts`). */
+  /** A job that may have crashed its worker's process is isolated from others (`CrashRules.ts`). */
   suspects: 4,
   /** A job can store steps, be suspended, and add children while it runs. */
   steps: 4,
@@ -98,7 +104,9 @@ export const firstLevel = {
    * A woken job is marked as woken, and older workers get no job whose history they would misread.
    */
   histories: 5,
-  /** Servers mark and delay a job whose run has left its history (`StuckRules.ts`). */
+  /**
+   * Servers mark and delay a job whose handler's calls don't match its history (`StuckRules.ts`).
+   */
   stuckJobs: 6,
 
   /** A woken job waits at its original place, and does not count for the rate of its group. */
@@ -108,13 +116,15 @@ export const firstLevel = {
   /** The jobs of a debounce key run in order (`DebounceOrder.ts`), and can have a `maxDelay`. */
   debounceOrder: 5,
 
-  /** A turn records its job's place, so that it can be taken back. */
+  /**
+   * A job that hasn't begun can lose its turn to run in its group, such as to a more urgent job.
+   */
   revocableTurns: 4,
   /** A worker's limit for groups replaces those of the jobs. */
   workerGroupLimits: 4,
   groupRates: 4,
   totalConcurrency: 4,
-  /** Unused rate limits hide none that is in force. */
+  /** Rate limits that are in force are found even if many unused ones are still stored. */
   allRateLimits: 4,
 
   /**

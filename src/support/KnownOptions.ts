@@ -36,8 +36,8 @@ const distance = (a: string, b: string): number => {
 }
 
 /**
- * Like `distance`, but counts a name as close if `given` only lacks its end, such as its unit. A
- * long name is also close if `given` only extends it, as `backupDirectory` extends `backupDir`.
+ * Like `distance`, but counts a name as close if `given` is its beginning, as when a unit is left
+ * out. A long name is also close if `given` extends it, as `backupDirectory` extends `backupDir`.
  */
 const apart = (given: string, name: string): number =>
   (given.length > 2 && name.startsWith(given)) || (name.length > 6 && given.startsWith(name))
@@ -54,8 +54,8 @@ export const nearest = (given: string, names: ReadonlyArray<string>): string | u
 }
 
 /**
- * An error message lists at most this many options if it can suggest a similar name instead. A
- * longer list would hide the one that the caller wants.
+ * If there are more options than this, and the error message can suggest a similar name, it doesn't
+ * list them. A long list would hide the one that the caller wants.
  */
 const listedMax = 20
 

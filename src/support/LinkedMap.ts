@@ -96,14 +96,14 @@ export class LinkedMap<K, V> {
     if (next === undefined) this.#last = previous
     else next.previous = previous
     link.isRemoved = true
-    // If an old link still pointed to newer ones, it would keep them alive until a full garbage
-    // collection.
+    // Clear the pointer. A removed link in V8's old generation would otherwise keep newer links
+    // alive until a full garbage collection.
     link.next = undefined
   }
 
   /**
-   * Returns the link after `link`, which may be removed. Everything between a removed link and its
-   * nearest remaining predecessor was removed as well.
+   * Returns the link after `link`, even if `link` has been removed. In that case it continues after
+   * the nearest remaining predecessor, because everything between the two was removed as well.
    */
   #after(link: Link<K, V>): Link<K, V> | undefined {
     let left: Link<K, V> | undefined = link

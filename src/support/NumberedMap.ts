@@ -1,11 +1,11 @@
 /**
  * A map for keys that are whole numbers and mostly increase, such as those of requests. It keeps
- * the values of neighboring keys side by side.
+ * the values of a range of keys, the *window*, side by side in an array.
  *
- * The built-in `Map` replaces its table again and again while entries come and go, and the old
- * tables refer to the new ones. Once one of them has survived long enough, all later tables do too,
- * with everything that was in them, until a full garbage collection. Copying all that would take a
- * quarter of a busy server's time.
+ * The built-in `Map` replaces its table again and again while entries come and go, and each old
+ * table refers to the next one. Once a table has reached V8's old generation, it keeps all later
+ * tables and their values alive until a full garbage collection. The collector's copying of all
+ * that would take a quarter of a busy server's time.
  */
 import { LinkedMap } from "./LinkedMap.ts"
 
@@ -19,7 +19,7 @@ const sparse = 1 / 8
 const slotsKept = 4096
 
 export class NumberedMap<V extends {}> {
-  /** A ring. Slots outside of the window are empty. */
+  /** A ring buffer. Slots outside of the window are empty. */
   #slots: Array<V | undefined> = Array.from({ length: slotsMin }, () => undefined)
   /** The slot of `#from`. */
   #head = 0
@@ -83,7 +83,7 @@ export class NumberedMap<V extends {}> {
     if (at < 0 || at >= this.#span || slots[slot] === undefined) return this.#early.size > 0 && this.#early.delete(key)
     slots[slot] = undefined
     this.#count--
-    // The first slot of the window is never empty.
+    // Advance the window past empty slots, because its first slot must always hold a value.
     while (this.#count > 0 && slots[this.#head] === undefined) {
       this.#head = (this.#head + 1) & last
       this.#from++

@@ -7,6 +7,6 @@ export const lengthMax = 64
 /** Returns true if the array may be in V8's heap. An array with an offset is a view already. */
 export const isShort = (bytes: Uint8Array): boolean => bytes.length <= lengthMax && bytes.byteOffset === 0
 
-/** Returns the bytes from `start` on, as a view or as a copy. */
+/** Returns the bytes from `start` on: as a copy if the array is short, and otherwise as a view. */
 export const from = (bytes: Uint8Array, start: number): Uint8Array =>
   isShort(bytes) ? bytes.slice(start) : bytes.subarray(start)

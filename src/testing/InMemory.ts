@@ -25,7 +25,7 @@ import * as ServerOptions from "./cluster/ServerOptions.ts"
 import type { SimulatedTime } from "./cluster/SimulatedTime.ts"
 import * as TestCluster from "./TestCluster.ts"
 
-/** Makes a client from its runtime and its way to run operations. */
+/** Makes a client from its runtime and the function that runs its operations. */
 type MakeClient<C> = (
   runtime: ManagedRuntime.ManagedRuntime<KeyValueClient.KeyValueClient | RaftClient, unknown>,
   promises: Runner.Promises
@@ -130,8 +130,8 @@ const connect = <C extends Client>(
   const runtime = { ...managed, dispose: () => run(managed.disposeEffect) }
   const client = followClient(makeClient(runtime, followPromises(Runner.make(runtime, run), time)), time)
   const kill = (): void => {
-    // A lease that counts as renewed doesn't age while idle time is skipped. Unmark the leases now,
-    // because `close` would do that only later.
+    // Tell the simulation that these leases are no longer renewed, because a renewed lease doesn't
+    // age while idle time is skipped. `close` would do that too, but only later.
     for (const lease of renewed) setRenewed(lease, undefined)
     isKilled = true
     void client.close()
@@ -152,7 +152,7 @@ export const start = async <C extends Client>(
   const logs = logging({ log, logLevel: logLevel ?? (log === undefined ? "none" : undefined) })
   const layer = Layer.provideMerge(TestCluster.layer({ ...others, startTime } as TestCluster.LayerOptions), logs)
   const scope = Scope.makeUnsafe()
-  // Fake timers would stop Effect's default scheduler.
+  // Use a synchronous scheduler, because a test's fake timers would stop Effect's default one.
   const built = await Effect.runPromise(Layer.buildWithScope(layer, scope), {
     scheduler: new Scheduler.MixedScheduler("sync")
   })

@@ -127,7 +127,7 @@ const none: Hunted = {
 
 type Numbers = Readonly<Record<string, number>>
 
-/** Adds up the values of each name. */
+/** Returns the sums of two sets of counters, name by name. */
 const sum = <T extends Partial<Numbers>>(a: T, b: T): T => {
   const total: Record<string, number> = {}
   for (const part of [a, b]) {
@@ -383,8 +383,8 @@ export interface CheckOptions<P = Previous> extends Swarm.Overrides {
   readonly seeds?: number
   readonly firstSeed?: number
   /**
-   * Writes a picture of the failing run to this HTML file, or else of the last run. By default,
-   * only a failure writes one, to a file that the error names.
+   * The path of an HTML file for a picture of the failing run, or of the last run if none fails.
+   * Without this option, only a failure writes a picture, to a file that the error names.
    */
   readonly picture?: string
 }
@@ -467,9 +467,10 @@ export const check = <
       DerivedRequests.complete(previous?.machine, previous) as Previous,
       { ...workload, machine } as DeploymentWorkload.Changed
     )
-    // A deployment runs without an operator, who could remove the last server with the previous
-    // program and so rule out the rollback. It also runs without `SessionClient`, which expects a
-    // log entry for each answer. `RaftClient` still uses its own sessions.
+    // A deployment runs without the simulated operator, who could remove the last server with the
+    // previous program, which would make the rollback impossible. It also runs without
+    // `SessionClient`, which expects a log entry for each answer. `RaftClient` still uses its own
+    // sessions.
     const deploying = { ...overrides, operator: false, sessions: false }
     let hunted = none
     for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {

@@ -4,7 +4,7 @@ import * as Predicate from "effect/Predicate"
 import type { Json } from "effect/Schema"
 import { Buffer } from "node:buffer"
 
-/** The longest text. */
+/** The most characters of a text before it is cut. */
 const textMax = 400
 /** The most values that `partsOf` returns for one state. */
 const partsMax = 200
@@ -16,7 +16,7 @@ export const hexadecimal = (bytes: Uint8Array): string => `0x${Buffer.from(bytes
 export const cut = (text: string, max = textMax): string =>
   text.length <= max
     ? text
-    // Half of a surrogate pair is no character.
+    // Drop a last character that is only the first half of a surrogate pair.
     : `${text.slice(0, max).replace(/[\uD800-\uDBFF]$/, "")}… (cut: ${text.length} characters)`
 
 /** True for values that `JSON.stringify` would write as `{}` or `null`, or refuse. */
@@ -35,7 +35,7 @@ export const lineOf = (value: unknown): string => {
     })
     if (!isLossy) return cut(text ?? "nothing")
   } catch {
-    // The value contains itself.
+    // `JSON.stringify` throws if the value contains itself. Use the formatter below instead.
   }
   return cut(Formatter.format(value))
 }

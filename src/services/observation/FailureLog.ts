@@ -1,7 +1,10 @@
 /** Log lines about work that has failed. */
 import * as Cause from "effect/Cause"
 
-/** Returns whether the message of an error says everything. Exceptions also need their stack. */
+/**
+ * Returns true for a tagged error without a cause, whose message is enough for the log. Other
+ * errors also need their stack.
+ */
 const isExpected = (error: unknown): error is Error =>
   error instanceof Error && "_tag" in error && error.cause === undefined
 

@@ -4,8 +4,8 @@ const repeatAfterMs = 60_000
 const gateKeysMax = 64
 
 /**
- * Returns a function that decides whether a log line about `key` is news: its text has changed, or
- * a minute has passed. It remembers at most 64 keys.
+ * Returns a function that limits repeated log lines. It returns true if a line about `key` should
+ * be logged, because its text has changed or a minute has passed. It remembers at most 64 keys.
  */
 export const makeLogGate = (): (key: string, text: string, nowMs: number) => boolean => {
   const last = new LinkedMap<string, { readonly text: string; readonly atMs: number }>()

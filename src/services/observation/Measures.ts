@@ -106,7 +106,7 @@ export interface Measures {
   readonly sessions: number
   /** The time spent on hashing the state for comparisons. */
   readonly hashingSeconds?: number
-  /** Open subscriptions, and the messages that all have delivered since the node started. */
+  /** The number of open subscriptions, and of messages delivered since the node started. */
   readonly subscriptions: { readonly open: number; readonly messages: number }
   /**
    * Milliseconds since a follower heard from the leader, or a leader from a majority; `undefined`

@@ -47,7 +47,7 @@ interface Registry {
 
 const registry = (): Registry | undefined => Reflect.get(globalThis, registryKey)
 
-/** The context for programs without a context manager. */
+/** Makes a minimal OpenTelemetry context, for programs that have no context manager. */
 const contextOf = (values: ReadonlyMap<symbol, unknown>): SdkContext => ({
   getValue: (key) => values.get(key),
   setValue: (key, value) => contextOf(new Map(values).set(key, value)),
@@ -61,7 +61,7 @@ const errorStatus = 2
 
 const timeOf = (nanos: bigint): Time => [Number(nanos / 1_000_000_000n), Number(nanos % 1_000_000_000n)]
 
-/** The SDK's own object for each span that has one. It also has the `tracestate`. */
+/** Maps each of Effect's spans to the SDK's object for it, which also carries the `tracestate`. */
 const originals = new WeakMap<Tracer.AnySpan, SdkParent>()
 
 const toSdk = (span: Tracer.AnySpan): SdkParent => {
@@ -79,7 +79,10 @@ const fromSdk = (original: SdkParent): Tracer.ExternalSpan => {
 
 const toLink = ({ attributes, span }: Tracer.SpanLink) => ({ context: toSdk(span).spanContext(), attributes })
 
-/** Returns the active context with another span, or with none. It keeps the baggage. */
+/**
+ * Returns the SDK's active context with its span replaced by `span`, or removed if that is
+ * `undefined`. Other values, such as the baggage, stay.
+ */
 const contextIn = (span: Tracer.AnySpan | undefined): SdkContext => {
   const active = registry()?.context?.active() ?? contextOf(new Map())
   return span === undefined ? active.deleteValue(spanKey) : active.setValue(spanKey, toSdk(span))
@@ -97,7 +100,10 @@ const finish = (original: SdkSpan, exit: Exit.Exit<unknown, unknown>, time: Time
   original.end(time)
 }
 
-/** A span processor of the program that throws must not fail a request, or stop a server. */
+/**
+ * Calls the SDK and ignores any exception, because a faulty span processor of the program must not
+ * fail a request or stop a server.
+ */
 const guarded = <A>(call: () => A): A | undefined => {
   try {
     return call()

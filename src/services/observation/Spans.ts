@@ -61,7 +61,10 @@ export const current = (): ReadonlyArray<Tracer.AnySpan> | undefined => {
   return fiber.getRef(Sharing) ?? (span === undefined || tracerOf(fiber) === undefined ? undefined : [span])
 }
 
-/** The spans of the callers of a batch. `at` is the position of a request, which may have many. */
+/**
+ * The spans of the callers of a batch. `at` is the position of a request in the batch. One request
+ * may have several spans.
+ */
 export type Parents = ReadonlyArray<{ readonly at: number; readonly span: Tracer.AnySpan }>
 
 export const parentsOf = (

@@ -2,7 +2,7 @@
 import * as Duration from "effect/Duration"
 import type * as KnownOptions from "./KnownOptions.ts"
 
-/** Effect's name of each unit that Effect doesn't know. */
+/** Maps the spellings of units that Effect doesn't accept to those that it does. */
 const aliases = {
   ms: "millis",
   millisecond: "millis",
@@ -69,7 +69,10 @@ export const toMs = (given: unknown): number => {
  */
 export type Ms = Exclude<Input, bigint | readonly [number, number]>
 
-/** Converts a duration to whole milliseconds. Other values stay, for the caller's own checks. */
+/**
+ * Converts a duration to whole milliseconds. Returns any other value unchanged, so that the
+ * caller's own checks can report it.
+ */
 export const normalized = <A>(value: A): Exclude<A, Ms> | number => {
   const hasUnit = typeof value === "string" || (typeof value === "object" && !Array.isArray(value))
   const ms = hasUnit ? Math.ceil(toMs(value)) : Number.NaN
@@ -90,6 +93,6 @@ export const allNormalized = <O extends object>(options: WithUnits<O>): O => {
   const changed = Object.entries(options)
     .filter(([name, value]) => isTimeName(name) && typeof value !== "number")
     .map(([name, value]) => [name, normalized(value)])
-  // A copy would lose the getters of a class.
+  // Return the original if nothing changes, because a copy would lose the getters of a class.
   return changed.length === 0 ? options as O : { ...options, ...Object.fromEntries(changed) }
 }

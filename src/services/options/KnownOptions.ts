@@ -6,8 +6,8 @@ import { SettingsError } from "../errors/RaftErrors.ts"
 export { type Names, problem } from "../../support/KnownOptions.ts"
 
 /**
- * Returns a defect with a `SettingsError` if an option has none of the names, and otherwise
- * `undefined`. `what` is the subject of the message, such as "a cache".
+ * Returns a defect with a `SettingsError` if `given` has an option that is not in `names`, and
+ * otherwise `undefined`. `what` is the subject of the message, such as "a cache".
  */
 export const refused = <O extends object>(
   given: O,

@@ -25,7 +25,7 @@ const findHeapLimit = (): number => {
   return oldBytesMax(v8.getHeapStatistics().heap_size_limit, flags)
 }
 
-/** Returns no text for a file that this system lacks or hides. */
+/** Returns an empty string for a file that this system lacks or hides. */
 const readText = (path: string): string => {
   try {
     return process.getBuiltinModule("node:fs").readFileSync(path, "utf8")
@@ -53,8 +53,9 @@ export const hardLimit = (reported: number, read: (path: string) => string = rea
 }
 
 /**
- * Returns the memory besides objects and buffers, without file pages, which Linux can reclaim.
- * Call it at the start, because the resident size stays high after data was freed.
+ * Returns the process's resident memory other than objects and buffers. It leaves out pages of
+ * mapped files, which Linux can reclaim. Call it at the start, because the resident size stays high
+ * after data was freed.
  */
 export const restBytes = (): number => {
   const { external, heapUsed, rss } = process.memoryUsage()
@@ -84,7 +85,10 @@ const table = {
   subscriptions: { per: 48_000, max: 50_000 },
   waitingRequests: { per: 10_000, max: 100_000 },
   waitingBytes: { per: 4, max: 256 << 20 },
-  /** Unread answers, and likewise incomplete requests, on all connections of a port. */
+  /**
+   * The limit for unread answers on all connections of a port. Incomplete requests have a limit of
+   * the same size.
+   */
   connectionBytes: { per: 2, max: 512 << 20 }
 }
 

@@ -20,7 +20,7 @@ import * as KnownOptions from "./KnownOptions.ts"
  */
 export type Consistency = "linearizable" | "lease" | "follower"
 
-/** Messages name a consistency by its position in this list. */
+/** The wire protocol encodes a consistency as its position in this list. */
 export const consistencies: ReadonlyArray<Consistency> = ["linearizable", "lease", "follower"]
 
 /**
@@ -40,8 +40,8 @@ export const refused = <O extends { readonly consistency?: Consistency }>(
 }
 
 /**
- * Returns a copy in memory of its own. It has the same class, because the program of a server may
- * return a `Buffer` from its state machine and use the methods of `Buffer` on the answer.
+ * Copies an answer into memory of its own. The copy has the same class, because a server's program
+ * may return a `Buffer` from its state machine, and then use the methods of `Buffer` on the answer.
  */
 export const copy = (answer: Uint8Array): Uint8Array => Uint8Array.prototype.slice.call(answer)
 

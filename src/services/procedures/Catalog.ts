@@ -16,5 +16,5 @@ const key = Symbol.for("titan/Catalog")
 /** Returns the part of the options of `StateMachine.make` that carries the catalog. */
 export const asOption = (catalog: Catalog): object => ({ [key]: catalog })
 
-/** Returns `undefined` for a version that `Machine.make` has not defined. */
+/** Returns a version's catalog, or `undefined` if the version doesn't come from `Machine.make`. */
 export const find = ({ schemas }: VersionSchema): Catalog | undefined => Reflect.get(schemas, key)

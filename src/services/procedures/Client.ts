@@ -108,8 +108,9 @@ type Call = Effect.Effect<unknown, unknown>
 
 /**
  * Sends a command. If it is refused with `DiskFull` and the caller is a consumer's handler, it
- * sends the command again with a flag that lets it pass a full backlog (`HandlerCommands.ts`).
- * Looking for a handler only after a refusal keeps other calls fast.
+ * sends the command again with a flag that exempts it from the limit on waiting events
+ * (`HandlerCommands.ts`). It checks for a handler only after a refusal, so that other calls stay
+ * fast.
  */
 const proposing =
   (propose: Untyped["propose"], ofHandler: () => Untyped) => (command: AnyRequest, outcomes: Outcomes) =>
@@ -168,8 +169,8 @@ const handlerOf =
     const owner = options?.rpc && Context.getOrUndefined(options.rpc.annotations, Owner)
     if (owner === undefined || owner.client.key === self.client.key) return call(own)
     return Effect.contextWith((context: Context.Context<never>) => {
-      // Use the client of the procedure's own machine. If the context has none, this handler's
-      // client will do for another version of the same machine.
+      // Use the client of the procedure's own machine. If the context has none, and the procedure
+      // belongs to another version of this handler's machine, use this handler's client.
       const client = Context.getOrUndefined(context, owner.client) ?? (owner.name === self.name ? own : undefined)
       if (client !== undefined) return call(client)
       const problem = `${tag} of the machine ${owner.name} has reached the handlers of ${self.name}`
@@ -184,7 +185,8 @@ export const overRpc = <R>(
   client: Context.Key<R, object>
 ): OverRpc<R> => {
   const self: Owner = { name, client }
-  // `Procedure` leaves out the methods of an `Rpc`, which `Procedures.problem` has checked for.
+  // The type `Procedure` omits the methods of an `Rpc`. The cast is safe because
+  // `Procedures.problem` has checked that each procedure has them.
   const rpcs = procedures as unknown as ReadonlyArray<Rpc.Rpc<string>>
   const group = RpcGroup.make(
     ...rpcs.map((rpc) => rpc.setError(Schema.Union([rpc.errorSchema, MachineError])).annotate(Owner, self))

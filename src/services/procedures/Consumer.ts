@@ -21,8 +21,9 @@ import { IsInHandler } from "./HandlerCommands.ts"
  */
 export interface ConsumerOptions {
   /**
-   * The first event of a consumer that the cluster doesn't know yet: the oldest that the machine
-   * keeps, or the first one after a server with this consumer has begun to lead.
+   * Where a consumer begins if the cluster doesn't know it yet. "oldest" is the oldest event that
+   * the machine keeps. "now" is the first event after a server with this consumer has begun to
+   * lead.
    */
   readonly start: "oldest" | "now"
 }

@@ -91,16 +91,16 @@ const lackOfEvents = (revision: LogIndex): string =>
 export class Delivery<R> {
   readonly #parts: Parts<R>
   readonly #changed = Latch.makeUnsafe()
-  /** Is open while the handler runs. */
+  /** This latch is open while the handler runs. */
   readonly #busy = Latch.makeUnsafe()
   readonly #warn: ReturnType<typeof waitWarning>
   #attempts = 0
   #sliceEndMs = 0
   #hasWaited = true
   /**
-   * The consumer may skip missing events up to this index, but waits if this leader lacks later
-   * ones. Servers keep all events only from the consumer's registration on, and may differ before
-   * that.
+   * Events up to this index may be skipped if this leader doesn't have them. If it lacks later
+   * ones, the consumer waits. The reason is that all servers keep every event only from the
+   * consumer's registration on, and may have kept different ones before that.
    */
   #optionalUpTo = 0
   #progress: Progress = { position: 0, hasBegun: false, failures: 0, error: "" }
@@ -156,14 +156,16 @@ export class Delivery<R> {
     return Effect.flatMap(this.#hasWaited ? Effect.void : Effect.yieldNow, () => {
       this.#sliceEndMs = monotonicMs(clock) + sliceMs
       this.#hasWaited = false
-      // A forked fiber starts in the next turn of the event loop, so it notices if a handler waits.
+      // Detect whether a handler waits. A forked fiber starts only in the next turn of the event
+      // loop, so it sets the flag only if the event loop has run.
       return Effect.forkChild(Effect.sync(() => void (this.#hasWaited = true)))
     })
   }
 
   readonly #handle = ({ events, index }: Emitted<unknown>): Effect.Effect<unknown, never, R> => {
     const { within } = this.#progress
-    // Resume within the entry, but no later than at its last event. During a deployment, the former
+    // If some of this entry's events were handled already, resume after them, but no later than at
+    // the last one. The stored count can be too high, because during a deployment the former
     // leader's program may have emitted more events for the same entry.
     const first = within?.index === index ? Math.min(within.count, events.length - 1) : 0
     const from = (place: number): Effect.Effect<unknown, never, R> => {
@@ -177,7 +179,7 @@ export class Delivery<R> {
     return from(first)
   }
 
-  /** Logs from time to time why the consumer waits. */
+  /** Waits while `mustWait` returns true, and logs the reason from time to time. */
   #waitWhile(mustWait: () => boolean, pause: Effect.Effect<unknown>): Effect.Effect<void> {
     const { consumer } = this.#parts
     return Effect.gen(function*() {
@@ -190,7 +192,7 @@ export class Delivery<R> {
     })
   }
 
-  /** Waits for as long as there is a reason, and shows it in the status. */
+  /** Waits while `findReason` returns a reason, and shows that reason in the status. */
   #waitBecause(findReason: () => string | undefined): Effect.Effect<void> {
     const { consumer } = this.#parts
     return this.#waitWhile(() => (consumer.waitsBecause = findReason()) !== undefined, Effect.sleep(lookEveryMs))
@@ -235,7 +237,8 @@ export class Delivery<R> {
   }))
 
   /**
-   * Writes the position to the log after each change. Retrying is safe, since it never moves back.
+   * Writes the position to the log after each change. Retrying a write is safe, because the stored
+   * position never moves back.
    */
   readonly #store: Effect.Effect<never> = Effect.forever(Effect.gen({ self: this }, function*() {
     const { consumer: { name }, propose } = this.#parts

@@ -1,4 +1,7 @@
-/** Lets the handler of a consumer send commands while the backlog has reached its limit. */
+/**
+ * Lets a consumer's handler send commands even when too many events are waiting for a consumer, and
+ * the leader therefore refuses the machine's other commands.
+ */
 import * as Context from "effect/Context"
 import * as Marks from "../composition/Marks.ts"
 import * as Envelope from "../machine/encoding/Envelope.ts"

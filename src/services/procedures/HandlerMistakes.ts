@@ -1,9 +1,10 @@
 /**
- * Makes the compiler's message for a wrong handler begin with its cause. Otherwise, it first prints
- * the whole types of the handler, of its `Result` and of the transition, several times over.
+ * Makes the compiler's error for a wrong handler begin with its cause. Otherwise, the compiler
+ * first prints the whole types of the handler, of its `Result` and of the transition, several times
+ * over.
  *
- * Only the message for a missing property begins with a text of ours, so each cause is the name of
- * a property that the handler lacks.
+ * The error for a missing property is the only one that begins with a text that we can choose. So
+ * each cause is written as the name of a property, which the wrong handler is required to have.
  */
 import type * as Result from "effect/Result"
 import type { Applied } from "../StateMachine.ts"
@@ -11,8 +12,9 @@ import type { Handlers } from "./Handlers.ts"
 import type { Procedure, Request } from "./Procedures.ts"
 
 /**
- * The compiler names a function's missing property only if the expected type is a function too. The
- * first signature makes this a handler, and the second keeps the compiler from comparing results.
+ * The base of the types that name a mistake. They must be function types, because only then does
+ * the compiler name the property that a handler lacks. The first signature makes this type a valid
+ * handler, and the second keeps the compiler from comparing return types.
  */
 export interface Callable {
   (...args: ReadonlyArray<unknown>): never
@@ -101,7 +103,9 @@ type OfHandler<Given, P extends Procedure, S, C extends Procedure, E, UsesTime> 
   : never
   : never
 
-/** Equals `Handlers`, except that it demands the name of its mistake from each wrong handler. */
+/**
+ * Like `Handlers`, but requires each wrong handler to have the property that describes its mistake.
+ */
 export type Explained<Given, S, C extends Procedure, Q extends Procedure, E, UsesTime> =
   // The compiler infers `Given` from this branch, even while some handlers have no types yet.
   unknown extends Given ? { [Tag in keyof Given]: Given[Tag] } & Handlers<S, C, Q, E, UsesTime>
@@ -114,9 +118,11 @@ export type Explained<Given, S, C extends Procedure, Q extends Procedure, E, Use
     }
 
 /**
- * Takes the handlers of a machine. Correct handlers match the first overload, so the last one costs
- * them no time, and can't refuse them. It only chooses the message. TypeScript 5 prints the error
- * of every overload unless there are four.
+ * Takes the handlers of a machine. The last overload only determines the error message. Correct
+ * handlers match the first one, so the last can neither slow their check nor refuse them.
+ *
+ * The first overload is repeated because TypeScript 5 prints only the last overload's error if
+ * there are at least four, and otherwise the errors of all.
  */
 export interface TakesHandlers<S, C extends Procedure, Q extends Procedure, E, UsesTime, Implementation> {
   <_Given>(handlers: Handlers<S, C, Q, E, UsesTime>): Implementation

@@ -16,8 +16,9 @@ import { withFrames } from "./ShortTraces.ts"
 type Position<_Note> = { readonly index: LogIndex; readonly term: Term }
 
 /**
- * The type of `timers` without `usesTime`, which no value has. With `never` instead, the compiler
- * would widen the `_tag` of each timer's command to `string`.
+ * The type of `timers` without `usesTime`. No value has this type, so setting timers is a compile
+ * error. With `never` instead, the compiler would widen the `_tag` of each timer's command to
+ * `string`.
  */
 type WithoutTimers = { readonly "timers need the option usesTime: true of implement": never }
 
@@ -92,7 +93,8 @@ const callOf = (procedure: Procedure, handler: Handler | undefined): Call => {
   if (typeof handler !== "function") throw new TypeError(`implement needs the function ${procedure._tag}`)
   const encode = Schema.encodeSync(procedure.errorSchema)
   const failed = (error: unknown): AnyReply => ({ _tag: failedTag(procedure), error: encode(error) })
-  // One stack frame is enough, because the log shows only the first frame of an exception.
+  // Limit stack traces, which make declared errors costly (`ShortTraces.ts`). One frame is enough,
+  // because the log shows only the first frame of an exception.
   const handle = procedure.errorSchema.ast._tag === "Never" ? handler : withFrames(1, handler)
   // Remove `_tag`, because a handler may put its payload into the state, whose schema lacks it.
   return (state, { _tag, ...payload }, at) => {
@@ -108,7 +110,10 @@ const optionNames = byTag(["state", "initial", "usesTime", "roles", "shrinks", "
 
 const fields: ReadonlySet<string> = new Set(["state", "result", "events", "timers"])
 
-/** TypeScript allows further fields in a result, so a misspelt timer would never fire. */
+/**
+ * Throws if a handler returns an unknown field, or timers without `usesTime`. TypeScript allows
+ * extra fields in a returned object, so a misspelt `timers` would otherwise be ignored silently.
+ */
 const checkFields = <S>(tag: string, next: { readonly timers?: unknown }, { usesTime }: AnyOptions<S>): void => {
   for (const name in next) {
     if (!fields.has(name)) {

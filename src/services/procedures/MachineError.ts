@@ -49,7 +49,8 @@ export class MachineError extends Schema.TaggedError<MachineError>()("MachineErr
   outcome: Schema.Literals(["not-applied", "unknown"])
 }, { httpApiStatus: rows.MachineError.status }) {
   override get message(): string {
-    // Vitest replaces the cause with a plain copy before it prints the message.
+    // Test for a property instead of using `instanceof Error`, because Vitest replaces the cause
+    // with a plain copy before it prints the message.
     if (Predicate.hasProperty(this.cause, "message")) return String(this.cause.message)
     const advice = this.outcome === "unknown"
       ? afterUnknown
@@ -62,7 +63,7 @@ ErrorIdentity.share({ MachineError })
 
 export interface Original {
   readonly _tag: MachineError["reason"]
-  /** Subscriptions have none, because they change nothing. */
+  /** The errors of subscriptions have no outcome, because a subscription changes nothing. */
   readonly outcome?: MachineError["outcome"]
 }
 

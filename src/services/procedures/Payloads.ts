@@ -27,8 +27,8 @@ const hasCountedTag = Symbol()
 /**
  * Returns a function that builds a payload with the schema's `make`. Returns `undefined` if the
  * payload has no default, no class and no check of the whole struct, because encoding it then does
- * all that `make` would. A check of the whole struct needs `make`, since the encoding runs it only
- * with the added `_tag`.
+ * all that `make` would. A check of the whole struct needs `make`, because the encoding runs that
+ * check only after `_tag` has been added, and never on the payload alone.
  */
 export const constructorOf = (procedure: Procedure): Constructor | undefined => {
   const { _tag, payloadSchema } = procedure
@@ -50,8 +50,8 @@ export const constructorOf = (procedure: Procedure): Constructor | undefined => 
         : Effect.succeed(exit.value)
     }
     const error = Cause.squash(exit.cause)
-    // A default is asynchronous. Await the fiber that has begun, so that retries get the same
-    // value.
+    // This error means that a default is asynchronous. Await the fiber that is already computing
+    // it, so that retries get the same value.
     if (Cause.isAsyncFiberError(error)) return Effect.flatMap(Fiber.await(error.fiber as Fiber.Fiber<object>), finish)
     const problem = SchemaIssue.isIssue(error) ? new Schema.SchemaError(error).message : describe(error)
     return refuse(`not a payload of ${_tag}: ${problem}`)

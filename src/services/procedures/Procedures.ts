@@ -103,9 +103,10 @@ export const replies = (all: ReadonlyArray<Procedure>): Schema.Codec<AnyReply, u
   Schema.Union(all.flatMap(repliesOf))
 
 /**
- * Makes an RPC client send a command's payload as `[version, payload]`. A browser states no version
- * otherwise, so a server would take an old command without converting it. It is a pair because an
- * old server refuses that, whereas it would ignore a further field.
+ * Makes an RPC client send a command's payload as `[version, payload]`. Otherwise a browser's call
+ * wouldn't state its version, and a server would take an old command without converting it. The
+ * version isn't a field of the payload, because an old server would ignore an unknown field,
+ * whereas it refuses a pair.
  */
 const paired = (payloadSchema: Procedure["payloadSchema"], version: number): Procedure["payloadSchema"] =>
   Schema.Tuple([Schema.Literal(version), payloadSchema]).pipe(
@@ -116,10 +117,10 @@ const paired = (payloadSchema: Procedure["payloadSchema"], version: number): Pro
   )
 
 /**
- * Returns a command's procedure as it travels over RPC. `RpcClient` fills the defaults, such as a
- * new id for each click. So a payload with an idempotency key lists the filled fields
- * (`FilledFields.ts`), or its repetition would count as another payload. An old server ignores that
- * list.
+ * Returns a command's procedure as it travels over RPC. `RpcClient` fills in defaults, which can
+ * differ in each call, such as a generated id. A repeated call would then look like another payload
+ * under the same idempotency key. So a payload with a key also lists the fields that were filled in
+ * (`FilledFields.ts`). An old server ignores that list.
  */
 export const marked = (procedure: Procedure, version: number | undefined): Procedure => {
   const { payloadSchema } = plain(procedure)

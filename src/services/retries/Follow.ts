@@ -4,7 +4,10 @@ import * as Stream from "effect/Stream"
 import { SubscriptionFailed } from "../errors/RaftErrors.ts"
 import * as Backoff from "../time/Backoff.ts"
 
-/** A feature's part of a subscription. It keeps the position from one connection to the next. */
+/**
+ * The part of a subscription that is specific to what is watched. It keeps the position from one
+ * connection to the next.
+ */
 export interface Cursor<A, E, E2> {
   /** Subscribes at the position that has been reached. */
   readonly connect: () => Stream.Stream<Uint8Array, E>

@@ -38,8 +38,8 @@ export const waitWarning = (subject: string): Warn => {
   return ({ _tag, message }) =>
     Effect.clockWith((clock) => {
       const nowMs = monotonicMs(clock)
-      // Don't warn about `NotLeader`. Unlike a client, a node fails with it at once, in every
-      // ordinary election.
+      // Don't warn about `NotLeader`. A client retries that error itself, but a request to a node
+      // fails with it at once, in every ordinary election.
       if (_tag === "NotLeader" || nowMs - warnedMs < warnEveryMs) return Effect.void
       warnedMs = nowMs
       return Effect.logWarning(`${subject} waits until the cluster answers: ${message}`)

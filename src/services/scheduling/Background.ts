@@ -18,7 +18,10 @@ const restMsMax = 50
 interface Options {
   /** Monotonic milliseconds. In a simulation, work takes no time, and so never pauses. */
   readonly now: () => number
-  /** Returns a counter of more urgent work. The background work pauses only while it changes. */
+  /**
+   * Returns a counter that rises with more urgent work, such as commands. The background work
+   * pauses only while the counter is changing.
+   */
   readonly progress: () => number
   readonly onSlice: (ms: number) => void
 }

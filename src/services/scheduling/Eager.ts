@@ -37,7 +37,7 @@ export const of = <K extends string, S extends Readonly<Record<K, Operation>>>(s
 const isDone = (begun: Effect.Effect<unknown, unknown>): boolean =>
   begun === Exit.void || (Exit.isExit(begun) && begun._tag === "Success")
 
-/** Calls the eager function `next` once the work that has `begun` has succeeded. */
+/** Calls the eager function `next` once `begun`, the result of an eager function, has succeeded. */
 export const andThen = <E>(
   begun: Effect.Effect<unknown, E>,
   next: () => Effect.Effect<void, E>
@@ -74,7 +74,9 @@ export class Loop {
   /** Present while the loop sleeps. */
   #proceed: (() => void) | undefined
 
-  /** Looks for work at once, unless the loop is at work already or does not run. */
+  /**
+   * Makes a sleeping loop look for work at once. Does nothing if the loop is busy or not running.
+   */
   wake(): void {
     this.#proceed?.()
   }

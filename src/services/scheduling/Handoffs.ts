@@ -1,6 +1,7 @@
 /**
  * Passes work between the loops of one node without a trip through the event loop. An event from a
- * socket or the disk then takes one callback, from its arrival through `step` to the next write.
+ * socket or the disk is then handled within one callback, from its arrival through the core's
+ * `step` to the next write.
  */
 import * as Effect from "effect/Effect"
 import type { SchedulerDispatcher } from "effect/Scheduler"
@@ -37,7 +38,10 @@ export const afterEvent = (task: Task): boolean => following?.push(task) !== und
 export interface Mailbox<A> {
   /** Queues an item. The loop takes it after the present task or event, never in this call. */
   readonly offer: (item: A) => void
-  /** Passes the waiting items to the eager function `handle`, whenever its last work has ended. */
+  /**
+   * Runs the loop. Whenever the previous call of the eager function `handle` (`Eager.ts`) has
+   * finished its work, it calls `handle` with all items that are waiting.
+   */
   readonly run: <E>(handle: (items: ReadonlyArray<A>) => Effect.Effect<void, E>) => Effect.Effect<never, E>
   /** Drops the waiting items and all later ones. */
   readonly close: () => void
@@ -51,7 +55,7 @@ const handoffsMax = 6
 
 const hooks = globalThis.process?.getBuiltinModule?.("node:async_hooks")
 
-/** The name of a bound task in `async_hooks`. */
+/** The type under which `async_hooks` reports the tasks of `inPresentContext`. */
 export const resourceType = "titan/Task"
 
 /** Binds `task` to the present async context, so that it never sees its caller's context. */
@@ -69,8 +73,8 @@ export class Handoffs {
   #running: Task | undefined
   #handoffsLeft = 0
   /**
-   * The latest call of `asEvent` that has run these loops. Each call runs them only once, because
-   * it might otherwise never end.
+   * Identifies the latest call of `asEvent` that has run these loops. Each call runs them only
+   * once, because loops that keep queueing work could otherwise keep that call from ever returning.
    */
   #event: typeof following
 

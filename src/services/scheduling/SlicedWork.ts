@@ -5,13 +5,16 @@
  */
 import * as Effect from "effect/Effect"
 
-/** See `ReadContext.detach`. */
+/**
+ * Lets a long query continue on a copy of the state, while the node applies commands. The node
+ * calls `copy` between two batches of commands (`ReadContext.detach`).
+ */
 type Detach = (copy: () => void, isBrief?: boolean) => Effect.Effect<void>
 
 /** A value that a query yields to ask for a copy of the part of the state that it still needs. */
 export interface Copying {
   readonly copy: () => void
-  /** See `ReadContext.detach`. */
+  /** True if the query should take at most about 100 ms, and so needn't wait for longer ones. */
   readonly isBrief: boolean
 }
 
@@ -19,8 +22,9 @@ export interface Copying {
 export type Steps<T> = Generator<Copying | void, T>
 
 /**
- * Lets the node apply commands during the rest of a long query, which reads only what `take`
- * returns. `take` is called between two batches of commands, perhaps after some more of them.
+ * Lets the node apply commands during the rest of a long query, which may then read only what
+ * `take` returns. `take` is called between two batches of commands. Further commands may be applied
+ * before that call.
  */
 export function* copied<T>(take: () => T, isBrief = false): Steps<T> {
   let taken: { readonly value: T } | undefined
@@ -62,8 +66,9 @@ export const finish = <T>(steps: Steps<T>): T => {
 }
 
 /**
- * Runs the first step, and returns an effect for the others, if there are any. They let the event
- * loop run before each. Queries pass the `detach` function of `CurrentRead`.
+ * Runs the first step at once, and returns an effect for the remaining steps, if there are any.
+ * That effect lets the event loop run before each step. Queries pass the `detach` function of
+ * `CurrentRead`.
  */
 export const begin = <T>(steps: Steps<T>, detach: Detach = Effect.sync): Effect.Effect<T> => {
   const step = steps.next()

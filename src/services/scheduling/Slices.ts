@@ -28,7 +28,10 @@ export const perTurn = (max: number): Effect.Effect<void> => {
   const waiting = new LinkedSet<() => void>()
   let left = max
   let isRunning = false
-  /** Returns false after a turn in which nobody asked. */
+  /**
+   * Lets the next `max` callers go on. Returns false, which ends the loop, if no caller went on in
+   * the previous turn.
+   */
   const nextTurn = (): boolean => {
     isRunning = left < max
     left = max

@@ -20,7 +20,10 @@ export const framed = (bytes: Uint8Array): Uint8Array => {
  */
 const copiedBytesMax = 4095
 
-/** Returns the frame in consecutive pieces. A large one has `bytes` itself, and no copy. */
+/**
+ * Returns the frame in consecutive pieces. For a large frame, one of them is `bytes` itself, which
+ * is not copied.
+ */
 export const framedInPieces = (bytes: Uint8Array): ReadonlyArray<Uint8Array> => {
   if (bytes.length <= copiedBytesMax) return [framed(bytes)]
   const head = new Uint8Array(4)

@@ -129,7 +129,7 @@ const decodeSession = (bytes: Uint8Array, hasOwners: boolean): SavedSession => {
   const answers: Array<SavedSession["answers"][number]> = []
   for (let at = answersAt; at < bytes.length;) {
     const end = at + answerBytes + view.getUint32(at + 6)
-    // Copy the result, so that it does not keep the piece it came in alive.
+    // Copy the result, because a view would keep the whole piece of the snapshot in memory.
     answers.push({ sequence: readU48(view, at), result: new Uint8Array(bytes.subarray(at + answerBytes, end)) })
     at = end
   }
@@ -200,7 +200,10 @@ export function* skipSessions(): Plan<"Plain", number | undefined> {
 
 const endsEarly = (): Error => new Error("the snapshot ends within its sessions")
 
-/** Dies on content that `write` did not write, because the checksum has been verified before. */
+/**
+ * Reads the table of sessions. Content that `write` did not write is a defect rather than an error,
+ * because the snapshot's checksum has already been verified.
+ */
 const readTable = Effect.fnUntraced(function*<E>(incoming: Incoming<E>, found: number): Effect.fn.Return<Read, E> {
   if (found !== format && !hasLevel(found)) {
     const problem =

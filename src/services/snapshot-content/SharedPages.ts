@@ -6,10 +6,16 @@ import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
 import type * as Stream from "effect/Stream"
 
-/** A key names a page by its content, in the same way on every server. */
+/**
+ * The size of a page's key. A key identifies a page by its content, and is the same on every
+ * server.
+ */
 export const keyBytes = 24
 
-/** New contents for some of the whole pages with which a piece ends. */
+/**
+ * The pages that have changed in a reused piece of a snapshot. Such a piece ends with a run of
+ * whole pages, and these replace some of them.
+ */
 export interface Replacement {
   /** The position of each page, from 0. */
   readonly positions: ReadonlyArray<number>
@@ -22,12 +28,13 @@ export interface Replacement {
 export interface Reuse {
   /**
    * Returns a placeholder for the piece that is stored under `name`, or `undefined` if there is
-   * none. The placeholder lacks the content, so it must reach the storage itself.
+   * none. The placeholder lacks the content, so only the storage may read it, and no decorator.
    */
   readonly standIn: (name: object) => Uint8Array | undefined
   /**
-   * Returns `piece`, which the storage then knows by that name. The same name must always mean the
-   * same bytes. Only a stand-in can have a `replacement`.
+   * Registers `piece` under `name`, so that a later snapshot can reuse it, and returns it. The same
+   * name must always mean the same bytes. Only a placeholder from `standIn` can have a
+   * `replacement`.
    */
   readonly named: (piece: Uint8Array, name: object, replacement?: Replacement) => Uint8Array
 }
@@ -40,14 +47,18 @@ export const Reuse = Context.Reference<Reuse>("titan/PageReuse", {
   defaultValue: () => ({ standIn: () => undefined, named: (piece) => piece })
 })
 
-/** The storage provides this while it runs `content`, which may be the stream of a decorator. */
+/**
+ * The storage provides this while it runs the stream `content`. `adapters/NodeStorage.ts` passes
+ * `reuse` on to the databases only if `content` is its own stream, and not that of a decorator.
+ */
 export const ReuseOffer = Context.Reference<
   { readonly content: Stream.Stream<Uint8Array>; readonly reuse: Reuse } | undefined
 >("titan/PageReuseOffer", { defaultValue: () => undefined })
 
 /**
- * A database provides this function while it pulls a piece that it can do without. If that piece is
- * damaged, the storage doesn't fail, but emits the function's result for the piece's length.
+ * A database provides this function while it reads a piece of a snapshot that it doesn't need. If
+ * that piece is damaged, the storage doesn't fail. It calls the function with the piece's length,
+ * and emits the result instead.
  */
 export const Substitute = Context.Reference<((length: number) => Uint8Array) | undefined>("titan/PieceSubstitute", {
   defaultValue: () => undefined
@@ -76,7 +87,10 @@ export interface PageList<E> {
 
 const lists = new WeakMap<object, () => PageList<unknown>>()
 
-/** Ties the list to `read`, so that a decorator that replaces `read` sends whole snapshots. */
+/**
+ * Attaches the list of pages to the function `read`. If a decorator replaces `read`, the list is no
+ * longer found, and whole snapshots are sent.
+ */
 export const attachList = <E>(read: Encoded<E>["read"], list: () => PageList<E>): void => void lists.set(read, list)
 
 export const listOf = <E>(read: Encoded<E>["read"]): (() => PageList<E>) | undefined =>
@@ -84,7 +98,10 @@ export const listOf = <E>(read: Encoded<E>["read"]): (() => PageList<E>) | undef
 
 const finishedSizes = new WeakMap<object, () => number>()
 
-/** Marks a `write` that takes differences. `size` returns the size of its finished snapshot. */
+/**
+ * Declares that `write` accepts a `Difference`. `size` returns the size of the complete snapshot
+ * that results from it.
+ */
 export const attachFinishedSize = (write: object, size: () => number): void => void finishedSizes.set(write, size)
 
 export const finishedSizeOf = (write: object): (() => number) | undefined => finishedSizes.get(write)
@@ -102,7 +119,9 @@ export interface PageStorage {
   readonly isInUse: () => boolean
   /** Verifies all pages at a low pace. */
   readonly check: Effect.Effect<void>
-  /** Waits until a read has met a damaged page, since the last wait. */
+  /**
+   * Waits until a read finds a damaged page. Returns at once if one was found since the last wait.
+   */
   readonly damageFound: Effect.Effect<void>
   /** Describes a page of the latest snapshot that is known to be damaged. */
   readonly damage: () => string | undefined

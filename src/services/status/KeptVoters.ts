@@ -31,7 +31,7 @@ interface Members {
   readonly joining: ReadonlyArray<string>
 }
 
-/** The part of a node's or a server's status that decides who is a spare. */
+/** The fields of a node's or a server's status that determine which members are spares. */
 export interface Keeping {
   readonly configuration: Members
   readonly keptVoters?: KeptVoters | undefined

@@ -1,4 +1,4 @@
-/** Measures how long a server has known no leader. */
+/** Measures how long a server has known no leader. Such a period is called a *gap*. */
 import type { NodeId } from "../../domain/NodeId.ts"
 import type { NodeState } from "../../domain/NodeState.ts"
 import * as Quorum from "../../domain/Quorum.ts"
@@ -17,7 +17,7 @@ export interface Gap {
   readonly graceMs?: number
 }
 
-/** Grace can prolong two elections that fail, and the one that succeeds. */
+/** A gap is allowed this many times the grace: for two failed elections and a successful one. */
 const gracesMax = 3
 
 /**

@@ -23,7 +23,7 @@ export const statesAdvice = ({ isOfContainer, parts: [largest] = [] }: Limit): s
     : `${expiry}${restart}, or with a state machine that has the option shrinks; without it, even commands that remove data are refused`
 }
 
-/** The behavior of a full store, for messages. Small writes may still fit. */
+/** The phrase with which messages say what a full store does. Small writes may still fit. */
 export const whenStoreFull = "refuses writes that need more room than is left"
 
 export const usedShare = ({ max, used }: Limit): number => max > 0 ? used / max : 1

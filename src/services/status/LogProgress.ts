@@ -10,14 +10,14 @@ import { entriesAfter } from "../../domain/Numbering.ts"
 import type { Status } from "./NodeStatus.ts"
 
 /**
- * How long commits or a leader may be missing: this many milliseconds, or this many of the longest
- * election timeouts if that is longer.
+ * How long without a commit counts as a stall, and how long without a leader makes a follower catch
+ * up again. It is `ms`, or `timeouts` of the longest election timeouts if that is longer.
  */
 const patience = { ms: 5000, timeouts: 10 } as const
 
 /**
- * Committed entries may wait so long for the state machine. A majority has stored them and no
- * election delays them, so the election timeout doesn't matter.
+ * If committed entries wait this long for the state machine, the server counts as catching up. A
+ * majority has stored them and no election delays them, so the election timeout doesn't matter.
  */
 const unappliedMsMax = 5000
 
@@ -52,8 +52,8 @@ interface Parts {
   /** Monotonic milliseconds. */
   readonly now: () => number
   /**
-   * While the state machine works, the wait for it is not counted here. `ApplyMonitor` judges that
-   * time.
+   * Time in which the state machine is working doesn't count as a standstill here, because
+   * `ApplyMonitor` judges that time.
    */
   readonly machine: { readonly isWorking: boolean }
 }
@@ -75,7 +75,10 @@ export class LogProgress {
     this.#parts = parts
   }
 
-  /** Heartbeats show the leader's indices also to a follower that gets no entries. */
+  /**
+   * Records the leader's indices from one of its messages. Heartbeats carry them too, so even a
+   * follower that gets no entries learns them.
+   */
   heard({ entries, leaderCommit, prev, term }: AppendEntries, ownTerm: Term): void {
     if (term < ownTerm) return
     const last = prev.index + entries.length
@@ -118,8 +121,8 @@ export class LogProgress {
     if (knownLeader(state) === undefined) return
     const absentMs = nowMs - this.#ledMs
     this.#ledMs = nowMs
-    // Count at most one election timeout. An election or a pause of this process then adds little
-    // to a standstill, but doesn't reset it either.
+    // Add at most one election timeout to a standstill. An election or a pause of this process then
+    // lengthens the standstill only a little, but doesn't reset it either.
     const elapsedMs = Math.min(absentMs, state.settings.electionTimeoutMsMax)
     const commit = this.#clusterCommit(state)
     const { lastApplied, log } = state
@@ -132,7 +135,9 @@ export class LogProgress {
     if (this.#isCatchingUp && (isLeader(state) || state.term === this.#leaderTerm)) this.#catchUp(state, commit, nowMs)
   }
 
-  /** See `RaftNode.isCurrent`. */
+  /**
+   * Returns true if this server leads, or has applied every entry that its leader has mentioned.
+   */
   isCurrent(state: NodeState): boolean {
     if (isLeader(state)) return true
     return knownLeader(state) !== undefined && state.term === this.#leaderTerm
@@ -148,7 +153,8 @@ export class LogProgress {
     const { lastApplied, log } = state
     const { ms } = this.#committing
     const commit = this.#clusterCommit(state)
-    // Before its first snapshot, a server doesn't know at which index the cluster's log begins.
+    // Count the entries that are left to apply. Before its first snapshot, a server doesn't know at
+    // which index the cluster's log begins, so the count can be 0. Then use its own log instead.
     const entries = entriesAfter(lastApplied, commit, commit) ||
       entriesAfter(lastApplied, log.prev.index, log.lastIndex)
     return {

@@ -16,11 +16,11 @@ export const MachineStatus = Schema.Struct({
   bytes: Schema.Finite,
   /** The log index of its last command. */
   revision: Schema.Int,
-  /** The error of its file, its writer or its readers, until the server has overcome it. */
+  /** The current error of the machine's file, its writer or its readers. Absent after recovery. */
   writeProblem: Schema.optionalKey(Schema.String),
   /**
-   * Present while it can't serve requests, so that the server isn't ready: Loading, Failing, or a
-   * word that a later version adds.
+   * Present while the machine can't serve requests, which makes the server unready. The value is
+   * Loading, Failing, or a word that a later version adds.
    */
   unavailable: Schema.optionalKey(Schema.String),
   /** Only servers of feature level 3 compare their copies, and report the latest result. */
@@ -30,7 +30,7 @@ export const MachineStatus = Schema.Struct({
 })
 export type MachineStatus = typeof MachineStatus.Type
 
-/** Returns the name of the SQL database that a state machine is, if it is one. */
+/** Returns the database's name if the machine is an SQL database: `shop` for `sql.shop`. */
 export const databaseOf = (machine: string): string | undefined => /^sql\.(.*)$/s.exec(machine)?.[1]
 
 /** Returns the SQL databases of a server, under their own names. */

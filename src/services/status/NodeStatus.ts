@@ -50,7 +50,7 @@ export interface Status extends CoreStatus, SharedFields {
   readonly leaderless: Gap | undefined
   /** The feature levels that this server and the members it is connected to support. */
   readonly supportedLevels?: ReadonlyMap<NodeId, number>
-  /** Like `supportedLevels`, for `titanLevel`. */
+  /** Like `supportedLevels`, but for Titan's own feature level (`titanLevel`). */
   readonly supportedTitanLevels?: ReadonlyMap<NodeId, number>
   /** The milliseconds for which a write to this server's log has hung, if one does. */
   readonly diskHungMs?: number | undefined

@@ -1,16 +1,16 @@
-/** A user's state machine on one server. */
+/** The status of a user's state machine on one server, and of its consumers. */
 import * as Schema from "effect/Schema"
 
 export const ConsumerStatus = Schema.Struct({
   name: Schema.String,
-  /** It has handled all events up to this index. It is 0 before its first event. */
+  /** The consumer has handled all events up to this log index. It is 0 before the first event. */
   position: Schema.Finite,
-  /** The number and the size of the events that it has not handled. */
+  /** The number and the size of the events that the consumer has yet to handle. */
   backlog: Schema.Finite,
   backlogBytes: Schema.Finite,
   /** At this size, a leader with this server's settings refuses the machine's commands. */
   backlogBytesMax: Schema.Finite,
-  /** The failed attempts at the next event under one leader, and the error of the last one. */
+  /** The number of failed attempts at the next event under one leader, and the last one's error. */
   failures: Schema.optionalKey(Schema.Int),
   error: Schema.optionalKey(Schema.String),
   /** Present if this server's program doesn't have the consumer. */
@@ -19,13 +19,15 @@ export const ConsumerStatus = Schema.Struct({
 export type ConsumerStatus = typeof ConsumerStatus.Type
 
 export const OwnMachine = Schema.Struct({
-  /** Absent for a machine that runs alone. */
+  /** The machine's name. Absent for a machine that runs alone, without the store. */
   machine: Schema.optionalKey(Schema.String),
   /** The running version. A hand-written machine has none. */
   version: Schema.optionalKey(Schema.Int),
   /** Its size in the latest snapshot. Absent if no snapshot has measured it. */
   bytes: Schema.optionalKey(Schema.Finite),
-  /** Rises with each log entry that it applies. Compare it only within one process. */
+  /**
+   * Rises with each log entry that the machine applies. Compare only values from the same process.
+   */
   entries: Schema.Finite,
   /** The number of idempotency keys. Absent if it has none. */
   keys: Schema.optionalKey(Schema.Finite),

@@ -99,8 +99,9 @@ export const describeLeaderless = (status: Status, nameOf?: (id: NodeId) => stri
   `no leader for ${duration(status.leaderless?.forMs ?? 0)}: ${describeReachability(status, nameOf)}`
 
 /**
- * Returns advice for a server that its peers refuse, or "". It may have been removed while it was
- * down, because servers of earlier versions refuse it then without saying why.
+ * Returns advice for a server that its peers refuse, or "". The advice mentions that the server may
+ * have been removed while it was down, because peers of earlier versions refuse it in that case
+ * without saying why.
  */
 export const refusalAdvice = ({ id, lastLogIndex, peers }: Status): string => {
   if (!peers.some(({ problem }) => problem === "Unwanted")) return ""
@@ -146,8 +147,8 @@ const state = ({ id, isRecovering, lastApplied, leaderId, prevLogIndex, snapshot
   )
 
 /**
- * Returns a check that doesn't fail while the disk has no room for the log. The full disk then
- * explains the problem, and doesn't make a server unready (see `disk`).
+ * Builds a check that passes despite `problem` while the disk has no room for the log. The full
+ * disk is then the cause, and a full disk must not make a server unready (see `disk`).
  */
 const unlessFull = (status: Status, name: string, problem: string | undefined, text: string): Check =>
   check(name, status.disk === "full" && status.hasDiskReserve !== true ? undefined : problem, problem ?? text)
@@ -185,7 +186,7 @@ const log = (status: Status): Check => {
   return check("log", `${id} is catching up with ${source}${describeDisk(status)}`, "")
 }
 
-/** Leaves out names and errors, because `/readyz` needs no token. */
+/** Checks the SQL databases. The text has no names or errors, because `/readyz` needs no token. */
 const databases = (status: Status): ReadonlyArray<Check> => {
   const states = databasesIn(status).map(({ unavailable }) => unavailable)
   const loading = states.includes("Loading") ? `${status.id} is checking or building the file of a database` : undefined
@@ -193,7 +194,10 @@ const databases = (status: Status): ReadonlyArray<Check> => {
   return states.length === 0 ? [] : [unlessFull(status, "databases", problem, "available")]
 }
 
-/** Leaves out the name of the machine, because `/readyz` needs no token. */
+/**
+ * Checks that the state agrees with the other servers'. The text doesn't name the machine, because
+ * `/readyz` needs no token.
+ */
 const comparison = (status: Status): ReadonlyArray<Check> => {
   const { disputed = [], diverged = [], suspicion } = status.comparison ?? {}
   const problems = [

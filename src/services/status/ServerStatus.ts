@@ -44,7 +44,8 @@ const Peer = Schema.Struct({
   /** The round trip in milliseconds; null if it hasn't been measured. */
   roundTripMs: Schema.NullOr(Schema.Finite),
   /**
-   * The offset of the member's clock is at least this many milliseconds; positive if it is ahead.
+   * A lower bound on how far the member's clock differs from this server's, in milliseconds. It is
+   * positive if the member's clock is ahead.
    */
   clockAheadMs: Schema.optionalKey(Schema.Finite),
   /** The version that it runs; missing if it isn't connected or runs a version before 0.2.0. */
@@ -59,8 +60,8 @@ const Peer = Schema.Struct({
 })
 
 /**
- * Fields that later versions have added, and that `Status` lacks or has in another form. Older
- * servers leave them out.
+ * Fields that were added in later releases, so older servers leave them out. The node's `Status`
+ * doesn't have them, or has them in another form.
  */
 const addedFields = {
   /** The reason why this server isn't ready (`/readyz`); null if it is. */
@@ -83,7 +84,7 @@ const addedFields = {
   ),
   /** The feature levels that this server and the members it is connected to support. */
   supportedLevels: Schema.optionalKey(Schema.Record(Schema.String, Schema.Int)),
-  /** Like `supportedLevels`, for `titanLevel`. */
+  /** Like `supportedLevels`, but for Titan's own feature level (`titanLevel`). */
   supportedTitanLevels: Schema.optionalKey(Schema.Record(Schema.String, Schema.Int)),
   /** The certificates in use and when they expire, in milliseconds since 1970. */
   certificates: Schema.optionalKey(Schema.Array(Schema.Struct({ name: Schema.String, validUntilMs: Schema.Finite })))

@@ -15,7 +15,7 @@ import { VersionStatus } from "./VersionStatus.ts"
 const LimitPart = Schema.Struct({
   name: Schema.String,
   bytes: Schema.Finite,
-  /** The name of its own largest part. */
+  /** The name of the largest part within this user, such as a queue within the store. */
   mostly: Schema.optionalKey(Schema.String),
   /** Present for a state machine: true if it has the option `shrinks`. */
   hasShrinks: Schema.optionalKey(Schema.Boolean),
@@ -37,7 +37,10 @@ const Limit = Schema.Struct({
   server: Schema.optionalKey(Schema.String),
   /** True if the memory of that server's container or machine sets `max`, and not its heap. */
   isOfContainer: Schema.optionalKey(Schema.Boolean),
-  /** The work that has stopped for lack of this memory, and has not succeeded since. */
+  /**
+   * The names of the background tasks that were stopped for lack of this memory, and have not
+   * succeeded since.
+   */
   stopped: Schema.optionalKey(Schema.Array(Schema.String))
 })
 export type Limit = typeof Limit.Type
@@ -72,7 +75,7 @@ const Archiving = Schema.Struct({
   failures: Schema.Int,
   /** The cause of the latest of these failures. */
   problem: Schema.optionalKey(Schema.String),
-  /** The time since this server began its latest successful list of the archive. */
+  /** The time since this server began its latest successful listing of the archive's files. */
   listAgeMs: Schema.optionalKey(Schema.Finite),
   /** The latest snapshot that this server sees in the archive, and for how long it has known it. */
   snapshot: Schema.optionalKey(Schema.Struct({ index: Schema.Int, timeMs: Schema.Finite, knownMs: Schema.Finite })),
@@ -81,7 +84,10 @@ const Archiving = Schema.Struct({
    * the archived one.
    */
   forkAgeMs: Schema.optionalKey(Schema.Finite),
-  /** The latest entries that this server has found missing, and could not upload any more. */
+  /**
+   * The latest range of entries that the archive lacks, and that this server could no longer
+   * upload.
+   */
   gap: Schema.optionalKey(Schema.Struct({ afterIndex: Schema.Int, ageMs: Schema.Finite }))
 })
 export type Archiving = typeof Archiving.Type & { readonly location: string }
@@ -174,7 +180,10 @@ export const sharedFields = {
    * general `problem` here and in `backups`.
    */
   archive: Schema.optionalKey(Archiving),
-  /** Titan's level, if a user's machine runs alone. `level` is then the machine's own. */
+  /**
+   * Titan's own feature level, if a user's machine runs alone, without the store. `level` is then
+   * the machine's.
+   */
   titanLevel: Schema.optionalKey(Schema.Int),
   /** This server's setting `leaderPriority`, unless it is 0. */
   leaderPriority: Schema.optionalKey(Schema.Int),
@@ -209,7 +218,8 @@ type Sent = Schema.Struct.Type<typeof sharedFields>
 type OrUndefined<Fields> = { [Name in keyof Fields]: Fields[Name] | undefined }
 
 /**
- * Released versions of `Status` allow an explicit `undefined` in these fields, so that must stay.
+ * Released versions of `Status` allow an explicit `undefined` in these fields. The type must keep
+ * allowing it, so that existing programs still compile.
  */
 type Loose = "comparison" | "machines" | "timeline" | "unfitStates"
 

@@ -1,7 +1,10 @@
 /** The result of a comparison of the servers' states, and the messages that describe it. */
 import * as Schema from "effect/Schema"
 
-/** These names have a space, which the name of a machine beside the store can't have. */
+/**
+ * The names under which the store, and a machine that runs alone, are compared. They contain a
+ * space, so they can't collide with the name of a machine beside the store.
+ */
 export const storeName = "key-value store"
 export const unnamed = "state machine"
 

@@ -1,8 +1,8 @@
-/** The state of a user's machine that its schema refuses. */
+/** Reports that the state of a user's machine doesn't fit its schema. */
 import * as Schema from "effect/Schema"
 
 export const UnfitState = Schema.Struct({
-  /** Absent for a machine that runs alone. */
+  /** The machine's name. Absent for a machine that runs alone, without the store. */
   machine: Schema.optionalKey(Schema.String),
   /** The first broken check, and its path. */
   problem: Schema.String,

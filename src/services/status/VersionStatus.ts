@@ -2,7 +2,7 @@
 import * as Schema from "effect/Schema"
 
 export const VersionStatus = Schema.Struct({
-  /** Absent for a machine that runs alone. */
+  /** The machine's name. Absent for a machine that runs alone, without the store. */
   machine: Schema.optionalKey(Schema.String),
   running: Schema.Int,
   /** The oldest and the newest version in this server's program. */
@@ -13,8 +13,8 @@ export const VersionStatus = Schema.Struct({
   /** The oldest version that this server may need at its next start. */
   needed: Schema.Int,
   /**
-   * The oldest version, if it is not the running one, that has produced a reply which is still
-   * stored for an idempotency key.
+   * Some replies that are stored for idempotency keys may come from earlier versions than the
+   * running one. This is the oldest such version, if there is one.
    */
   neededByKeys: Schema.optionalKey(Schema.Int),
   /** The members that lack the next version, or that this server can't reach. */

@@ -8,15 +8,15 @@ const shown = (text: string): string => text.length > 100 ? `${text.slice(0, 100
 
 export const givenTwice = (name: string): string => `${JSON.stringify(shown(name))} occurs twice in the same object`
 
-/** Returns the digits of a number from its first to its last that is not 0. */
+/** Returns the significant digits of a number, without leading and trailing zeros. */
 const digitsOf = (number: string): string => /[1-9](?:\d*[1-9])?/.exec(number.replace(/\.|e.*/gi, ""))?.[0] ?? ""
 
 /** Some programs print a double with up to 17 digits, even if fewer would identify it. */
 const doubleDigitsMax = 17
 
 /**
- * Returns the reason why JavaScript would change a number in decimal notation, if there is one. A
- * fraction may become the nearest double, as `0.1` does too, unless that is a whole number.
+ * Returns a message if parsing would change this number, and otherwise `undefined`. Rounding a
+ * fraction such as `0.1` to the nearest double is accepted, unless the result is a whole number.
  */
 export const roundingOf = (number: string): string | undefined => {
   const parsed = Number(number)
@@ -46,7 +46,10 @@ const endOf = (pattern: RegExp, json: string, start: number): number => {
 }
 
 export interface Strictness {
-  /** Also refuses a number that parsing changes. Callers that pass the text on don't need that. */
+  /**
+   * If true, a number that parsing would change is refused too. Callers that pass the text on
+   * unparsed don't need that.
+   */
   readonly hasExactNumbers?: boolean
 }
 

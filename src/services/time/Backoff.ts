@@ -10,7 +10,7 @@ export interface Growth {
   readonly factor?: number
 }
 
-/** Returns the pause that follows so many `earlier` pauses. */
+/** Returns the length of the next pause, given the number of `earlier` pauses. */
 export const pauseMs = ({ factor = 2, firstMs, longestMs }: Growth, earlier: number): number =>
   // The power can reach infinity, whose product with 0 is NaN.
   firstMs === 0 ? 0 : Math.min(longestMs, firstMs * factor ** earlier)

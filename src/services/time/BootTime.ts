@@ -19,7 +19,10 @@ export interface MachineClocks {
   readonly uptimeMs: (() => number) | undefined
 }
 
-/** A larger change between wall clock and monotonic clock is a step or a suspension. */
+/**
+ * If the difference between the wall clock and the monotonic clock changes by more than this, the
+ * wall clock was set or the machine was suspended.
+ */
 const stepMs = 5
 
 /** Returns a function that reads the boot time. It never goes back. */
@@ -33,7 +36,8 @@ export const make = ({ monotonicMs, uptimeMs, wallMs }: MachineClocks): () => nu
     // Read the uptime only when the wall clock has jumped, as it does after a suspension, because
     // reading it costs at least a system call.
     if (!(Math.abs(aheadMs - wallAheadMs) <= stepMs)) {
-      // The uptime is rounded down, so the largest difference is the most exact one.
+      // The uptime is rounded down, so keep the largest difference seen, which is the most exact
+      // one.
       suspendedMs = Math.max(suspendedMs, uptimeMs() - monotonicMs())
       // Set this last. `uptimeMs` throws on Deno without `--allow-sys`, and the next call must then
       // try again.

@@ -14,8 +14,8 @@ import * as Random from "effect/Random"
 import type * as Scope from "effect/Scope"
 
 /**
- * Stops the countdown of a lease. Returns a function that resumes it, or `undefined` if the lease
- * has ended.
+ * Stops the countdown of a lease, so that a simulation can skip time without renewing it. Returns a
+ * function that resumes it, or `undefined` if the lease has ended.
  */
 export type SuspendLease = (lease: number) => (() => void) | undefined
 
@@ -56,11 +56,13 @@ export interface TestHooks {
    */
   readonly pausePolling: (ms: number) => Effect.Effect<void>
   /**
-   * Names the clock by which a lease is renewed from now on, or none. Skipped time does not shorten
-   * a lease that is renewed by the cluster's clock.
+   * Tells a simulation by which clock a lease is renewed from now on, or `undefined` if it no
+   * longer is. Skipped time does not shorten a lease that is renewed by the cluster's clock.
    */
   readonly setRenewed: (lease: number, by: Clock.Clock | undefined) => void
-  /** Returns the total of the skipped time that has not shortened a lease. */
+  /**
+   * Returns the total time that a simulation has skipped without counting it against this lease.
+   */
   readonly suspendedMs: (lease: number) => number
   /** Lets a simulation suspend the leases of a leader, until the returned function is called. */
   readonly leading: (suspend: SuspendLease) => () => void
@@ -83,7 +85,7 @@ export const Current = Context.Reference<TestHooks>("titan/TestHooks", { default
 
 const key = Symbol.for("titan/TestHooks")
 
-/** Returns the hooks of a store, or of another holder. */
+/** Returns the hooks that `attach` has given to an object, such as a store, or the defaults. */
 export const of = (holder: object): TestHooks => Reflect.get(holder, key) ?? none
 
 /**
@@ -94,6 +96,6 @@ export const of = (holder: object): TestHooks => Reflect.get(holder, key) ?? non
 export const ofClient = (client: { readonly read?: object }): TestHooks =>
   Reflect.get(client.read ?? {}, key) ?? of(client)
 
-/** Gives a holder these hooks, and returns it. */
+/** Stores the hooks on an object, where `of` finds them, and returns that object. */
 export const attach = <C extends object>(holder: C, hooks: TestHooks): C =>
   hooks === none ? holder : Object.assign(holder, { [key]: hooks })

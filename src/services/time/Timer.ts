@@ -15,8 +15,8 @@ export interface Timer {
 }
 
 /**
- * Calls `onDue` whenever the deadline is reached, and `onLate` with the time by which a sleep was
- * too long. `now` returns monotonic milliseconds.
+ * Calls `onDue` whenever the deadline is reached. If a sleep ends late, it calls `onLate` with the
+ * delay in milliseconds. `now` returns monotonic milliseconds.
  */
 export const make = (now: () => number, onDue: () => void, onLate?: (lateMs: number) => void): Timer => {
   let deadlineMs = Infinity

@@ -1,4 +1,6 @@
-/** A clock that hands its timers to an owner, such as a workflow, which may hold them back. */
+/**
+ * A clock that passes each sleep to an owner, such as a workflow, which can delay or shorten it.
+ */
 import * as Clock from "effect/Clock"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
@@ -21,7 +23,7 @@ export const unwatched = <A, E, R>(effect: Effect.Effect<A, E, R>): Effect.Effec
  * returns how many of them are left for the underlying clock.
  */
 export const make = (clock: Clock.Clock, watch: (ms: number) => Effect.Effect<number>): Watched => ({
-  // A `TestClock` has further members.
+  // Copy all members, because a `TestClock` has more than an ordinary clock.
   ...clock,
   [base]: clock,
   currentTimeMillis: clock.currentTimeMillis,

@@ -26,14 +26,17 @@ const repair = Effect.fnUntraced(
     const line = Effect.logWarning("this server's snapshot is damaged, and is taken anew")
     yield* Effect.annotateLogs(line, { node, problem })
     while ((yield* check) !== undefined) {
-      // The compactor reports a failed snapshot.
+      // Ignore a failure here, because the compactor already reports it.
       yield* Effect.ignore(renew)
       yield* Effect.sleep(pauseMs)
     }
   }
 )
 
-/** `check` is `Storage.checkSnapshot`. */
+/**
+ * Checks the latest snapshot once, and replaces it if it is damaged. `check` returns a description
+ * of the damage, if any (`Storage.checkSnapshot`).
+ */
 export const run = (
   node: NodeId,
   check: Effect.Effect<string | undefined>,

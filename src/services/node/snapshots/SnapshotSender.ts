@@ -1,7 +1,9 @@
 /**
  * The sending side of InstallSnapshot (paper §7, Figure 13). It sends the latest snapshot in pieces
  * to each follower for which the core requests it. `SnapshotWindow` limits the pieces in flight.
- * The answers say where to continue. After a silence, an empty piece asks how far the follower is.
+ *
+ * Each answer gives the offset at which to continue. If the follower doesn't answer, the sender
+ * asks for that offset by sending an empty piece.
  */
 import * as Clock from "effect/Clock"
 import * as Deferred from "effect/Deferred"
@@ -66,7 +68,7 @@ interface Transfer {
 const isOutdated = ({ log, snapshot }: NodeState, index: LogIndex): boolean =>
   snapshot.last.index > index && log.prev.index > index
 
-/** Adds the feature level, because a storage need not keep it. */
+/** Adds the feature level to a snapshot's description, because a storage may not have stored it. */
 const withLevel = (snapshot: Snapshot, { levels }: NodeState): Snapshot => {
   const level = Levels.at(levels, snapshot.last.index)
   return level === undefined ? snapshot : { ...snapshot, level }
@@ -107,7 +109,10 @@ const isSuperseded = (state: NodeState, transfer: Transfer, { replaceable, snaps
   replaceable !== undefined && replaceable.from <= offset && offset < replaceable.to &&
   snapshot.sizeBytes < (transfer.supersededBytes ?? Infinity) && isOutdated(state, snapshot.last.index)
 
-/** `result` is the follower's answer, or `undefined` after a silence. */
+/**
+ * Returns true if the transfer should start over from the latest snapshot. `result` is the
+ * follower's answer, or `undefined` if none came in time.
+ */
 const isWorthBeginningAgain = (
   state: NodeState,
   { isDifference, snapshot }: File,
@@ -273,8 +278,8 @@ const serve = Effect.fnUntraced(function*(parts: Parts, transfer: Transfer, isDo
     // The first leader of a cluster may still be writing its first snapshot. Retry soon, because no
     // command can be committed until other servers have received it.
     if (outcome === "Missing") yield* Effect.sleep(heartbeatIntervalMs)
-    // The follower's next heartbeat answer tells the core that the snapshot is installed. After
-    // damage, pause for longer, because it may happen again.
+    // Pause, so that the follower's next heartbeat answer can tell the core that the snapshot is
+    // installed. After damage, pause for longer, because it may happen again.
     if (outcome === "Received") yield* Effect.sleep(electionTimeoutMsMax)
     if (outcome === "Damaged") yield* Effect.sleep(damagedPauses * electionTimeoutMsMax)
   }
@@ -291,8 +296,8 @@ export const make = Effect.fnUntraced(function*(parts: Parts) {
       const pageAnswers = yield* Queue.unbounded<PageQuestions.Answer>()
       const transfer: Transfer = { to, answers, pageAnswers, sending: undefined }
       transfers.set(to, transfer)
-      // Remove the transfer in the moment in which it turns out to be unwanted, so that a later
-      // request starts a new one.
+      // Remove the transfer in the same step as the check that ends it. Otherwise a new request
+      // could find it in `transfers` after it has ended, and would not start another.
       const isDone = () => !isSnapshotWanted(parts.state(), to) && transfers.delete(to)
       const ended = Effect.onExit(serve(parts, transfer, isDone), (exit) => {
         if (Exit.isFailure(exit)) Deferred.doneUnsafe(failed, Exit.failCause(exit.cause))

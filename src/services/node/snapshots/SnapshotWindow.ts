@@ -43,13 +43,13 @@ export class SnapshotWindow {
   /** The receiver's position is unknown, and an empty piece asks for it. */
   #isAsking = true
   /**
-   * The offset to which the sender has gone back. The answers to all pieces behind a lost one
-   * repeat this offset.
+   * The offset to which the sender has gone back after a loss. The answers to all pieces that were
+   * sent after the lost one repeat this offset.
    */
   #rewoundTo: number | undefined
   /**
-   * The window does not shrink again for pieces before this offset: they were sent earlier and
-   * still met the longer queue.
+   * Late pieces before this offset don't shrink the window again, because they were sent before it
+   * last shrank, when the queue was still longer.
    */
   #shrunkAt = 0
 
@@ -92,7 +92,7 @@ export class SnapshotWindow {
     this.#pieces = []
   }
 
-  /** The receiver has everything before `offset`. */
+  /** Handles the receiver's answer that it has everything before `offset`. */
   expects(offset: number, nowMs: number): void {
     if (this.#isAsking) {
       this.#isAsking = false

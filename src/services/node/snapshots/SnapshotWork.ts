@@ -27,7 +27,10 @@ export interface SnapshotWork extends Required<Pick<NodePart, "holdsCopy" | "loo
   >
 }
 
-/** The time in which the core handles an event, and the storage deletes the previous snapshot. */
+/**
+ * The pause after a snapshot, in which the core can handle `TrimLog` and the storage can delete the
+ * previous snapshot.
+ */
 const settleMs = 20
 
 const trimLog = Effect.fnUntraced(function*(
@@ -35,7 +38,7 @@ const trimLog = Effect.fnUntraced(function*(
   { offer, storage: { pages } }: Pick<NodeBase, "offer" | "storage">,
   tailBytesMax: number
 ) {
-  // The compactor reports a failed snapshot, and pauses after it.
+  // A failure needs no handling here, because the compactor reports it and pauses.
   const isTaken = yield* Effect.isSuccess(compactor.take)
   offer({ _tag: "TrimLog", tailBytesMax })
   if (pages !== undefined && pages.spareBytes() > 0) yield* pages.shrink

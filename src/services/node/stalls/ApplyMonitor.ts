@@ -22,7 +22,10 @@ export class ApplyMonitor {
   readonly #now: () => number
   readonly #patienceMs: (() => number) | undefined
 
-  /** `now` returns monotonic milliseconds. See `StateMachine.patienceMs`. */
+  /**
+   * `now` returns monotonic milliseconds. `patienceMs` returns how long the machine allows its
+   * current work to take before it counts as stalled.
+   */
   constructor(now: () => number, patienceMs?: () => number) {
     this.#patienceMs = patienceMs
     this.#now = now
@@ -36,7 +39,7 @@ export class ApplyMonitor {
     return Effect.suspend(() => this.begin(current, () => effect))
   }
 
-  /** The eager form of `during`, for an eager function (`Eager.ts`). */
+  /** Like `during`, but calls `work` immediately instead of when the result runs (`Eager.ts`). */
   begin<A, E, R>(current: Omit<Stall, "ms">, work: () => Effect.Effect<A, E, R>): Effect.Effect<A, E, R> {
     this.#current = current
     this.#sinceMs = this.#now()
@@ -68,7 +71,9 @@ export class ApplyMonitor {
         Effect.sync(() => {
           const nowMs = this.#now()
           this.#isExcluded = false
-          // Other work may have begun or ended in the meantime.
+          // Move the start of the current work forward by the part of the wait that overlapped it.
+          // That may be less than the whole wait, because other work may have begun or ended in the
+          // meantime.
           this.#sinceMs += nowMs - Math.max(beganMs, Math.min(this.#sinceMs, nowMs))
         })
       )

@@ -1,11 +1,11 @@
 /**
- * Turns the delays that a server observes into the grace of its timeouts
- * (`domain/AdaptiveTimeouts.ts`). It watches its own timer, the heartbeats of its leader, and as
- * leader the answers of a majority.
+ * Computes the *grace*, the extra time that a server adds to its timeouts
+ * (`domain/AdaptiveTimeouts.ts`), from the delays that it observes. It watches its own timer, the
+ * heartbeats of its leader, and as leader the answers of a majority.
  *
  * Grace rises at once and falls slowly, because the delays of a busy machine come in bursts, and
  * the longest are many times as long as the usual ones. After a pause that could have caused an
- * election, enough grace for the next such pause stays without fading.
+ * election, the grace stays high enough for another such pause for a while, without falling.
  */
 import type { Event } from "../../../domain/Event.ts"
 import { isLeader, type NodeState } from "../../../domain/NodeState.ts"
@@ -75,8 +75,8 @@ export class DelayMonitor {
   }
 
   /**
-   * Notes that something came `lateMs` late. Ignores an outage that no grace could have bridged,
-   * as after a suspension of the machine, because it says nothing about the load.
+   * Records that something came `lateMs` late. Ignores a delay that even the largest grace wouldn't
+   * have covered, as after a suspension of the machine, because it says nothing about the load.
    */
   late(lateMs: number, nowMs: number): void {
     const { electionGraceMsMax, electionTimeoutMsMax, electionTimeoutMsMin } = this.#settings
@@ -117,14 +117,16 @@ export class DelayMonitor {
    */
   observe(state: NodeState, hasTicked: boolean, nowMs: number): void {
     const isLeading = isLeader(state)
-    // Finding the contact with a majority takes too long for every turn of a busy leader.
+    // A leader measures only when its timer has fired, because computing its last contact with a
+    // majority costs too much to do in every turn.
     if (isLeading && !hasTicked) return
     const contactMs = isLeading ? quorumContactMs(state, nowMs) : state.leaderContactMs
     if (contactMs === undefined || contactMs === this.#contactMs) return
     const { electionTimeoutMsMax, heartbeatIntervalMs } = this.#settings
     const silenceMs = contactMs - (this.#contactMs ?? -Infinity)
-    // If the leader kept its term through a silence beyond this server's timeout, the others must
-    // have heard it. So it was not slow, and the silence is no delay.
+    // If the leader kept its term through a silence longer than this server's timeout, the other
+    // servers must have heard it. So the leader was not slow, and the silence doesn't count as a
+    // delay.
     const isDelay = state.term === this.#term && silenceMs <= electionTimeoutMsMax + state.graceMs
     if (isDelay) this.late(silenceMs - heartbeatIntervalMs, nowMs)
     this.#contactMs = contactMs

@@ -80,8 +80,9 @@ const checkSharedParts = Effect.fnUntraced(function*(base: NodeBase, hosted: Hos
   const version = hosted.declarations?.version() ?? 1
   const machine = `version ${version} of the state machine${hosted.name && ` "${hosted.name}"`}`
   const problem = `${first.peer} runs ${machine} with another schema: ${first.change}`
-  // If the peers also differ from each other, there is no one right schema. A check then probably
-  // has a bound such as the time of the start, so this server only warns.
+  // If the peers also differ from each other, there is no one right schema. A filter then probably
+  // has a limit that differs in each process, such as the time at which it started. So this server
+  // only warns.
   const isAgreed = changed.every(({ change, isCertain }) => isCertain && change === first.change)
   const votes = new Map(changed.map(({ peer }) => [peer, true]))
   const isEdited = tally(base.state().configuration.latest, votes) === "won" || SharedParts.differsFromLog(hosted)
@@ -92,9 +93,9 @@ const checkSharedParts = Effect.fnUntraced(function*(base: NodeBase, hosted: Hos
 })
 
 /**
- * Refuses a program with a new version that lacks `isKnown`, while peers run the old one. Nothing
- * says which of its commands the old version understands, so all of them would fail until the last
- * server is upgraded.
+ * Refuses a program with a new version that lacks `isKnown`, while peers run the old one. `isKnown`
+ * says which of the new commands the old version understands. Without it, all of them would fail
+ * until the last server is upgraded.
  */
 const checkIsKnown = Effect.fnUntraced(function*(base: NodeBase, untilMs: number) {
   const { id, machine, state, transport } = base

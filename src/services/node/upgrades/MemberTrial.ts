@@ -1,4 +1,7 @@
-/** Tries the conversion of one machine when the leader asks for it. The leader also asks itself. */
+/**
+ * Tries the conversion of one machine's state to its next version when the leader asks for it (a
+ * *trial*, see `SwitchStep.ts`). The leader also asks itself.
+ */
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
 import { ticked } from "../../../domain/Event.ts"
@@ -47,7 +50,10 @@ export class MemberTrial {
     this.#parts = parts
   }
 
-  /** Returns how long any server may be blocked by a conversion. */
+  /**
+   * Returns the time to add to this server's timeouts, because a conversion may block any server
+   * for that long. It is 0 while no trial is expected.
+   */
   graceMs(nowMs: number): number {
     return nowMs < this.#untilMs ? this.#patienceMs : 0
   }

@@ -46,7 +46,7 @@ interface Failed {
   readonly patienceMs: number
 }
 
-/** A new term, and a new version of the machine, begin with `idle`. */
+/** The progress of a switch. It is reset to `idle` in each new term, and after each switch. */
 export type Phase = { readonly _tag: "Idle" } | Trial | Failed
 
 export const idle: Phase = { _tag: "Idle" }
@@ -67,8 +67,8 @@ const patienceMsMax = 600_000
 const bytesPerMs = 1000
 
 /**
- * The pause after a failed conversion. It is long because each trial makes commands wait. The
- * restart of a member ends it.
+ * The pause after a failed conversion. It is long because each trial makes commands wait. It ends
+ * early if a member restarts.
  */
 export const retryMs = 600_000
 

@@ -60,7 +60,7 @@ export class UpgradeCoordinator implements Source {
    * they must not be appended any more.
    */
   #staleId: RequestId = 0
-  /** The version that this server's snapshot is known to have. */
+  /** The machine's version in this server's snapshot, which a restart therefore needs. */
   #needed: number
   /**
    * Set after a switch, until a snapshot includes it. `index` is at or after the switch's entry.
@@ -134,7 +134,7 @@ export class UpgradeCoordinator implements Source {
   isFrozen(state: NodeState): boolean {
     if (this.#isCurrent) return false
     const { isAppended, phase, term, version } = this.#round
-    // The log of a new leader may have a switch that it has not applied.
+    // Also freeze until a new leader has applied its log, which may contain a switch.
     return !isSettled(state) || term !== state.term || version !== this.machine.versions.running()
       || version < this.machine.versions.oldest
       || isAppended === true || phase._tag === "Trying" || phase._tag === "Switching"
@@ -187,8 +187,9 @@ export class UpgradeCoordinator implements Source {
   #lead(state: LeaderState, nowMs: number): void {
     const round = this.#round
     const { newest, oldest } = this.machine.versions
-    // Find out whether the machine has had no command yet. That is the case if this program lacks
-    // the running version, because the server would have stopped at a command of that version.
+    // Find out whether the machine is new, which means that it has had no command yet. That must be
+    // so if this program lacks the running version, because the server would have stopped at any
+    // command of that version.
     round.isNew ||= Log.isBlank(state.log) || (isSettled(state) && (!this.machine.isOpen() || round.version < oldest))
     round.isNew &&= !this.machine.versions.hasCommands()
     const needsNoTrial = round.version < oldest || (round.isNew && this.#canRun(state, newest))

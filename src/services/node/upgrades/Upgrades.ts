@@ -21,7 +21,7 @@ interface Parts extends Omit<SwitchParts, "send"> {
   readonly stored: ReadonlyMap<string, number>
 }
 
-/** Callers that wait for one machine. */
+/** The callers that wait until one machine takes requests again. */
 interface Gate extends Pick<Versioned, "commandIn"> {
   readonly waiters: StateWaiters
 }
@@ -73,7 +73,7 @@ export class Upgrades implements NodePart {
   readonly graceMs = (nowMs: number): number =>
     this.#coordinators.reduce((sum, { member }) => sum + member.graceMs(nowMs), 0)
 
-  /** Returns true if the log must not get this entry now. */
+  /** Returns true if this entry must stay out of the log now, because its machine is switching. */
   readonly isFrozen = (entry: Uint8Array): boolean =>
     this.#coordinators.some((one) => one.isFrozen(this.#parts.state()) && one.machine.commandIn(entry) !== undefined)
 
@@ -84,9 +84,9 @@ export class Upgrades implements NodePart {
   }
 
   /**
-   * Runs `ask` once the machine's gate opens. If too many requests wait, or after half of the
-   * request timeout, it runs `ask` anyway. A command is then refused as not applied, and its client
-   * tries again.
+   * Runs `ask` once the machine takes requests again. If too many requests wait, or after half of
+   * the request timeout, it runs `ask` anyway. A command is then refused as not applied, and its
+   * client tries again.
    */
   #after<A, E>(
     gates: ReadonlyArray<Gate>,

@@ -131,7 +131,9 @@ export class CommandTraces {
     for (const requestId of requestIds) this.#end(requestId, Exit.fail(toError(refusal)))
   }
 
-  /** Server `from`, which may be this one, has everything up to `index` on its disk. */
+  /**
+   * Records that server `from`, which may be this one, has everything up to `index` on its disk.
+   */
   #matched(from: NodeId, index: LogIndex): void {
     for (const traced of this.#traced.values()) {
       if (traced.entry === undefined || traced.entry.index > index) continue

@@ -1,6 +1,7 @@
 /**
  * Keeps the room that quotas have reserved for commands whose callers no longer wait. Such a
- * command is in the log, and takes its room when a slow disk or state machine has caught up.
+ * command is in the log, so it will still use that room once a slow disk or state machine has
+ * caught up.
  */
 import type { EntryId } from "../../../domain/Entry.ts"
 
