@@ -11,6 +11,8 @@ export interface MemoryUser {
   readonly hasChanged?: () => boolean
   /** Estimates from the state alone how much extra heap writing or reading a snapshot takes. */
   readonly copyBytes: () => number
+  /** Returns true if a snapshot copies the state, even while `copyBytes` is still unknown. */
+  readonly isCopied?: () => boolean
   /**
    * Returns the part of `copyBytes` that a copy may need beyond the size of the state, because it
    * has an array for each entry of a map.

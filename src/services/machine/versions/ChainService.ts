@@ -147,6 +147,7 @@ const admissionOf = (running: RunningVersion, hasEvents: boolean): Admission => 
 const memoryOf = (running: RunningVersion): NonNullable<NodeHooks["stateInHeap"]> => ({
   // The state of a plain machine is written as it is, so a snapshot needs no converted copy.
   copyBytes: () => isJsonText(running.current.definition.schemas.state) ? 0 : running.current.held.size.objectBytes,
+  isCopied: () => !isJsonText(running.current.definition.schemas.state),
   pairBytes: () => running.current.held.size.pairBytes,
   addedEntries: () => running.current.held.addedEntries,
   bufferBytes: () => running.keys.bytes,

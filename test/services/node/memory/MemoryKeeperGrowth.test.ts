@@ -13,7 +13,7 @@ const setup = Effect.fnUntraced(function*(sizeBytes: number, live: number, keyBy
   const done: Array<string> = []
   const heap = new FakeHeap()
   const copyWork = new CopyWork(undefined)
-  const sorted = { added: 0, snapshotMs: 0 }
+  const sorted = { added: 0, snapshotMs: 0, isCopied: false }
   const snapshot = { sizeBytes, last: { index: 1 } }
   const state = { id: "n1", lastApplied: 2, snapshot, log: {} }
   const keeper = new MemoryKeeper({
@@ -22,6 +22,7 @@ const setup = Effect.fnUntraced(function*(sizeBytes: number, live: number, keyBy
         stateInHeap: {
           copyBytes: () => pairBytes,
           pairBytes: () => pairBytes,
+          isCopied: () => sorted.isCopied,
           addedEntries: () => sorted.added,
           bufferBytes: () => keyBytes,
           drop: () => done.push("drop")
@@ -87,6 +88,20 @@ it.effect("commands wait for a snapshot while new entries of sorted maps may fil
     yield* TestClock.adjust(5000)
     assert.deepStrictEqual([keeper.admit(command), done], ["Fits", ["snapshot"]])
   }))
+
+it.effect.each([true, false])(
+  "commands wait for a snapshot after fast growth, if it copies the state: %s",
+  (isCopied) =>
+    Effect.gen(function*() {
+      const { heap, keeper, sorted } = yield* setup(1000, 100_000)
+      Object.assign(sorted, { isCopied, snapshotMs: 5000 })
+      heap.collect(500_000)
+      yield* TestClock.adjust(2000)
+      assert.strictEqual(keeper.admit(new Uint8Array([1])), isCopied ? "Later" : "Fits")
+      yield* TestClock.adjust(5000)
+      assert.strictEqual(keeper.admit(new Uint8Array([1])), "Fits")
+    })
+)
 
 it.effect("hashing that began on a small state does not hide its growth", () =>
   Effect.gen(function*() {
