@@ -1,6 +1,8 @@
 declare global {
   interface Uint8ArrayConstructor {
-    /** Recent browsers have this. It takes a fraction of the time for large values. */
+    /**
+     * `Uint8Array.fromBase64` exists only in recent browsers. It is much faster for large values.
+     */
     readonly fromBase64?: (base64: string) => Uint8Array<ArrayBuffer>
   }
 }

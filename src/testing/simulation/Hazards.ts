@@ -17,7 +17,8 @@ import { machineOf, newestOf, type TestedMachine } from "../rules/TestedMachine.
 import { lineOf } from "../Values.ts"
 
 /**
- * The last digit of these functions depends on the engine, so servers could compute other states.
+ * The `Math` functions whose last digit depends on the JavaScript engine. Servers that use them in
+ * `apply` could compute different states.
  */
 const approximations = [
   ...["pow", "exp", "expm1", "log", "log2", "log10", "log1p", "cbrt", "hypot", "atan2"] as const,
@@ -72,7 +73,10 @@ const surveyBytesPerCommand = 2000
 
 type Note = (kind: string, text: () => string) => void
 
-/** Returns a function that looks at a state as a snapshot would. */
+/**
+ * Returns a function that checks the state after a command. It reports data that a snapshot would
+ * lose, and a state that grew by a command that is declared to shrink it.
+ */
 const inspectorOf = ({ codecs, declared, schemas }: Definition, note: Note) => {
   const { shrinks } = declared()
   const survey = surveying(schemas.state, latestEncodings.snapshot)
@@ -126,7 +130,10 @@ const watching = <S, C, R, Q, A>(
 }
 
 export class Hazards<S, C, R, Q, A> {
-  /** The newest version. Its `reducer`, which computes the expected answers, also finds hazards. */
+  /**
+   * The newest version of the machine. Its `reducer`, which computes the expected answers, is
+   * wrapped so that it also reports the mistakes that this module looks for.
+   */
   readonly watched: Machine<S, C, R, Q, A>
   /** The first finding of each kind. */
   readonly #found = new Map<string, string>()

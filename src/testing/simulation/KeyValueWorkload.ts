@@ -65,14 +65,17 @@ interface StaleRead extends Stale<KeyAnswer> {
   readonly minIndex: number
 }
 
-/** Describes how a stale answer was never right, or is older than its reader asked for. */
+/**
+ * Returns the problems of a stale read: an answer that is newer than the index it names, or older
+ * than the reader's `minIndex`.
+ */
 const staleProblems = ({ answer, appliedIndex, key, minIndex }: StaleRead): ReadonlyArray<string> => {
   const revision = answer._tag === "Found" || answer._tag === "Missing" ? answer.revision : Infinity
   const said = `${key}, at ${appliedIndex}, asked for ${minIndex}: ${answer._tag} ${revision}`
   return [
     ...(revision > appliedIndex ? [`a stale answer matches the index that it names: ${said}`] : []),
-    // For a missing key this is the revision of the store's last mutation: the write that the
-    // reader saw, or a later one.
+    // This also holds for a missing key. Its `revision` is that of the store's last mutation, which
+    // is the write that the reader saw, or a later one.
     ...(revision < minIndex || appliedIndex < minIndex ? [`a stale answer is as new as its reader asked: ${said}`] : [])
   ]
 }

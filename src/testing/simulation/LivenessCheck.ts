@@ -198,7 +198,8 @@ const mustAnswer = Effect.fnUntraced(function*(running: Running, draws: Draws, i
     const ask: Clients.Client["ask"] = (request) => askLeader((asked) => Effect.tapError(request(asked), note))
     const outcome = yield* session.request({ number: 0, draws, isBurst: false, ask }, isRead)
     if (outcome._tag === "Done") return
-    // Without pre-vote, a server that is added again can depose the leader with its higher term.
+    // An unknown outcome is excused if the leader has changed and pre-vote is off. A server that is
+    // added again can then depose the leader with its higher term.
     const isDeposed = !completeSettings(plan).preVote && (yield* cluster.leader) !== leader
     if ((outcome._tag === "Unknown" && !isDeposed) || simulator.nowMs > untilMs) {
       if (thrown !== undefined && !isRead) return
@@ -321,8 +322,8 @@ const mustPromote = Effect.fnUntraced(function*(running: Running, operator: Oper
 })
 
 /**
- * The time that a leader must stay in office while removed servers run, as a number of the longest
- * election timeouts.
+ * How long a leader must keep leading while removed servers run, in multiples of the longest
+ * election timeout.
  */
 const quietTimeouts = 5
 

@@ -82,8 +82,8 @@ const start = (
       // Client 0 makes the checks after the faults, when every machine must be open and answer.
       return client.number === 0 ? untilUnanswered(requests) : client.draws.pick(requests)()
     },
-    // Subscribe only to the machines that exist from the start. One that is added later would
-    // refuse.
+    // Subscribe only to the machines that exist from the start, because a machine that a deployment
+    // adds later would refuse the subscription.
     subscribe: (client) =>
       Effect.map(
         Effect.all(earlier.flatMap(({ name, session }) => session.subscribe?.(subscriberOf(client, name)) ?? [])),

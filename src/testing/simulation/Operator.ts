@@ -310,8 +310,8 @@ export class Operator {
     })
 
   /**
-   * Makes a request. If it is refused for a reason that may pass, mostly repeats it, each time at a
-   * server chosen anew.
+   * Makes a request. If it is refused for a temporary reason, usually retries it, choosing the
+   * server anew each time.
    */
   #insist(act: PlannedAct, first: NodeId, order: Order, draws: Draws): Effect.Effect<Ended> {
     return Effect.gen({ self: this }, function*() {
@@ -375,7 +375,8 @@ export class Operator {
           orElse: () => Effect.succeed<Ended>({ _tag: "Unknown", message: "no answer in time" })
         })
       )
-      // A request with an unknown outcome may still wait at a paused server and take effect later.
+      // Allow damaged snapshots again, unless the outcome is unknown. Such a request may still be
+      // waiting at a paused server, and reduce the voters later.
       if (mayShrink(order) && ended._tag !== "Unknown") this.#injector.releaseDamage()
       const counted = ended._tag === "Refused" ? "refused" : ended._tag === "Unknown" ? "uncertain" : undefined
       this.counts[counted ?? (order._tag === "Change" ? "changed" : "transferred")]++

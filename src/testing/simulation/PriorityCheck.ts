@@ -14,7 +14,10 @@ import { becomeWhole, type Running } from "./LivenessCheck.ts"
 /** The share of the runs with a failure drill (`FailureDrill.ts`) that have this check too. */
 const ratio = 0.5
 
-/** Allows for the pauses between a server's first three handovers. */
+/**
+ * Extra time for the check, because a server pauses between its attempts to hand over leadership.
+ * It covers the first three attempts.
+ */
 const pausesMs = 30_000
 
 export const run = Effect.fnUntraced(function*(running: Running, drill: Drill): Effect.fn.Return<void, Violation> {

@@ -72,7 +72,10 @@ const tagged = (id: number, bytes: Uint8Array): Uint8Array => {
   return withKeyOf(bytes, all)
 }
 
-/** The leader's own entries begin with the byte 0, which no request number does. */
+/**
+ * Returns true if a command has a request number. The leader's own entries have none: they begin
+ * with the byte 0, which no request number does.
+ */
 const isTagged = (bytes: Uint8Array): boolean => withoutKey(bytes)[0] !== 0
 
 const untagged = (bytes: Uint8Array): Uint8Array =>
@@ -101,8 +104,8 @@ const reportingTimes = (
 
 /**
  * Removes the request numbers before the user's machine sees the commands. Calls `saw` for every
- * command that a node applies. Leaves out timelines, because the command that begins one has no
- * request number.
+ * command that a node applies. The wrapper drops the machine's member `timelines`, because the
+ * command that begins a timeline has no request number.
  */
 const untagging = (
   machine: Layer.Layer<StateMachine.StateMachine>,
@@ -131,7 +134,7 @@ const untagging = (
 /** The most queries that are used to compare the state machines of two nodes. */
 const probesMax = 20
 
-/** The fewest such queries. Some of them may be equal. */
+/** The fewest queries for that comparison. Some of them may be equal. */
 const probesMin = 5
 
 /** Tags commands with the id of their request. */

@@ -112,8 +112,8 @@ const electionMs = ({ settings }: Plan): number =>
   settings.electionTimeoutMsMax ?? Settings.defaults.electionTimeoutMsMax
 
 /**
- * Checks that all members and subscribers have everything. It is a plain generator, because a
- * further effect would change the order of fibers that a seed decides.
+ * Checks that all members have applied every entry, and that subscribers have caught up. It is a
+ * plain generator, because wrapping it in an effect would change the order of fibers for each seed.
  */
 function* checkEnd(running: Running, caughtUp: Effect.Effect<void> | undefined): Effect.fn.Return<void, Violation> {
   const { cluster } = running
@@ -122,7 +122,7 @@ function* checkEnd(running: Running, caughtUp: Effect.Effect<void> | undefined):
   for (const id of members(leader.configuration)) {
     const { lastApplied } = yield* cluster.node(id).status
     cluster.guard(() => cluster.figure3.sawEnd(id, lastApplied))
-    // Taking a snapshot checks the node's table of sessions.
+    // Take a snapshot, because the cluster checks the table of sessions in every snapshot.
     yield* Effect.ignore(cluster.node(id).takeSnapshot)
   }
 }
@@ -397,8 +397,8 @@ const countEvents = (plan: Plan, running: Running | undefined) => ({
 })
 
 /**
- * Runs `f` without stack traces. Refusals are errors, and most of their cost would be a trace that
- * nobody reads.
+ * Runs `f` without capturing stack traces, if `isWanted`. Every refused request creates an error,
+ * and most of its cost would be a trace that nobody reads.
  */
 const withoutStacks = <A>(isWanted: boolean, f: () => A): A => {
   const limit = Error.stackTraceLimit

@@ -118,7 +118,8 @@ export class SessionClient {
       const sequence = this.#next++
       const open = this.#open
       open.add(sequence)
-      // A client that gives up never sends this command again, and says so with the next command.
+      // Remove the number from `open` even if the client gives up. It never sends this command
+      // again, and its next command tells the cluster so.
       return Effect.ensuring(
         this.#insist(command, { session, sequence }, open),
         Effect.sync(() => open.delete(sequence))

@@ -110,8 +110,8 @@ export class Simulator implements Scheduler.Scheduler, Scheduler.SchedulerDispat
 
   shouldYield(fiber: { readonly currentOpCount: number }): boolean {
     if (this.#yieldEveryOps === 0) return fiber.currentOpCount >= 2048
-    // Never yield before the first operation. It may interrupt a fiber that has not begun, and
-    // beginning the fiber would undo that.
+    // Never yield before a fiber's first operation. That operation may be the interruption of a
+    // fiber that has not begun, and beginning the fiber would undo the interruption.
     if (fiber.currentOpCount < 2) return false
     if (this.#opsUntilYield-- > 0) return false
     this.#opsUntilYield = this.#draws.below(2 * this.#yieldEveryOps)

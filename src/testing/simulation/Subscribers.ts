@@ -43,7 +43,7 @@ export class Subscribers<S, C, R, Q, A> {
       // Subscribe again after `Malformed`, which can be temporary: faults may delay the feature
       // level that subscriptions need, and a query may throw in some states.
       Effect.retry({ while: (error) => error instanceof Malformed, schedule: Schedule.spaced(100) }),
-      // The machine has no events.
+      // A machine without events refuses the subscription, which is not a problem.
       Effect.catchIf(
         (error) => error instanceof SubscriptionFailed && error.reason === "Unsupported",
         () => Effect.void

@@ -148,8 +148,8 @@ export const kinds: ReadonlyArray<Kind> = [
 ]
 
 /**
- * Kinds that are drawn in later rounds, so that they do not change what a seed decides about the
- * others.
+ * `drawFaults` draws these kinds in a second or third pass over the kinds, so that their draws
+ * don't change what a seed decides about the other kinds.
  */
 const rounds: Partial<Record<Kind, number>> = { NoRoom: 1, SlowApply: 1, Busy: 2 }
 
@@ -178,8 +178,8 @@ const drawSnapshots = (draws: Draws): Partial<Settings.Settings> => {
 }
 
 /**
- * The clock drift that leases assume in runs that use them, and the clock rates there: 0.9 to 1.1
- * times the test's.
+ * For runs with lease reads: the clock drift that the leases are configured to tolerate, and the
+ * rates of the nodes' clocks, from 0.9 to 1.1 times the test's.
  */
 const clockDriftPercentMax = 20
 const clockRatesOfLeases = [0.9, 0.95, 1.05, 1.1]
@@ -309,13 +309,14 @@ const drawFault = (kind: Kind, draws: Draws, ids: ReadonlyArray<NodeId>, options
 const drawFaults = (draws: Draws, ids: ReadonlyArray<NodeId>, options: FaultOptions): ReadonlyArray<Planned> => {
   const { electionMs, faultyMs } = options
   const share = draws.pick([0.1, 0.2, 0.4])
-  // Most bugs show around a change of leaders.
+  // Give most runs a kind of fault that deposes leaders, because most bugs show around a change of
+  // leaders.
   const deposing = draws.happens(0.85) ? draws.pick(deposers) : undefined
   const faults: Array<Omit<Planned, "number">> = []
   const drawAll = (kind: Kind): void => {
     const everyMs = electionMs * draws.pick([2, 4, 10, 25])
-    // In a relay, each fault begins when the one before it ends. A node that comes back then meets
-    // a cluster without the node that has just gone.
+    // In a relay, each fault of this kind begins when the one before it ends. So one node comes
+    // back just as another one goes away.
     const isRelay = draws.happens(0.4)
     const longestMs = electionMs * draws.pick([1, 2, 4, 8])
     for (let fromMs = draws.below(everyMs); fromMs < faultyMs;) {
@@ -410,7 +411,7 @@ export const numbersOf = (plan: Plan): ReadonlyArray<number> => {
 
 /** Draws limits under which sessions expire by their number, by time, or not at all. */
 const drawLimits = (draws: Draws, electionMs: number): Partial<Settings.Settings> => ({
-  // No run reaches any of these limits. Keep the draw anyway: without it, all later draws would
+  // No run reaches any of these values. Keep the draw anyway: without it, all later draws would
   // change, and recorded seeds would no longer repeat their runs.
   promotionLagEntriesMax: draws.pick([1e6, 1e7, 1e8, 1e9]),
   // At least as many as there are clients, because a leader refuses new sessions while all others
@@ -494,7 +495,7 @@ const drawNumbering = (seed: number): Pick<Plan, "numbering"> => {
 export const plan = (seed: number, overrides: Overrides = {}): Plan => {
   OwnLayers.check(overrides)
   const draws = new Draws(Math.imul(seed, 0x9e3779b1))
-  // A separate stream, so that the draws of one part do not change those of another.
+  // A separate random generator, so that its draws don't change those of the rest of the plan.
   const changing = new Draws(Math.imul(seed, 0xc2b2ae35) ^ 0x27d4eb2f)
   const hasOperator = changing.happens(0.6)
   const size = overrides.size ?? drawSize(draws)

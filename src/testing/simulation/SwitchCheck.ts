@@ -7,8 +7,8 @@ import { askNode } from "./Clients.ts"
 import { becomeWhole, patienceMs, type Running } from "./LivenessCheck.ts"
 
 /**
- * The number of requests after the switch. Faults may have delayed it until the clients had ended,
- * which would leave the new version untested.
+ * The number of extra requests after the switch to the new version. Faults may delay the switch
+ * until the clients have ended, and the new version would then go untested.
  */
 const requests = 60
 

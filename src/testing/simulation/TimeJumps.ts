@@ -47,7 +47,10 @@ export class TimeJumps {
     for (const process of this.#running.cluster.processes.values()) process.setWallClock(ms)
   }
 
-  /** Jumps now and then, so that timers fire between commands and under faults. */
+  /**
+   * Now and then moves the date to the next timer, so that timers fire between commands and under
+   * faults.
+   */
   onRequest(): void {
     const { plan: { faultyMs }, simulator: { nowMs } } = this.#running
     if (nowMs < this.#lastMs + faultyMs / jumpsDuringFaults) return

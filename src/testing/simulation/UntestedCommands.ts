@@ -1,4 +1,7 @@
-/** Warns of the commands of a `Machine` that never succeed, because no rule sees their effect. */
+/**
+ * Warns of the commands of a `Machine` that never succeed in a simulation. No rule ever sees their
+ * effect, so they are untested.
+ */
 import type { Previous } from "../../services/Machine.ts"
 import type { Change } from "../../services/StateMachine.ts"
 import { propertiesOf } from "../../support/Properties.ts"
@@ -21,7 +24,8 @@ export class UntestedCommands {
   observing<C, R, Q, A, S>(workload: WorkloadOptions<C, R, Q, A, S>): WorkloadOptions<C, R, Q, A, S> {
     if (this.#tags.size === 0) return workload
     const note = (_: S, { result }: Change<S, C, R>): boolean => {
-      // A declared error has the tag `Name.Failed`, so only a success removes the name.
+      // A successful result has the command's name as its tag. A declared error has the tag
+      // `Name.Failed`, so only a success removes the name from the untested commands.
       this.#tags.delete(String(propertiesOf(result)._tag))
       return true
     }

@@ -54,7 +54,10 @@ export interface Twins {
 
 type Outcome = Applied<unknown, unknown, unknown>
 
-/** Returns or throws what a server's call of `apply` does. */
+/**
+ * Applies a command as a server does, including decoding it and encoding the result. Throws if any
+ * of these steps throws.
+ */
 export const applied = ({ codecs, reducer }: Definition, state: unknown, bytes: Uint8Array, at: EntryId): Outcome => {
   const outcome = reducer.apply(state, codecs.command.decode(bytes), at)
   codecs.result.encode(outcome.result)
@@ -267,7 +270,10 @@ const ignores = (definition: Definition, before: unknown, bytes: Uint8Array, at:
   return (result === undefined || Equal.equals(result, ofEmpty)) && !hasEffect(definition, before, bytes, at)
 }
 
-/** Finds a command that `isKnown` lets through, although only the next version acts on it. */
+/**
+ * Throws if the user's `isKnown` accepts a command that the version `from` silently ignores,
+ * although `to` acts on it. Its caller would see a success, and the command would be lost.
+ */
 export const checkKnown = (from: Definition, to: Definition, state: unknown, bytes: Uint8Array, at: EntryId): void => {
   const isLost = attempted(() => {
     const next = commandConverter(from, to)(bytes)

@@ -58,7 +58,10 @@ class Fold {
     this.#programs = programs
   }
 
-  /** Returns both definitions of a version, unless they are the same. */
+  /**
+   * Returns both programs' definitions of a version. Returns `undefined` if the next program lacks
+   * the version or has the same reducer for it, because there is then nothing to compare.
+   */
   #twinsOf(previous: Definition): Rules.Twins | undefined {
     const next = find(this.#programs.next, previous.version)
     return next === undefined || next.reducer === previous.reducer ? undefined : { previous, next }
@@ -127,7 +130,7 @@ class Fold {
       : versionSchemasOf(this.#programs.next).convert(command.bytes, from, version)
     const isTimer = command.version !== undefined
     const both = isTimer ? undefined : this.#twinsOf(before.definition)
-    // Once the log has a command that only the next program knows, all servers run that one.
+    // Once the log has a command that only the next program knows, all servers run that program.
     const isNew = CommandLevels.read(bytes).level > (declared().levels?.supported ?? 0)
       || (both !== undefined && Rules.isAddition(both, bytes))
     const held = isNew ? this.#inNextProgram(before) : before

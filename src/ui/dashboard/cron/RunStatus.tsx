@@ -22,7 +22,7 @@ export const Schedule = (
   )
 }
 
-/** A run that is due starts within moments, unless something holds it up. */
+/** A run that is overdue by more than this gets a warning, because runs normally start at once. */
 const startsWithinMs = 5000
 
 const Due = (

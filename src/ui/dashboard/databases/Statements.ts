@@ -48,7 +48,10 @@ export interface Table {
   readonly columns: ReadonlyArray<Column>
 }
 
-/** Leaves out the columns of views, because a view of a missing table would fail the list. */
+/**
+ * Lists the tables with their columns. It leaves out the columns of views, because a view that
+ * refers to a missing table would make the whole statement fail.
+ */
 const tablesSql = String.raw`select t.name, t.type, t.wr, iif(t.type = 'view', '[]',
     (select json_group_array(json_array(name, type, pk)) from pragma_table_xinfo(t.name) where hidden != 1))
   from pragma_table_list t

@@ -8,7 +8,10 @@ export interface Summary {
   readonly limit: Limit
 }
 
-/** Returns the databases, with the leader's figures where possible, because its limits apply. */
+/**
+ * Returns the databases with their sizes and limits. The leader's figures are preferred, because
+ * its limits are the ones that apply.
+ */
 export const databasesOf = (view: ClusterView | undefined): ReadonlyArray<Summary> => {
   const servers = view?.servers ?? []
   const limits = [...servers, ...servers.filter(({ id }) => id === view?.leader)]

@@ -9,7 +9,7 @@ const readMs = 2000
 const tickMs = 500
 
 interface Remaining {
-  /** The end by `performance.now`, which doesn't change with the browser's clock. */
+  /** When the lease ends, by `performance.now`, which is unaffected if the system clock is set. */
   readonly endMs?: number | undefined
   readonly problem?: string
 }

@@ -5,13 +5,19 @@ export interface Line {
   readonly text: string
 }
 
-/** Beyond this number of different lines, a text is shown as replaced. */
+/**
+ * If more lines than this differ, the search stops, and the whole range between the first and the
+ * last difference is shown as replaced.
+ */
 const changesMax = 1000
 
 const lines = (kind: Line["kind"], texts: ReadonlyArray<string>): ReadonlyArray<Line> =>
   texts.map((text) => ({ kind, text }))
 
-/** Walks back from the end through the positions that `search` has reached. */
+/**
+ * Builds the list of lines from the result of `search`, by walking back from the end of both texts.
+ * `reached[n]` has the furthest position on each diagonal after `n` added or removed lines.
+ */
 const trace = (
   before: ReadonlyArray<string>,
   after: ReadonlyArray<string>,
@@ -57,7 +63,7 @@ const search = (before: ReadonlyArray<string>, after: ReadonlyArray<string>): Re
   return [...lines("removed", before), ...lines("added", after)]
 }
 
-/** Returns all lines of both texts. */
+/** Returns all lines of both texts, each marked as the same, removed or added. */
 export const differences = (before: string, after: string): ReadonlyArray<Line> => {
   const a = before.split("\n")
   const b = after.split("\n")

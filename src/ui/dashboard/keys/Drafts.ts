@@ -33,7 +33,7 @@ const hexBytesMax = 32 << 10
 
 const encoder = new TextEncoder()
 
-/** Begins to edit the stored value, or replaces it with another one. */
+/** Returns a new draft of the key `seen`. It starts with `other` if given, else with its value. */
 export const begin = (seen: StoredKey | undefined, other?: Uint8Array<ArrayBuffer>): Draft => {
   const value = other ?? seen?.value ?? new Uint8Array()
   const text = decode(value)

@@ -21,7 +21,7 @@ const usualBreak = (text: string): string => {
   return [...counts].toSorted(([, a], [, b]) => b - a)[0]?.[0] ?? "\n"
 }
 
-/** Returns the position in `text` of the character at `at` in its editor. */
+/** Converts the position `at` in the editor's text to the position in the stored `text`. */
 const positionIn = (text: string, at: number): number => {
   // Each CRLF before the position is one character in the editor.
   let position = at

@@ -116,7 +116,8 @@ export const Editor = ({ draft, isAllowed, keyName, onDraft, stored }: Props): V
   const now = isBehind ? state.stored : stored
   const isConflict = !isSaving && now?.revision !== draft.seen?.revision
   useEffect(() => {
-    // The user has not changed anything yet, so there is nothing to decide.
+    // The key has changed elsewhere, but the user has typed nothing yet, so just load the new
+    // value.
     if (isConflict && !draft.isChanged) onDraft(begin(now))
   }, [isConflict, now?.revision])
   return (

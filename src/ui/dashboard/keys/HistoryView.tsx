@@ -112,13 +112,13 @@ const Difference = ({ change, keyName, onRestore, present, previous }: Differenc
   )
 }
 
-/** Shortens a revision, which has many digits in common with the others. */
+/** Returns the last digits of a long revision, because all revisions begin with the same ones. */
 const shortRevision = (revision: number): string => {
   const digits = String(revision)
   return digits.length > 8 ? `…${digits.slice(-6)}` : digits
 }
 
-/** Says what is missing at the end of the list. */
+/** Returns the note below the list, which says whether and why older changes are missing. */
 const ending = (last: PastChange | undefined): string => {
   if (last === undefined) return "History has no changes of this key."
   const missing = last.type === "put" ? last.version.version - 1 : 0

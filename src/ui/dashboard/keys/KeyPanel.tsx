@@ -107,7 +107,7 @@ const ShownValue = ({ at, hasFocus, keyName, onEdit }: ValueProps & {
 const StoredValue = ({ at, keyName }: ValueProps): VNode => {
   const { isEnabled } = useChanges()
   const [draft, change] = useDraft(keyName)
-  // A new key opens with a draft.
+  // Start as edited if there is a draft already, as there is for a new key.
   const [wasEdited, setEdited] = useState(draft !== undefined)
   const [hasHistory, showHistory] = useState(false)
   const { stored } = at

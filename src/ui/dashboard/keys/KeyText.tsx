@@ -28,7 +28,7 @@ export const KeyText = ({ from = 0, path }: { readonly path: Key; readonly from?
 
 const markMs = 2000
 
-/** Returns true for two seconds after `changedMs`. */
+/** Returns true for two seconds after `changedMs`, so that a change can be highlighted. */
 export const useMark = (changedMs: number): boolean => {
   const [, update] = useState(0)
   const leftMs = changedMs + markMs - Date.now()

@@ -34,7 +34,10 @@ export interface Listing {
   readonly count: number
 }
 
-/** Returns the key itself, or its longest beginning that is a prefix directly below `prefix`. */
+/**
+ * Returns the path of the entry that stands for `key` in the listing of `prefix`: the key up to and
+ * including its next "/", or the whole key if it has no further one.
+ */
 const entryPath = (prefix: Key, key: Key): Key => {
   const end = key.indexOf("/", prefix.length)
   return end === -1 ? key : key.slice(0, end + 1)
@@ -54,7 +57,7 @@ export const group = (prefix: Key, keys: ReadonlyArray<Key>): ReadonlyArray<Entr
   return entries
 }
 
-/** Returns the key after an entry and everything below it. */
+/** Returns the smallest key that sorts after an entry and everything below it. */
 export const after = (entry: Entry): Key => entry.isPrefix ? endOf(entry.path) ?? entry.path : `${entry.path}\0`
 
 const changed = (entry: Entry | undefined, change: Change, entryOf: () => Entry, nowMs: number): Entry | undefined => {

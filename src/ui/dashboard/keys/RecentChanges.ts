@@ -14,7 +14,7 @@ export class RecentChanges {
     this.#max = max
   }
 
-  /** The watch delivers everything after `revision`. */
+  /** Forgets all changes, because a new watch now delivers everything after `revision`. */
   restart(revision: number): void {
     this.#changes = []
     this.#completeSince = revision

@@ -50,7 +50,7 @@ export const messageOf = (error: unknown): string => error instanceof Error ? er
 
 const encodeValue = (bytes: Uint8Array): string => {
   const parts: Array<string> = []
-  // A multiple of three bytes needs no padding.
+  // Encode slices of a multiple of three bytes. Their base64 has no padding, so it can be joined.
   const slice = 3 << 13
   for (let i = 0; i < bytes.length; i += slice) parts.push(btoa(String.fromCharCode(...bytes.subarray(i, i + slice))))
   return parts.join("")
@@ -105,9 +105,10 @@ const rangeOf = ({ end, start }: RangeRead) => ({
 })
 
 /**
- * Reads ranges of keys at one revision, which is 0 if the token may see none of them. A token
- * without limits uses one transaction. A limited token can't, because a transaction needs a right
- * for every key of a range. It uses list requests, which leave out the keys that it may not see.
+ * Reads ranges of keys at one revision. The returned revision is 0 if the token may see none of the
+ * ranges. A token without limits uses one transaction. A limited token can't, because a transaction
+ * needs a right for every key of a range. Such a token uses list requests, which leave out the keys
+ * that it may not see.
  */
 const readRanges = async (reads: ReadonlyArray<RangeRead>, revision?: number): Promise<Omit<Answer, "succeeded">> => {
   const limits = tokenLimits.get()

@@ -7,7 +7,7 @@ import { bytesPerRow, decode, type Format, formatsOf, hexRows, indentJson } from
 
 const titles: Readonly<Record<Format, string>> = { text: "Text", json: "JSON", hex: "Hex" }
 
-/** More text at once would block the page. */
+/** The number of characters that are shown at once, because more would block the page. */
 const shownLength = 50_000
 
 const shownRows = 2048
@@ -20,7 +20,7 @@ const textOf = (value: Uint8Array, text: string | undefined, format: Format, pag
 const hasMore = (value: Uint8Array, text: string, format: Format, pages: number): boolean =>
   format === "hex" ? value.length > pages * shownRows * bytesPerRow : text.length === pages * shownLength
 
-/** Copies text, also where the page is not from a secure address and has no clipboard. */
+/** Copies text. It also works without `navigator.clipboard`, which insecure pages don't get. */
 const copy = async (text: string): Promise<void> => {
   if (navigator.clipboard !== undefined) return navigator.clipboard.writeText(text)
   const area = document.createElement("textarea")

@@ -1,4 +1,4 @@
-/** Makes characters of a key visible that are invisible, or that change how the others look. */
+/** Replaces the characters of a key that are invisible, or change how others look, by symbols. */
 
 export interface Part {
   readonly text: string

@@ -23,7 +23,10 @@ export interface Position {
 
 export const beginning: Position = { partial: [] }
 
-/** Returns the position of a new connection, which repeats revisions that were incomplete. */
+/**
+ * Returns the position for a new connection. It drops the changes of an incomplete revision,
+ * because the new connection delivers them again.
+ */
 export const resumed = (position: Position): Position => ({ ...position, partial: [] })
 
 export type Step =

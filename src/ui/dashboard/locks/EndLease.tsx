@@ -1,4 +1,4 @@
-/** Asks before it ends a lease, and says what that releases. */
+/** The dialog that ends a lease. It says which locks and keys that releases, and asks first. */
 import type { VNode } from "preact"
 import { useLayoutEffect, useRef, useState } from "preact/hooks"
 import { VisibleText } from "../keys/KeyText.tsx"
@@ -74,8 +74,8 @@ export const EndLease = ({ close, lease, locks }: {
       (found) => setKeys(found.keys),
       (error: unknown) => setProblem(toFailure(error))
     )
-    // Gives the focus back to the button that has opened the dialog. An ordinary effect would do
-    // this too late, after the dialog has left the page.
+    // Closing the dialog returns the focus to the button that opened it. This must be a layout
+    // effect, because `useEffect` would clean up only after the dialog has left the page.
     return () => element?.close()
   }, [lease])
   const end = async () => {

@@ -16,7 +16,9 @@ interface Found {
 
 export interface LeaseKeys {
   readonly lease: string
-  /** Missing if the answer had no room for them, or comes from an earlier version. */
+  /**
+   * Missing if the server's answer had no room for the keys, or the server is too old to list them.
+   */
   readonly keys?: ReadonlyArray<KeyFields>
 }
 

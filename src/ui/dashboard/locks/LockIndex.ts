@@ -16,7 +16,9 @@ export interface Lock extends Owner {
 interface Group {
   owner: Owner
   readonly contenders: Map<string, Contender>
-  /** For a barrier: the programs with a token up to this one have passed it. */
+  /**
+   * For a barrier: the programs whose fencing token is at most this one have passed the barrier.
+   */
   opened: number
 }
 
@@ -69,8 +71,8 @@ export class LockIndex {
   }
 
   /**
-   * Returns all locks by name. `nowMs` is the time of the changes since the last call, or
-   * `undefined` if they may be older.
+   * Returns all locks, sorted by name. New holders since the last call are recorded as holding
+   * since `nowMs`. Pass `undefined` if they may have taken their locks earlier.
    */
   list(nowMs: number | undefined): ReadonlyArray<Lock> {
     if (this.#changed.size === 0) return this.#sorted

@@ -24,7 +24,9 @@ export interface Lease {
 export interface Snapshot {
   readonly locks: ReadonlyArray<Lock>
   readonly leases: ReadonlyArray<Lease>
-  /** The keys of leases that belong to no lock of Titan, as far as they are known. */
+  /**
+   * By lease, the keys of those leases that belong to no lock of Titan, as far as they are known.
+   */
   readonly otherKeys: ReadonlyMap<string, ReadonlyArray<KeyFields>>
 }
 
@@ -171,8 +173,8 @@ export class LockReader {
   }
 
   /**
-   * Replaces the keys below a prefix. `nowMs` is the time of the changes, or `undefined` if they
-   * may have happened earlier.
+   * Replaces the keys below a prefix. New holders are recorded as holding since `nowMs`. Pass
+   * `undefined` if they may have taken their locks earlier.
    */
   #replace(prefix: string, items: ReadonlyArray<Item>, nowMs: number | undefined): void {
     this.#index.list(serverNow())

@@ -6,7 +6,7 @@ import type { Lease } from "./LockReader.ts"
 
 const stepMs = 250
 
-/** All components count down together. */
+/** The mounted countdowns. They share one timer, so that they all change at the same moment. */
 const listeners = new Set<(nowMs: number) => void>()
 let timer: ReturnType<typeof setInterval> | undefined
 

@@ -24,11 +24,11 @@ const pathOf = (...names: ReadonlyArray<string>): string => ["v1/machines", ...n
 /** Returns `undefined` if the leader knows no procedures of the machine. Throws `RequestFailed`. */
 export const describeMachine = async (machine: string | undefined): Promise<Description | undefined> => {
   try {
-    // The status does not name a machine that runs alone, but the list does.
+    // The status has no name for a machine that runs without the store, so ask for the list.
     const name = machine ?? (await json<{ machines: ReadonlyArray<{ name: string }> }>(pathOf())).machines[0]?.name
     return name === undefined ? undefined : await json<Description>(pathOf(name))
   } catch (error) {
-    // A leader of 0.5.0 has no such route, and refuses unknown routes to a limited token.
+    // A leader of version 0.5.0 has no such route. It answers 404, or 403 if the token is limited.
     if ([403, 404].includes(toFailure(error).status)) return undefined
     throw error
   }
@@ -44,8 +44,8 @@ export interface Answer {
 export const runQuery = async (machine: string, query: string, payload: string): Promise<Answer> => {
   try {
     const headers = { "content-type": "application/json" }
-    // This parameter keeps the form from running a command. If a switch of versions has turned the
-    // query into one, the server refuses the request.
+    // The server accepts `consistency` only for a query, so the form can never run a command, even
+    // if a switch of versions has turned this query into one.
     const path = `${pathOf(machine, query)}?consistency=linearizable`
     const response = await request(path, { method: "POST", headers, body: payload })
     const isFailure = response.headers.has("titan-failure")

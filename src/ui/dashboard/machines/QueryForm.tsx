@@ -5,7 +5,7 @@ import { VisibleText } from "../keys/KeyText.tsx"
 import { type Answer, type Procedure, runQuery } from "./Calls.ts"
 import { example } from "./Shapes.ts"
 
-/** A longer answer would stall the page. */
+/** The most characters of an answer that are shown, because more would stall the page. */
 const charactersMax = 100_000
 
 const AnswerText = ({ kind, text }: Answer): VNode =>

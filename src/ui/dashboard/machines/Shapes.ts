@@ -21,8 +21,8 @@ export interface Shape {
 }
 
 /**
- * The definitions that may still be expanded. Each is removed on entry, so that a recursive type
- * doesn't loop.
+ * The definitions that a `$ref` may still expand to. Each is removed while it is being expanded, so
+ * that a recursive type doesn't loop.
  */
 type Definitions = Readonly<Record<string, Shape>>
 

@@ -28,8 +28,8 @@ export const ChangeDialog = ({ change, children, close, done, situation, title }
   useLayoutEffect(() => {
     const element = dialog.current
     element?.showModal()
-    // Gives the focus back to the button that has opened the dialog. An ordinary effect would do
-    // this too late, after the dialog has left the page.
+    // Closing the dialog returns the focus to the button that opened it. This must be a layout
+    // effect, because `useEffect` would clean up only after the dialog has left the page.
     return () => element?.close()
   }, [])
   const isMade = failed?.error.outcome === "unknown" && isInForce(failed.change, situation)

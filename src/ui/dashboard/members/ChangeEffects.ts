@@ -15,7 +15,9 @@ export interface Situation {
   readonly notStoring: ReadonlySet<string>
   /** The voters that answer, but refuse each other. */
   readonly refusing?: ReadonlyArray<Pair>
-  /** True if a server that is added as a voter waits as a spare. */
+  /**
+   * True if the cluster already has all the voters that it keeps, so a new server waits as a spare.
+   */
   readonly hasAllVoters?: boolean
 }
 

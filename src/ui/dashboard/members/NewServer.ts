@@ -12,7 +12,7 @@ export interface NewServer {
   readonly becomes: "voter" | "learner"
 }
 
-/** The parts of a cluster that each of its servers needs. */
+/** The settings of the cluster that the command line of a new server must repeat. */
 export interface Needs {
   readonly databases: ReadonlyArray<string>
   readonly hasTokens: boolean

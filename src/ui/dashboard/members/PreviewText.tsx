@@ -17,8 +17,9 @@ const typingMs = 250
 const againMs = 2000
 
 /**
- * Asks for the effect of `change` whenever it or the members differ, because another operator may
- * change them meanwhile. Asks again while the leader refuses it, but not while the change is made.
+ * Asks the leader for the effect of `change`. Asks again when `change` or the members change,
+ * because another operator may change them meanwhile, and regularly while the leader refuses. While
+ * `isMade`, the change itself is being carried out, so changes of the members are ignored.
  */
 export const usePreview = (
   change: MemberChange | undefined,
@@ -51,7 +52,9 @@ export const usePreview = (
   return asked.key === key ? asked : { state: "asks" }
 }
 
-/** Removes the outcome from a message, because the sentence around it says that. */
+/**
+ * Returns why a request failed, without its outcome, which the caller's sentence already states.
+ */
 const reasonOf = ({ message, status, tag }: RequestFailed): string => {
   if (status === 403) return "the role of your token doesn't allow changes of the members"
   return tag === "NoLeader" ? "the cluster has no leader" : withoutOutcome(message).replace(/\.$/, "")

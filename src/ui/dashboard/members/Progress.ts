@@ -38,7 +38,8 @@ export const progressOf = ({ id, role }: Member, { leaderStatus: leader, silent 
   if (silent.has(id)) return state(`does not answer${fateOf(leader, id)}`)
   const behind = ClusterHealth.behind(leader, id) ?? 0
   const isSent = leader.sending.some(({ to }) => to === id)
-  // Trust the leader's verdict, because under load even a ready spare is a few entries behind.
+  // Let the leader say whether a spare is ready. The lag can't tell, because under load even a
+  // ready spare is a few entries behind.
   const isReady = leader.keptVoters?.ready?.includes(id) === true
   if (isSent || (role === "joining" && behind > 0 && !isReady)) {
     const share = shareOf(leader, id)

@@ -14,7 +14,10 @@ export interface Line {
   readonly why: string | undefined
 }
 
-/** An outage that begins this long after an election may still be its cause. */
+/**
+ * An outage may be noticed late, so one that is reported up to this long after an election may
+ * still be its cause.
+ */
 const noticedMs = 5000
 
 const outageOf = (leader: Reign, next: Reign, outages: ReadonlyArray<Period>): Period | undefined =>
@@ -61,7 +64,10 @@ interface Reports {
   readonly lastMs: number
 }
 
-/** A new server also reports that it joined, as soon as it has the log. That can be much later. */
+/**
+ * Returns true for a new server's own report that it joined. It reports that only once it has the
+ * log, which can be much later than the other servers' reports.
+ */
 const isOwnJoin = ({ kind, server, text }: ClusterEvent): boolean =>
   kind === "Members" && text.startsWith(`${server} joined`)
 

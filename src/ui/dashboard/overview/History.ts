@@ -37,7 +37,10 @@ const isEndOf = (leader: string, { about, kind, server }: ClusterEvent): boolean
 const endOf = (leader: string, events: ReadonlyArray<ClusterEvent>, fromMs: number, untilMs: number): number =>
   events.find((event) => event.timeMs > fromMs && event.timeMs <= untilMs && isEndOf(leader, event))?.timeMs ?? untilMs
 
-/** Returns the leader that was elected before the first event, and lost its office since. */
+/**
+ * Returns the period of the leader that was elected before the oldest event, if an event reports
+ * that this leader was lost.
+ */
 const findEarlier = (events: ReadonlyArray<ClusterEvent>, untilMs: number): ReadonlyArray<Reign> => {
   const lost = events.find(({ about, kind, timeMs }) =>
     kind === "LeaderLost" && about !== undefined && timeMs < untilMs

@@ -11,7 +11,7 @@ const shareOf = ({ fromMs, toMs }: Axis, timeMs: number): number =>
 
 const widthOf = (axis: Axis, { fromMs, toMs }: Span): number => shareOf(axis, toMs) - shareOf(axis, fromMs)
 
-/** A narrower part of the picture has no room for text. */
+/** The least width of a span that has room for a label, as a fraction of the axis. */
 const labelMin = .25
 
 const place = (axis: Axis, span: Span): CSSProperties => ({

@@ -39,15 +39,15 @@ export const silentServers = (view: ClusterView): ReadonlyArray<ServerView> => {
 export const findProblems = (view: ClusterView): ReadonlyArray<Problem> =>
   judge(toAnswers(view)).map(({ advice, ids, severity, text, topic }) => ({
     level: severity,
-    // The id of a server keeps its case.
+    // Capitalize the sentence, unless it begins with the id of a server.
     text: ids.includes(text.split(/[ ,:]/)[0] ?? "") ? text : capitalized(text),
     topic: presentTopic(view, topic),
     advice: `${capitalized(advice)}.`
   }))
 
 /**
- * Returns the topic whose help fits now. An open help page may have been about a single server
- * before others failed too.
+ * Returns the help topic to show for `topic`. If the cluster has lost its quorum by now, that help
+ * replaces the help for a server that is down or for a missing leader.
  */
 export const presentTopic = (view: ClusterView, topic: Topic): Topic =>
   (topic === "server-down" || topic === "no-leader") &&

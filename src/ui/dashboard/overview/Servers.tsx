@@ -60,7 +60,9 @@ const receivedShare = ({ receiving }: ServerStatus): string =>
     ? "starting"
     : `receives a copy: ${Math.floor(100 * receiving.offset / receiving.sizeBytes)} %`
 
-/** A follower under load is always a few writes behind. */
+/**
+ * Returns true if a lag of `entries` is normal. Under load, a follower is always a little behind.
+ */
 const keepsUp = (entries: number, writesPerSecond: number | null): boolean =>
   entries === 0 || entries < Math.min(1000, (writesPerSecond ?? 0) / 2)
 
@@ -70,8 +72,8 @@ const describeLag = (view: ClusterView, server: ServerView): string => {
     return receivedShare(status)
   }
   const answers = toAnswers(view)
-  // The fallback compares the logs directly, because a new leader doesn't know the progress of a
-  // server that was already down.
+  // As a fallback for the lag, compare the logs directly. A new leader doesn't know the progress of
+  // a server that was already down when it was elected.
   const missing = status === null || answers.leader === undefined
     ? undefined
     : Math.max(0, answers.leader.lastLogIndex - status.lastLogIndex)

@@ -9,7 +9,10 @@ import { Lane } from "./Lane.tsx"
 const minuteMs = 60_000
 const lengths = [1, 5, 15]
 
-/** Returns the shortest length that shows the latest change of the leader, and what came before. */
+/**
+ * Returns the shortest time range, in minutes, that shows the latest change of the leader with some
+ * time before it.
+ */
 const fittingLength = (events: ReadonlyArray<ClusterEvent>, nowMs: number): number => {
   const changedMs = events.findLast(({ kind }) => kind === "Leader" || kind === "Unreachable")?.timeMs ?? -Infinity
   return lengths.find((minutes) => nowMs - changedMs < .8 * minutes * minuteMs) ?? 15

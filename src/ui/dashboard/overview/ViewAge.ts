@@ -7,7 +7,8 @@ import { findLostServer, type Problem } from "./Problems.ts"
 
 /**
  * Returns the milliseconds since the last view, in steps of a second. The page's own clock measures
- * them, because the clock of the server may differ. A page gets no views while it is hidden.
+ * them, because the clock of the server may differ. Time in which the page is hidden doesn't count,
+ * because it gets no views then.
  */
 const useViewAge = (): number => {
   const { view } = useCluster()

@@ -100,7 +100,7 @@ const KeyList = ({ browser, selected }: { readonly browser: KeyBrowser; readonly
   )
 }
 
-/** The browser asks before it closes a page with unsaved text. */
+/** Makes the browser ask before it closes a page with unsaved text. */
 addEventListener("beforeunload", (event) => {
   if (Array.from(drafts.values()).some(({ isChanged }) => isChanged)) event.preventDefault()
 })

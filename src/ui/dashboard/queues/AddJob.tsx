@@ -10,7 +10,9 @@ import { type Form, toRequest } from "./JobForm.ts"
 export const AddJob = ({ actions, initial, onClose, queue }: {
   readonly queue: string
   readonly initial: Form
-  /** The actions of the page, which shows the success. */
+  /**
+   * The actions of the surrounding page, which reports the success after this dialog has closed.
+   */
   readonly actions: Actions
   readonly onClose: () => void
 }): VNode => {

@@ -3,7 +3,10 @@ import type { Backoff } from "../../../features/queue/model/Job.ts"
 import { addRows, type Row } from "../../../features/queue/model/JobOptions.ts"
 import type { NewJob, QueuedJobView } from "../../../server/ui/jobs/Messages.ts"
 
-/** The names are those of the options in programs, because the server's errors use them. */
+/**
+ * The text of each field. Fields are named like the options in programs, because the server's
+ * errors use those names.
+ */
 export type Form = { readonly [Name in Row["name"] | "payload"]?: string | undefined } & {
   /** The backoff factor of a copied job. The form has no field for it. */
   readonly factor?: number | undefined
@@ -32,7 +35,10 @@ export const copyOf = ({ payload, terms }: Pick<QueuedJobView, "payload" | "term
   groupLimit: terms?.group?.limit.toString()
 })
 
-/** Invalid text stays as it is, so that the server says what is wrong with it. */
+/**
+ * Converts a field's text to its value in the request. Invalid text stays as it is, so that the
+ * server says what is wrong with it.
+ */
 const toValue = ({ name, type }: Row, { factor, [name]: text }: Form): unknown => {
   if (!text || type === "text" || type === "choice") return text || undefined
   if (type === "integer") return /^\s*-?\d+\s*$/.test(text) ? Number(text) : text

@@ -2,7 +2,7 @@
 import type { VNode } from "preact"
 
 interface PagerProps {
-  /** The positions of the pages up to this one. Empty on the first page. */
+  /** The cursor of each page from the second up to the current one. Empty on the first page. */
   readonly after: ReadonlyArray<string>
   readonly next: string | null
   readonly onChange: (after: ReadonlyArray<string>) => void

@@ -26,8 +26,8 @@ export const keepHint =
   "A job that is done disappears, unless it was added with an id or with the option keep, such as “1 hour”."
 
 /**
- * Returns true if the queue has kept only the id of a completed job, so that nobody adds it again.
- * `PersistedQueue` keeps no more.
+ * Returns true if the queue has kept only the id of a completed job, which keeps the job from being
+ * added again. Effect's `PersistedQueue` stores no more than that for a completed job.
  */
 export const hasOnlyId = ({ isCut, payload, state }: Pick<QueuedJobView, "isCut" | "payload" | "state">): boolean =>
   state === "completed" && payload === null && !isCut

@@ -2,7 +2,10 @@
 import type { ClusterView } from "../../../server/ui/Protocol.ts"
 import type { OwnMachine } from "../../../services/status/OwnMachine.ts"
 
-/** Prefers the figures of the leader, because it runs the consumers and its limits count. */
+/**
+ * Returns the machines as the leader reports them, because it runs the consumers and its limits
+ * apply. Without the leader's status, uses that of this page's server.
+ */
 export const machinesOf = (view: ClusterView | undefined): ReadonlyArray<OwnMachine> => {
   const reportedBy = (server?: string | null) => view?.servers.find(({ id }) => id === server)?.status?.ownMachines
   return reportedBy(view?.leader) ?? reportedBy(view?.viewedFrom) ?? []

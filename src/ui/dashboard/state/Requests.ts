@@ -41,7 +41,10 @@ export const toFailure = (error: unknown): RequestFailed =>
 
 const tokenItem = "titan-token"
 
-/** Holds the token if the browser's settings forbid `sessionStorage`, where even reading throws. */
+/**
+ * Holds the token in memory, for browsers whose settings forbid `sessionStorage`. There, even
+ * reading it throws.
+ */
 let unstored = ""
 
 /** The token is kept until the tab is closed. */
@@ -60,7 +63,7 @@ export const token = {
     try {
       sessionStorage.setItem(tokenItem, unstored)
     } catch {
-      // The token is lost when the page is loaded again.
+      // Storage is forbidden, so only `unstored` has the token, until the page is reloaded.
     }
   }
 }
@@ -174,7 +177,10 @@ const read = async (
   }
 }
 
-/** The state of the cluster arrives twice a second, and a sign of life from a watch every 15 s. */
+/**
+ * Returns how long a stream may be silent before it counts as lost. The state of the cluster
+ * arrives twice a second, and a watch sends a keep-alive every 15 s.
+ */
 const silentMsMax = (path: string): number => path === "cluster" ? 10_000 : 40_000
 
 const yieldMs = 300

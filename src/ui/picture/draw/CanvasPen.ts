@@ -6,7 +6,8 @@ export const readPalette = (element: Element): (color: Color) => string => {
   const probe = document.createElement("span")
   element.append(probe)
   const known = new Map<Color, string>()
-  // `getComputedStyle` resolves `light-dark` only in real properties.
+  // Read each color through the probe's `color`, because `getComputedStyle` doesn't resolve
+  // `light-dark` in a custom property.
   const find = (color: Color): string => {
     probe.style.color = `var(--${color})`
     return getComputedStyle(probe).color

@@ -12,7 +12,7 @@ import { drawSymbol } from "./Symbols.ts"
 export interface View {
   readonly top: number
   readonly bottom: number
-  /** The events that explain something. All others are dimmed. */
+  /** The events to highlight, such as the causes of an event. All others are dimmed. */
   readonly highlighted: ReadonlySet<number> | undefined
   readonly selected: number | undefined
   /** Fixed labels by event, for a picture in the docs. By default, important events have labels. */
@@ -126,8 +126,8 @@ const isImportant = (run: Run, event: number): boolean =>
     .some((mark) => has(eventAt(run, event), mark))
 
 /**
- * Returns the distance of a label from the middle of its event, so that it stands below a message
- * that arrives from the right, and above one that leaves to the right.
+ * Returns the vertical offset of an event's label, which keeps it clear of message lines. The label
+ * stands below a message that arrives from the right, and above one that leaves to the right.
  */
 const shiftLabel = ({ messages, nodes, run }: Scene, event: number, y: number): number => {
   const { node } = eventAt(run, event)
@@ -163,8 +163,8 @@ const drawEvent = (pen: Pen, scene: Scene, geometry: Geometry, view: View, event
   const { run } = scene
   const { node } = eventAt(run, event)
   const x = geometry.laneX(node)
-  // A picture for the docs (`view.labels`) explains few symbols. So only labelled events get one,
-  // the most important.
+  // A picture for the docs (`view.labels`) should need few symbols explained. So only labelled
+  // events get a symbol there, and only their most important one.
   const marks = view.labels === undefined
     ? rankedMarks(run, event)
     : rankedMarks(run, event).slice(0, view.labels.has(event) ? 1 : 0)

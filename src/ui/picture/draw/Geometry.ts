@@ -5,7 +5,7 @@ import type { Scene } from "../model/Scene.ts"
 
 export interface Geometry {
   readonly width: number
-  /** The end of the axis with the times. */
+  /** The x position at which the column of times ends and the lanes begin. */
   readonly left: number
   /** The width of a lane with the space for its labels. */
   readonly lane: number
@@ -20,7 +20,7 @@ export const makeGeometry = ({ columnCount, columns, nodes }: Scene, width: numb
   const left = width < 560 ? 58 : 84
   const right = columnCount === 0 ? 12 : columnCount * columnWidth + 20
   const lane = Math.max(40, (width - left - right) / Math.max(1, nodes.length))
-  // Labels stand on the right of a lane.
+  // In a wide lane, put the server's line left of the middle, because labels stand on its right.
   const share = lane > 140 ? Math.min(.3, 60 / lane) : .5
   return {
     width,
@@ -44,7 +44,7 @@ const findEvent = (scene: Scene, geometry: Geometry, x: number, y: number, reach
     if (top > y + reach) break
     const { marks, node } = eventAt(run, event)
     const past = x - geometry.laneX(node)
-    // An event with several marks has them side by side.
+    // The symbols of an event stand side by side to the right, so measure from the nearest one.
     const across = past > 0 ? Math.max(0, past - Math.max(0, marks.length - 1) * markWidth) : -past
     const distance = Math.hypot(across, top - y)
     if (distance < least) {

@@ -5,10 +5,10 @@
 import type { Mark } from "../../../testing/picture/Recording.ts"
 import { appliedIndex, eventAt, has, receivedBy, roleName, type Run } from "./Run.ts"
 
-/** The most events that are followed, the latest first. More would explain nothing. */
+/** The most events that are followed, the latest first. A longer list would be too much to read. */
 const followedMax = 40
 
-/** For each mark, the earlier steps of the same server that made it possible. */
+/** For each kind of step (`Mark`), the kinds of earlier steps of the same server that enable it. */
 const needs: { readonly [M in Mark]?: ReadonlyArray<Mark> } = {
   Apply: ["Commit"],
   Commit: ["Append", "Leader"],
@@ -70,7 +70,7 @@ const directCauses = (run: Run, event: number): ReadonlyArray<number> => {
   const received = receivedBy(run, event)
   // A heartbeat that changed nothing is no reason for what the server sent afterwards.
   const message = marks.length === 0 && received?.isHeartbeat === true ? undefined : received
-  // A server that has heard from no leader for too long begins to stand for election.
+  // A pre-vote without a message was caused by a timeout, so look for the leader's failure.
   if (message === undefined && roleName(changes["role"]) === "PreCandidate") return presentOf(findFailure(run, event))
   const found: Array<number | null | undefined> = [message?.sentBy]
   for (const mark of marks) {

@@ -14,7 +14,7 @@ export interface Divergence {
   readonly other: number
 }
 
-/** Returns a number for a value at a path. Sums of them identify a whole state. */
+/** Hashes a value together with its path. The sum of these hashes identifies a whole state. */
 const hash = (path: string, value: Json): number => {
   let a = 0x9e3779b9
   let b = 0x85ebca6b
@@ -63,7 +63,8 @@ const collect = (run: Run): ReadonlyMap<number, ReadonlyArray<Known>> => {
     print?.change(changes)
     const index = appliedIndex(run, event)
     const lastApplied = changes["lastApplied"]
-    // A server that crashes while it applies an entry leaves the state from before.
+    // Skip an entry that wasn't fully applied. If the server crashed while applying it, the
+    // recorded state is still the one from before the entry.
     const isDone = index !== undefined && typeof lastApplied === "number" && lastApplied >= index
     if (!isDone || print?.isWhole !== true) continue
     const known = applied.get(index) ?? []

@@ -21,9 +21,9 @@ export interface Stretch {
   readonly role: string
 }
 
-/** A line between two lanes, or a call, from top to bottom. */
+/** The vertical extent of a message's line or of a client's call. */
 export interface Span {
-  /** The position in the recording's list. */
+  /** The index in the recording's `messages` or `calls`. */
   readonly index: number
   readonly top: number
   readonly bottom: number

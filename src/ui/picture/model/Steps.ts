@@ -5,7 +5,10 @@ import { countUpTo } from "./Values.ts"
 
 export type Direction = -1 | 1
 
-/** The events among which a step leads to the next one. */
+/**
+ * The events through which the selection steps: all shown events, those of the selected event's
+ * server, or the causes of an event.
+ */
 export type Along = "All" | "Server" | "Cause"
 
 /** Returns the next element of an ascending list after `from`, or the previous one before it. */

@@ -51,7 +51,7 @@ export class Values {
     }
   }
 
-  /** Returns the value at `path` after `event`, and who set it. Returns nothing if it has none. */
+  /** Returns the value at `path` after `event`, with the event that set it, or `undefined`. */
   find(node: number, path: string, event: number): Written | undefined {
     const history = this.#nodes[node]?.get(path)
     return history === undefined ? undefined : lookUp(history, event)

@@ -1,4 +1,4 @@
-/** The keys of the page. */
+/** The keyboard shortcuts of the page. */
 import type { Along, Direction, Target } from "../model/Steps.ts"
 
 export const keys: ReadonlyArray<readonly [keys: string, meaning: string]> = [
@@ -20,7 +20,10 @@ export interface Actions {
 
 const targets: { readonly [key: string]: Target } = { e: "Election", f: "Fault", v: "Violation" }
 
-/** Returns true if the key does something. Fields and lists keep their own keys. */
+/**
+ * Performs the shortcut of a key press, and returns true if there is one. Keys that are pressed in
+ * a text field or a select box are left to that element.
+ */
 export const keyAction = (event: KeyboardEvent, { jump, openHelp, step }: Actions): boolean => {
   const { altKey, ctrlKey, key, metaKey, shiftKey, target } = event
   if (altKey || ctrlKey || metaKey || document.querySelector("dialog[open]") !== null) return false

@@ -34,7 +34,7 @@ export const usePosition = (run: Run, divergence: Divergence | undefined): reado
   const set: SetPosition = (changes) =>
     replace((old) => {
       const next = { ...old, ...changes }
-      // `replaceState` keeps the browser's history free of single steps.
+      // Use `replaceState`, so that each step doesn't add an entry to the browser's history.
       history.replaceState(null, "", formatPosition(next, run.recording, start))
       return next
     })

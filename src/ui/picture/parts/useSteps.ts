@@ -7,7 +7,10 @@ import type { SetPosition } from "./usePosition.ts"
 
 interface Options {
   readonly run: Run
-  /** The selected event, those that led to the highlighted one, and those that are shown. */
+  /**
+   * `event` is the selected event, `causes` are the events that led to the highlighted one, and
+   * `shown` are those that pass the filters.
+   */
   readonly event: number
   readonly causes: ReadonlyArray<number>
   readonly shown: ReadonlyArray<number>
