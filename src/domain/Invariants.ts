@@ -331,8 +331,8 @@ const checkMembership = (
 }
 
 /**
- * Checks design rule 1: a message that promises that a vote or entries are durable must be in the
- * `then` list of a `Persist` command, so that it is sent only after they are on disk.
+ * Checks the messages that promise that a vote or entries are durable. Each must be in the `then`
+ * list of a `Persist` command, so that it is sent only after they are on disk.
  */
 const checkDurability = (
   before: NodeState,
