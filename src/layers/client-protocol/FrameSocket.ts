@@ -76,13 +76,19 @@ const toBytes = (chunk: Uint8Array | string): Uint8Array => typeof chunk === "st
 const aliveMs = 500
 
 interface SocketOptions {
-  /** The stream behind the socket, which is then read without resuming a fiber each time. */
+  /**
+   * The stream behind the socket. If given, it is read in callbacks, which saves resuming a fiber
+   * for each chunk.
+   */
   readonly stream?: Duplex
   /**
    * Only for clients, which send pings: the encoded pong, and a monotonic clock in milliseconds.
    */
   readonly alive?: { readonly pong: Uint8Array; readonly now: () => number }
-  /** See `forEachChunk`. */
+  /**
+   * While this returns true, the node acts on each chunk at once, instead of batching its requests
+   * with those of other connections. See `forEachChunk`.
+   */
   readonly isUrgent?: () => boolean
   /** Called after each read with the number of bytes that wait for the rest of their frame. */
   readonly onRead?: (incompleteBytes: number) => void
@@ -171,7 +177,8 @@ export const rpcs = (
       }
       const search = Effect.whileLoop({
         while: () => !sorter.isReady,
-        // While the stream is full, `pull` waits.
+        // While the client doesn't read its answers (`isFull`), read through `pull`, because it
+        // waits until the stream has drained.
         body: () => stream === undefined || sorter.isFull ? pulled : forEachChunk(stream, read, pulled, isUrgent),
         step: () => {}
       })

@@ -36,7 +36,10 @@ interface Issued {
 /** The passes of the open connections of this process. */
 const issued = new Map<string, Issued>()
 
-/** A connection waits this long for the confirmation, and then begins with its token's rights. */
+/**
+ * How long a new connection waits for its pass to be confirmed. After that, it begins with only the
+ * rights of its token.
+ */
 const confirmMs = 1000
 
 /**
@@ -59,7 +62,7 @@ const wordsOf = (header = ""): ReadonlyArray<string> => header.split(" ")
 const named = (word: string | undefined, ids: ReadonlyArray<string>): string | undefined =>
   ids.find((one) => encodeURIComponent(one) === word)
 
-/** Returns the header for one attempt to connect to `to`. */
+/** Issues a pass for one attempt to connect to the URL `to`, and returns it as a header. */
 export const issue = (node: Service, to: string): Effect.Effect<Record<string, string>, never, Scope.Scope> =>
   Effect.gen(function*() {
     const { id } = yield* outlineOf(node)

@@ -69,8 +69,9 @@ export class ResponseBudget {
   }
 
   /**
-   * An answer needs room beside the others in its message, and beside everything that was not sent
-   * to the connection yet. The first answer always has room, whatever its size.
+   * Returns the function that reserves memory for the answers of one call. It refuses an answer
+   * once the call's answers exceed `answersBytesMax`, or if the connection's unsent answers would
+   * exceed `unreadBytesMax`. If nothing is unsent, an answer of any size fits.
    */
   #room({ client: { id }, requestId }: Call): Room {
     const known = this.#connected.get(id) ?? { bytes: 0, byCall: new Map<RequestId, { bytes: number }>() }

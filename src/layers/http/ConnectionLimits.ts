@@ -108,7 +108,7 @@ type Kind = "client" | "surplus" | "peer"
 
 interface Entry {
   kind: Kind
-  /** The stream that HTTP reads and writes. Over TLS, it is not the accepted socket. */
+  /** The stream that HTTP reads and writes. Over TLS, it wraps the TCP socket in `accepted`. */
   stream: Socket
   readonly accepted: Socket
   sinceMs: number
@@ -130,8 +130,8 @@ const countIncomplete = ({ stream, upgraded }: Entry): number =>
 interface Upgraded {
   readonly sinceMs: number
   /**
-   * The bytes that were written before the upgrade. More than these mean that the upgrade was
-   * answered.
+   * The number of bytes that this server had written when the upgrade was requested. Once it has
+   * written more, the upgrade has been answered.
    */
   readonly bytesBefore: number
   readonly isCaller: boolean
@@ -218,7 +218,7 @@ export class Connections {
     return server
   }
 
-  /** Counts a connection that another server of this program has accepted. */
+  /** Counts a connection that another HTTP server object in this process has accepted. */
   adopt(stream: Socket): void {
     if (!this.#byStream.has(stream)) this.#accept(stream)
   }
@@ -238,8 +238,8 @@ export class Connections {
   }
 
   /**
-   * Counts a client's connection for the team of the first token that arrives on it. Returns false
-   * if that team has its share of the connections; the caller then ends this one.
+   * Attributes a connection to the team of the first token that arrives on it. Returns false if
+   * that team already uses its whole share of the connections; the caller then ends this one.
    */
   claim(stream: Socket, authorization: string | undefined): boolean {
     if (authorization === undefined || this.#teams.has(stream) || stream.destroyed) return true
@@ -327,8 +327,8 @@ export class Connections {
   }
 
   /**
-   * An upgraded connection is no longer served. Keep reading from it, because otherwise its end
-   * would go unnoticed.
+   * Records that nobody serves an upgraded connection any more. It keeps reading from the
+   * connection, because otherwise the client's close would go unnoticed.
    */
   left(stream: Socket): void {
     const entry = this.#byStream.get(stream)
@@ -338,8 +338,8 @@ export class Connections {
   }
 
   /**
-   * A request has arrived on `stream`. Returns the reason if it is refused. A request that HTTP
-   * answers counts as in flight until `ended`.
+   * Decides about a request that has arrived on `stream`. Returns the reason if it is refused. If
+   * the result is `answered`, the request counts as in flight until `ended` is called.
    */
   asked(stream: Socket, path: string, authorization?: string): Refusal | "answered" | "probed" | "upgraded" {
     const entry = this.#byStream.get(stream)
@@ -406,8 +406,8 @@ export class Connections {
   }
 
   /**
-   * Uses Node's own timeout for idle connections, which also notices progress within a single large
-   * write.
+   * Closes the connection if its client reads nothing for `stalledMs`. It uses Node's own idle
+   * timeout, which also notices progress within a single large write.
    */
   #watch(entry: Entry): void {
     if (entry.onStalled !== undefined) return

@@ -134,7 +134,10 @@ const parse = (response: IncomingMessage, text: string): Effect.Effect<unknown, 
     : Effect.fail(new NoAnswer({ reason: `it answers with the status ${statusCode}`, isSent: true }))
 }
 
-/** Closes idle connections long before the member does, so that no request meets a closing one. */
+/**
+ * Closes idle connections long before the member does, so that no request is sent on a connection
+ * that the member is just closing.
+ */
 const keptOptions = { keepAlive: true, timeout: 5000 }
 
 /**

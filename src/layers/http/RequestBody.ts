@@ -20,7 +20,7 @@ type Body =
 export const noLength =
   "the request has neither Content-Length nor chunks, so its body, if there was one, was lost on the way; nothing was changed. Send Content-Length: 0 for an empty body"
 
-/** The client has not sent the body yet, because it waits for permission. */
+/** Returns true if the client waits for `100 Continue` before it sends the body. */
 const isWaiting = (request: HttpServerRequest.HttpServerRequest): boolean =>
   request.headers["expect"]?.toLowerCase() === "100-continue"
 
@@ -33,8 +33,8 @@ const isChunked = (request: HttpServerRequest.HttpServerRequest): boolean =>
   request.headers["transfer-encoding"] !== undefined
 
 /**
- * The bodies that `keeping` holds. The key is the request's `source`, because modified copies of a
- * request share it.
+ * The request bodies that were saved for a second read (see `keeping`). The key is the request's
+ * `source`, because modified copies of a request share it.
  */
 const kept = new WeakMap<object, { bytes?: Uint8Array }>()
 

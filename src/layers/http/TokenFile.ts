@@ -11,7 +11,7 @@ import * as Rights from "../../services/machine/interface/Rights.ts"
 export interface Entry {
   readonly name: string
   readonly role: Role
-  /** In hexadecimal digits. */
+  /** The hash of the token, in hexadecimal digits. */
   readonly hash: string
   /** Limits the token to these parts of the data. */
   readonly rights?: ReadonlyArray<Rights.Right>

@@ -114,8 +114,8 @@ export const logDefect = (text: string, cause: Cause.Cause<unknown>): Effect.Eff
 const ended = "a connection has ended with a defect"
 
 /**
- * Serves a bare connection. Only defects are logged, because the caller notices any other end and
- * reports it.
+ * Serves a connection that uses the second protocol, without WebSocket framing. Only defects are
+ * logged, because the other side notices any other end and reports it.
  */
 const serveBare = <C>(request: HttpServerRequest.HttpServerRequest, { serve }: Bare<C>, caller: C | undefined) =>
   Effect.flatMap(
@@ -211,7 +211,7 @@ const serveAdmitted = <C, A, E, R>({ inside, until }: AccessControl<C>, caller: 
     return Effect.as(left, HttpServerResponse.empty())
   })
 
-/** Records who `clientId` is, at its first message. */
+/** Enters the caller into `inside` under `clientId`, when its first message arrives. */
 const introduce = <C>({ inside }: AccessControl<C>, clientId: number): Effect.Effect<void> =>
   Effect.map(Entering, (entered) => {
     if (entered === undefined) return
@@ -254,8 +254,8 @@ interface Options<C> {
   /** If absent, everybody may connect. */
   readonly door?: AccessControl<C> | undefined
   /**
-   * Decides when, and for how long, a connection of either protocol is served. By default, it
-   * begins in its turn and runs until it ends.
+   * Decides when, and for how long, a connection of either protocol is served. By default, it waits
+   * for its turn in `ConnectionTurns`, and is then served until it ends.
    */
   readonly serving?: Serving
 }
@@ -263,8 +263,8 @@ interface Options<C> {
 const forbidden = HttpServerResponse.text("this path is for programs, not for web pages\n", { status: 403 })
 
 /**
- * Handles a request at the path. It becomes a connection, which `serveRpc` serves unless the
- * request asks for the bare protocol, or it gets an answer.
+ * Handles a request at the path: either upgrades it to a connection, or answers it over HTTP.
+ * `serveRpc` serves the connection, unless the request asks for the protocol `bare`.
  */
 const routed = <C, E, R>(
   { bare, carrier, door, purpose, ...options }: Options<C>,

@@ -36,7 +36,10 @@ export const allAreas = "_titan/"
 export const allQueues = prefixOf("queues")
 export const allFlows = prefixOf("flows")
 
-/** The beginning of the keys that forbid late requests for locks. Each belongs to a lease. */
+/**
+ * The prefix of the keys that record an abandoned request for a lock, so that a delayed copy of the
+ * request fails. Each such key belongs to a lease.
+ */
 export const allMarks = prefixOf("abandoned")
 
 /** The beginning of the keys that mark a job as having been running during a crash. */

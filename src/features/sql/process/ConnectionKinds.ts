@@ -12,14 +12,17 @@ type Roles = typeof present & { Statements: typeof Statements }
 
 const roles: Partial<Roles> = present
 
-/** Adds the writer for old logs, which a server loads only if it has one. */
+/**
+ * Registers the writer for logs of statements (up to feature level 3). It isn't imported here,
+ * because a server loads that code only if it has such a log.
+ */
 export const addStatements = (writer: typeof Statements): void => void (roles.Statements = writer)
 
 export type Role = keyof Roles
 
 export type Opened<R extends Role> = InstanceType<Roles[R]>
 
-/** The first message to a process. */
+/** The first message to a SQLite process: which kind of connection to open, and its options. */
 export interface Opening<R extends Role = Role> {
   readonly role: R
   readonly options: ConstructorParameters<Roles[R]>[0]

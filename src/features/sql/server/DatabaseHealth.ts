@@ -28,7 +28,10 @@ export class DatabaseHealth {
     this.#fork = fork
   }
 
-  /** Returns the error of the readers. The replica reports those of the file itself. */
+  /**
+   * Runs `probe` in a reader process, and returns its error, if any. Errors of the file itself are
+   * ignored here, because the replica reports them.
+   */
   readonly #probe = Effect.fnUntraced(function*(this: DatabaseHealth): Effect.fn.Return<string | undefined> {
     const { present, readers, shown } = this.#replica
     const head = yield* shown

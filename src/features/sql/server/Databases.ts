@@ -1,4 +1,4 @@
-/** The databases of one server. Only a server that has some loads this module, and SQLite. */
+/** The databases of one server. A server without any loads neither this module nor SQLite. */
 import * as Effect from "effect/Effect"
 import { resolve } from "node:path"
 import type { Machines } from "../../KeyValueStore.ts"
@@ -29,13 +29,13 @@ export interface Described extends Pick<DatabaseOptions, "bytesMax" | "recordsCh
 export interface Databases {
   /** A state machine for each database, with its file in the data directory. */
   readonly machines: Machines
-  /** Has each database whose machine is built. */
+  /** The databases whose state machines have been built so far, by name. */
   readonly opened: ReadonlyMap<string, LocalDatabase>
   /** Returns the machines for one server of a test cluster. They start no processes. */
   readonly inThread: (directory: string) => Machines
   /** Applies the migrations. `local` is a client that asks only this server. */
   readonly migrate: (cluster: Client, local: Client) => Effect.Effect<void>
-  /** Returns the databases for the client of this server's program. */
+  /** Returns, by name, what the program inside this server uses to reach the databases directly. */
   readonly own: (url: string, deadlineMs?: number) => ReadonlyMap<string, OwnDatabase>
 }
 

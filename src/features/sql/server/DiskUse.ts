@@ -38,9 +38,9 @@ const phaseOf = ({ pages: { copy, ledger } }: Replica): Phase =>
   ledger.staged !== undefined ? "Changing" : copy?.isWalLong === true ? "Settling" : "Idle"
 
 /**
- * Returns the hooks with which the node manages a database's disk space. No command declares a
- * demand in advance: the writer checks the room for each write, because only it knows the changed
- * pages.
+ * Returns the hooks with which the node manages a database's disk space. `demandOf` claims no space
+ * for a command in advance. Instead the writer checks the free space for each write, because only
+ * the writer knows how many pages change.
  */
 export const diskUseOf = (replica: Replica, writes: Writes): DiskUse => ({
   demandOf: () => "None",

@@ -26,7 +26,7 @@ const pieceBytes = 256 << 10
  */
 const unsyncedBytesMax = 16 << 20
 
-/** A copy of a database must leave so much of the disk to the log. */
+/** The disk space that must stay free for the Raft log when a database is copied. */
 export const spareBytes = 256 << 20
 
 const retired = ".retired"
@@ -117,7 +117,10 @@ export class Files {
     })
   }
 
-  /** Opens the files at once, so that a restore can replace them while the stream runs. */
+  /**
+   * Returns the files as the content of a snapshot. It opens them before the stream runs, so that
+   * the stream can still read them after a restore has replaced them.
+   */
   readonly copy = Effect.fnUntraced(
     function*(this: Files, position: Position, [mainBytes, logBytes]: readonly [number, number]) {
       const main = this.#pieces(yield* this.#open(this.path, "r"), mainBytes)
@@ -126,7 +129,7 @@ export class Files {
     }
   )
 
-  /** Leaves the bytes beyond the end of the file as they are. */
+  /** Reads from the offset `at`. If the file ends early, the rest of `into` stays unchanged. */
   read(file: number, into: Uint8Array, at: number): Effect.Effect<unknown> {
     return this.#persist(this.#call("read", file, into, 0, into.length, at))
   }
@@ -136,8 +139,8 @@ export class Files {
   }
 
   /**
-   * Gives the main file a second name, with a copy of the first bytes of the WAL. A file system
-   * without hard links gets a copy of both.
+   * Makes a second database at the path `name`: a hard link to the main file, and a copy of the
+   * first `walBytes` of the WAL. On a file system without hard links, the main file is copied too.
    */
   fork(name: string, walBytes: number): Effect.Effect<void, FileError> {
     const copied = (end: string) => this.#call("copyFile", this.path + end, name + end, Fs.constants.COPYFILE_FICLONE)
@@ -165,7 +168,10 @@ export class Files {
     return Fs.existsSync(this.path + retired)
   }
 
-  /** Returns true if a second file leaves the room that the node reserves for a database. */
+  /**
+   * Returns true if a second file of this size fits on the disk, and still leaves the space that
+   * the node reserves for a database.
+   */
   hasRoomFor(bytes: number): boolean {
     const disk = orUndefined(() => Fs.statfsSync(dirname(this.path)))
     return disk !== undefined && disk.bavail * disk.bsize >= 3 * bytes + spareBytes
@@ -183,7 +189,10 @@ export class Files {
     )
   }
 
-  /** Returns functions that write new files, and that put them in place. */
+  /**
+   * Prepares to receive a database into temporary files. `write` puts the first `mainBytes` into
+   * the main file and the rest into the WAL. `finish` renames both files to their final names.
+   */
   readonly incoming = Effect.fnUntraced(function*(this: Files, mainBytes: number) {
     const mainPath = `${this.path}.new`
     const logPath = `${this.path}.new-wal`
@@ -212,8 +221,9 @@ export class Files {
   })
 
   /**
-   * Reads the content of a snapshot, and returns its position. `makeRoom` returns false if the
-   * present files can stay, and otherwise closes and removes them.
+   * Writes the files from a snapshot's content, and returns the snapshot's log position. It first
+   * calls `makeRoom`, which either removes the present files and returns true, or returns false to
+   * keep them. In that case nothing is written.
    */
   restore<E>(
     content: Stream.Stream<Uint8Array, E>,

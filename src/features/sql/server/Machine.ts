@@ -53,9 +53,9 @@ export interface Options extends Pick<DatabaseOptions, "bytesMax" | "recordsChan
   readonly path: string
   /** Runs SQLite in this thread and without time limits, so that simulations repeat exactly. */
   readonly isInThread?: boolean | undefined
-  /** Holds statements that miss a table until this server's migrations are applied. */
+  /** Makes a statement that fails for a missing table wait for this server's migrations. */
   readonly gate?: MigrationGate | undefined
-  /** Gets the function with which the server's own program reads the file. */
+  /** Receives the function with which the program inside this server reads the file directly. */
   readonly onLocalReads?: ((read: LocalReads.Read) => void) | undefined
   readonly onOpen?: ((database: LocalDatabase.LocalDatabase) => void) | undefined
 }

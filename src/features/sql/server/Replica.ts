@@ -40,7 +40,10 @@ const hasWal = (path: string): boolean => {
   }
 }
 
-/** Opens the file that a start finds. Throws if SQLite sees damage, which a `PageFile` ignores. */
+/**
+ * Opens a database file that exists when the server starts. SQLite loads its schema first, and
+ * throws if it sees damage, because a `PageFile` alone would not notice that.
+ */
 const openFound = (path: string, pages: PageReplica): ReplicaFile => {
   const strict = new DatabaseSync(path, { readOnly: true })
   try {
@@ -51,7 +54,10 @@ const openFound = (path: string, pages: PageReplica): ReplicaFile => {
   }
 }
 
-/** Loads the code for old logs. A simulation runs it first, because it can't wait for a promise. */
+/**
+ * Loads the code for logs of statements. A simulation runs this before it starts, because it can't
+ * wait for the import's promise later.
+ */
 export const loadStatements = Effect.runSync(
   Effect.cached(Effect.uninterruptible(Effect.promise(() => import("./legacy/StatementReplica.ts"))))
 )
@@ -79,14 +85,14 @@ export class Replica {
   readonly watches: Watches
   /** Open while the file can be read. */
   readonly present = Latch.makeUnsafe(false)
-  /** Opens at the feature level of pages. */
+  /** Opens when the cluster reaches the feature level at which the log has pages. */
   readonly hasPages = Latch.makeUnsafe(false)
-  /** Opens at the feature level of packed changes. */
+  /** Opens when the cluster reaches the feature level `firstLevel.packedChanges`. */
   readonly hasPacking = Latch.makeUnsafe(false)
   readonly node = Deferred.makeUnsafe<NodeAccess>()
   /** See `StateMachine.halted`. */
   readonly halted = Deferred.makeUnsafe<never>()
-  /** A subscription may open the file at the same time as the apply loop. */
+  /** Lets one fiber at a time open the file. A subscription and the apply loop may both try. */
   readonly #opening = Semaphore.makeUnsafe(1)
 
   constructor(given: Pick<Parts, "path" | "isInThread" | "fork">, additions?: Additions, nowMs?: () => number) {
@@ -154,8 +160,9 @@ export class Replica {
   })
 
   /**
-   * Switches to a `StatementReplica` for an old log. It can't use a file that was made from pages,
-   * because that lacks the results of the commands (`legacy/Journal.ts`).
+   * Switches to a `StatementReplica`, for a log of statements. That replica can't use a file that
+   * was made from pages, because such a file lacks the results of the commands
+   * (`legacy/Journal.ts`).
    */
   readonly #useStatements: Effect.Effect<StatementReplica> = Effect.gen({ self: this }, function*() {
     const { current } = this
@@ -167,7 +174,7 @@ export class Replica {
     return this.current = new StatementReplica(this.#parts, isOfPages)
   })
 
-  /** Changes to pages for a snapshot that replaces the file. */
+  /** Switches to the `PageReplica`, before a snapshot that contains pages is restored. */
   readonly #usePages: Effect.Effect<PageReplica> = Effect.suspend(() => {
     const { current, pages } = this
     this.present.closeUnsafe()
@@ -176,7 +183,10 @@ export class Replica {
     return Effect.as(current === pages ? Effect.void : current.close, pages)
   })
 
-  /** Returns the replica that the level allows. Servers of level 3 know only statements. */
+  /**
+   * Returns the replica to use at the cluster's feature level. Up to level 3, it switches to a
+   * `StatementReplica`, because servers of that level know only statements.
+   */
   readonly #allowed: Effect.Effect<ReplicaKind> = Effect.suspend((): Effect.Effect<ReplicaKind> =>
     this.hasPages.isOpen() || this.current._tag === "Statements"
       ? Effect.succeed(this.current)
@@ -205,7 +215,10 @@ export class Replica {
     this.current.isOpen ? Effect.void : this.#opening.withPermit(Effect.suspend(() => this.current.open))
   )
 
-  /** The first command at the level of pages converts a replica of statements. */
+  /**
+   * Applies commands. If the cluster has reached the feature level of pages while a
+   * `StatementReplica` still has the file, it first hands the file to the `PageReplica`.
+   */
   apply(commands: ReadonlyArray<Committed>, store?: ApplyToStore): Effect.Effect<ReadonlyArray<Uint8Array>> {
     const { current, pages } = this
     const ready: Effect.Effect<unknown> = !this.hasPages.isOpen()

@@ -7,7 +7,7 @@ const failed = kindOf({ _tag: "Failed", reason: "Full", code: 0, message: "", po
 
 export class SizeLimit {
   readonly bytesMax: number
-  /** Failures are counted under `failed.` and their reason. */
+  /** The number of replies of each kind. Failures are counted by reason, as in `failed.Full`. */
   readonly counts: Record<string, number> & Record<"reads" | "writes" | "conflicts", number> = {
     reads: 0,
     writes: 0,

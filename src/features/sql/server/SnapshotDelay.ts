@@ -1,4 +1,7 @@
-/** Delays a due snapshot during a large transaction, because it would copy all parts so far. */
+/**
+ * Delays a due snapshot during a large transaction, which arrives in several log entries. The
+ * snapshot would otherwise have to copy all parts that have arrived so far.
+ */
 import * as Effect from "effect/Effect"
 import type { LogUse } from "../../../services/machine/interface/DiskUse.ts"
 
@@ -12,12 +15,12 @@ export type Phase = "Changing" | "Settling" | "Idle"
 const largeLogBytes = 8 << 20
 
 /**
- * It waits until this share of the log is full. The leader pauses the transaction at three
- * quarters, and the followers should have begun their snapshots by then.
+ * A snapshot is delayed at most until this fraction of the log is full. The leader pauses the
+ * transaction at three quarters, and the followers should have begun their snapshots by then.
  */
 const deferredShare = 11 / 16
 
-/** The longest wait after the transaction, which a reader can prolong. */
+/** The longest wait in the phase `Settling`, which a long read can prolong. */
 const settlingMsMax = 3000
 
 const pollMs = 20

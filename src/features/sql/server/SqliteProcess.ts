@@ -34,7 +34,10 @@ export interface Timed {
 
 type Method<R extends Role, M extends keyof Opened<R>> = Extract<Opened<R>[M], (...values: never) => unknown>
 
-/** Runs calls in order. The connection opens at the first call, and again after its end. */
+/**
+ * Runs calls on one SQLite connection, in order. The connection opens at the first call. If it has
+ * ended, the next call opens a new one.
+ */
 export interface Host<R extends Role> {
   readonly call: <M extends keyof Opened<R> & string>(
     method: M,
@@ -70,15 +73,21 @@ interface Waiting {
   readonly resume: (result: Effect.Effect<never, HostError>) => void
 }
 
-/** A process that needs longer to start counts as ended. */
+/** The time limit for starting a process. A slower one is treated as if it had died. */
 const startMs = 10_000
 
-/** Runs the program from standard input, unless the server has died before it sent all of it. */
+/**
+ * The script that a new process starts with. It reads the program from standard input and runs it,
+ * unless the text is incomplete because the server has died while sending it.
+ */
 const loader = `{ const text = fs.readFileSync(0, "utf8"); if (text.length === ${source.length}) (0, eval)(text) }`
 
 export const closed: Trouble = { message: "the database is closed", isFatal: false }
 
-/** Runs the program's functions for a process, which blocks until it has each result. */
+/**
+ * Runs the application's own SQL functions in this process when a SQLite process calls them. The
+ * SQLite process blocks until it has each result.
+ */
 const answerCallbacks = (pipe: Duplex | undefined, { options: { additions } }: WithOptions): void => {
   const requests = new Frames<Parameters<Additions["call"]>>()
   pipe?.on("data", (piece: Buffer) => {
@@ -231,7 +240,10 @@ export const inProcess: MakeHost = (opening) => {
   }
 }
 
-/** Reports a failed sync, and fails all later calls, because they might start on an empty file. */
+/**
+ * Wraps a host. After a failed sync, it calls `onFailure` and fails all later calls, because they
+ * might start on an empty file.
+ */
 export const untilFailedSync = <R extends Role>(host: Host<R>, onFailure: (error: HostError) => void): Host<R> => {
   let failure: HostError | undefined
   const note = (error: HostError): Effect.Effect<void> =>

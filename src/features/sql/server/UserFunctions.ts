@@ -1,4 +1,4 @@
-/** Makes the additions of a database from its options `functions` and `extensions`. */
+/** Prepares what an application adds to SQLite with the options `functions` and `extensions`. */
 import { resolve } from "node:path"
 import { shown } from "../../../layers/kv/Arguments.ts"
 import { SettingsError } from "../../../services/errors/RaftErrors.ts"

@@ -70,8 +70,9 @@ const throughGateway = ({ direct, gateways, open }: Options): Links.Open<string>
 }
 
 /**
- * Chooses the error to report when both ways have failed. The direct error is preferred if it names
- * an obstacle at the member. Otherwise both reasons are reported.
+ * Chooses the error to report when both the direct connection and the detour have failed. The
+ * direct error is reported alone if its `obstacle` says what went wrong at the member. Otherwise
+ * both reasons are reported.
  */
 const explain = (direct: Unreachable, detour: Unreachable): Unreachable =>
   direct.obstacle === undefined || direct.obstacle === "NotAsked"
@@ -97,7 +98,7 @@ const afterDetour = (
     Effect.timeoutOrElse({ duration: attemptMs / 2, orElse: () => Effect.fail(detour) })
   )
 
-/** Ends as `detour` does, unless the direct connection opens before. */
+/** Returns the direct connection if it opens first. Otherwise returns the detour, or its error. */
 const firstOf = (
   straight: Fiber.Fiber<Connection, Unreachable>,
   detour: Effect.Effect<Connection, Unreachable>
@@ -105,8 +106,9 @@ const firstOf = (
   Effect.raceFirst(Effect.catch(Fiber.join(straight), () => Effect.never), detour)
 
 /**
- * Returns true if the direct way may be tried first. That includes a URL that would expose the
- * token, because `direct` refuses such a URL with an error that says why.
+ * Returns true if the direct connection may be tried before a detour. It is also true for a URL
+ * without TLS that would expose the token. That is safe, because `direct` refuses such a URL, and
+ * its error tells the user why.
  */
 const mayGoStraight = ({ cluster, gateways }: Options, url: string): boolean =>
   cluster.isInside || cluster.isGiven(url) || (usesTls(url) && cluster.hasIdentity) || exposesToken(gateways, url)

@@ -27,7 +27,7 @@ export interface Options {
   /** The address of the route, which begins with `http:` or `https:`. */
   readonly url: string
   readonly ca: string | undefined
-  /** The member at this address, if the client runs in a server. */
+  /** The id of the member at this address. Known only to a client that runs in a server. */
   readonly id?: string | undefined
   readonly headers: Readonly<Record<string, string>>
   readonly timeoutMs: number
@@ -46,8 +46,9 @@ const answerMsMax = 1000
 const answerSteps = 10
 
 /**
- * Returns how long Node tries one address of a host before it gives that up for the next. With
- * Node's own 250 ms, a client could not reach such a host over a longer round trip.
+ * Returns the socket option for how long Node tries one address of a host before it goes on to the
+ * next. With Node's default of 250 ms, a host with several addresses would be unreachable if a
+ * round trip takes longer.
  */
 export const addressOptions = (timeoutMs: number): { readonly autoSelectFamilyAttemptTimeout: number } => ({
   autoSelectFamilyAttemptTimeout: Math.ceil(Math.min(Math.max(timeoutMs / 10, 250), 3000))
@@ -176,7 +177,7 @@ export interface FrameConnection extends Pick<ConnectionWith<Socket.SocketError>
   readonly socket: Socket.Socket
 }
 
-/** Encodes the answer to a probe. It is copied, because a view would hold the encoder's 64 KiB. */
+/** An encoded RPC `Pong`. It is copied, because a view would keep the encoder's 64 KiB alive. */
 const pong = Effect.map(RpcSerialization.RpcSerialization, (rpc) => {
   const encoded = rpc.makeUnsafe().encode({ _tag: "Pong" })
   return typeof encoded === "string" ? new TextEncoder().encode(encoded) : new Uint8Array(encoded ?? [])

@@ -13,7 +13,7 @@ export type Open<To> = (
 ) => Effect.Effect<Connection, Unreachable>
 
 export interface Links {
-  /** Returns the open connection, as an effect that has already ended. */
+  /** Returns the connection to `url` if it is open. The `Exit` can be used as an effect. */
   readonly get: (url: string) => Exit.Exit<Connection, Unreachable> | undefined
   /** Waits for the connection. It goes on opening if the caller gives up. */
   readonly connect: Connect

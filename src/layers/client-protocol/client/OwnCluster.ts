@@ -27,7 +27,10 @@ export class OwnCluster {
   #status: ServerStatus | undefined
   /** The URL that the cluster has for the server behind each endpoint. */
   readonly #ownUrls = new Map<string, string>()
-  /** True once an endpoint has answered at its own URL, as in the servers' network. */
+  /**
+   * True once an endpoint's URL has proved to be the one that the cluster uses for that server. The
+   * client is then taken to be inside the servers' network.
+   */
   isInside = false
 
   /** Without endpoints, the client runs in a server, and trusts every URL. */
@@ -83,7 +86,10 @@ export class OwnCluster {
     return this.#status = status
   }
 
-  /** Returns `isInside`, after resolving names. That can be slow, so it is a last resort. */
+  /**
+   * Resolves host names to learn whether an endpoint is another name for its server's URL in the
+   * cluster. If so, sets `isInside`. Returns `isInside`. This can be slow, so it is a last resort.
+   */
   readonly findsAlias: Effect.Effect<boolean> = Effect.suspend(() =>
     Effect.map(
       Effect.forEach(this.#ownUrls, ([url, own]) => isAlias(url, own)),

@@ -33,7 +33,7 @@ import * as SubscriptionCalls from "./SubscriptionCalls.ts"
 /** The interval between probes of an idle connection, in milliseconds. */
 const pingIntervalMs = 1000
 
-/** A server counts as dead after this silence at the earliest, in milliseconds. */
+/** The shortest silence after which a server counts as dead, in milliseconds. */
 const pingTimeoutMsMin = 2000
 
 /**
@@ -181,14 +181,14 @@ export interface Shared {
   readonly request: Pick<FrameClient.Options, "ca" | "headers">
   /** Returns the member at a URL, if the client runs in a server. */
   readonly idAt?: ((url: string) => Effect.Effect<string | undefined>) | undefined
-  /** Returns further headers for one attempt to connect, if the client is a server's program. */
+  /** Returns the headers that prove that the client runs inside a server (`ProgramPasses.ts`). */
   readonly passFor?: ((url: string) => Effect.Effect<Record<string, string>, never, Scope.Scope>) | undefined
   readonly refusals: Refusals
   /** For each URL whose latest connection was closed for silence: the ping timeout that expired. */
   readonly silences: Map<string, number>
 }
 
-/** Opens a WebSocket at once, because RPC would count the time of connecting as silence. */
+/** Opens a WebSocket before RPC uses it, because RPC would count connecting as silence. */
 const openWebSocket = Effect.fnUntraced(function*({ ca, headers, id, timeoutMs, url }: FrameClient.Options) {
   const options = {
     ...(ca === undefined ? {} : { ca }),

@@ -39,7 +39,10 @@ const inTurn = <E>(
       : Stream.concat(Stream.fromArray(opened.first), Stream.fromPull(Effect.succeed(opened.pull)))
   }))
 
-/** The server answers with a defect if it does not know the call, or if its code has failed. */
+/**
+ * Turns a defect from the server into an error. The server answers with a defect if it doesn't know
+ * the call `Subscribe`, or if its code has failed.
+ */
 const parseRefusal = (defect: unknown): SubscriptionFailed => {
   const text = defect instanceof Error ? defect.message : String(defect)
   return text.includes("Unknown request tag")

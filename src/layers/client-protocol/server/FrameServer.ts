@@ -33,7 +33,7 @@ class Calls {
   readonly #run: <A>(effect: Effect.Effect<A>) => Fiber.Fiber<A>
   /** The calls without an answer, by their ids. */
   readonly #underWay = new NumberedMap<Fiber.Fiber<unknown>>()
-  /** The spans for the next frame. */
+  /** The callers' tracing spans from a `parents` frame. They apply to the frame that follows it. */
   #parents: Parents | undefined
 
   constructor(options: Options) {

@@ -42,7 +42,9 @@ const tooMany = new SubscriptionFailed({
   message: `a connection has at most ${subscriptionsMax} subscriptions; end some, or use another client`
 })
 
-/** Returns the length of the longest run from the front that fits into a batch, at least 1. */
+/**
+ * Returns how many messages, starting at the index `from`, fit into one batch. It is at least 1.
+ */
 const batchLength = (messages: ReadonlyArray<Uint8Array>, from: number): number => {
   let bytes = 0
   for (let i = from; i < messages.length; i++) {

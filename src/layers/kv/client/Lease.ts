@@ -233,8 +233,8 @@ type Granted = Extract<StoreResult, { readonly _tag: "Granted" }>
 
 /**
  * Ends this lease, but not a later one that has the same id. During an outage, it keeps retrying in
- * the background. The lease may not have expired afterwards, because a new leader starts its time
- * to live again.
+ * the background. It can't count on the lease to expire meanwhile, because a new leader starts the
+ * time to live again.
  */
 const revoke = (store: StoreAccess, { grantRevision, lease }: Granted) =>
   Effect.retry(store.write({ _tag: "RevokeLease", lease, grantRevision }, ["Revoked"]), {
@@ -268,7 +268,8 @@ export const scoped = (store: StoreAccess, hooks: TestHooks.TestHooks = TestHook
   ): Effect.fn.Return<Lease, ProposeError | ReadError | StoreError | Malformed, Scope.Scope> {
     const clock = yield* Clock.Clock
     const { lease: id } = yield* acquire(store, { lease: open }, options)
-    // Renew at once, because only the answer to a renewal has the servers' limit for clock drift.
+    // Renew at once, because the client needs the servers' allowance for clock drift to compute its
+    // deadline, and only the answer to a renewal contains it.
     const first = yield* renew(store, id)
     const lost = yield* Deferred.make<never, LeaseLost>()
     const kept = new KeptLease(

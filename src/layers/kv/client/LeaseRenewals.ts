@@ -26,15 +26,18 @@ export const retryMs = 100
  */
 export const retriesMax = 50
 
-/** The longest time between two looks at the clock, so that a suspended machine notices soon. */
+/**
+ * The longest time between two checks of the clock, so that a client whose machine was suspended
+ * soon notices that its leases have expired.
+ */
 const lookMs = 1000
 
 /** The most leases in one request. The leader renews them within a millisecond or two. */
 const leasesMax = 4096
 
 /**
- * A point in time on both clocks, in milliseconds. The time to live of a lease is measured with
- * `bootMs`.
+ * A point in time on the boot clock and on the wall clock, in milliseconds. The time to live of a
+ * lease is measured with `bootMs`.
  */
 interface Instant {
   readonly bootMs: number
@@ -164,7 +167,7 @@ export class LeaseRenewals {
     loop?.interruptUnsafe()
   }
 
-  /** Renews a lease only while somebody needs it. */
+  /** Stops renewing a lease while nobody needs it (`isResting`), or starts renewing it again. */
   setResting(lease: KeptLease, isResting: boolean): void {
     lease.isResting = isResting
     if (this.#leases.has(lease)) this.#hooks.setRenewed(lease.id, isResting ? undefined : this.#clock)

@@ -9,11 +9,11 @@ import type { EarlyCommand, NodeAccess } from "../../../../services/machine/inte
 import { encodeCommand, type Version } from "../../model/Messages.ts"
 import type { Event } from "./LeaderState.ts"
 
-/** A part is offered again to a full log after this pause. */
+/** The pause before a command is appended again after the log has refused it as `Overloaded`. */
 const pauseMs = 20
 const offersMax = 500
 
-/** So many parts of a large transaction share a round trip and a sync. */
+/** The number of parts of a large transaction that share one round trip and one sync. */
 export const partsTogether = 4
 
 export class CommandChain {
@@ -72,7 +72,10 @@ export class CommandChain {
     return [encodeCommand({ _tag: "Pages", base, serial, part, ...(isForLevel3 && { isForLevel3 }) }, store), onEnd]
   }
 
-  /** Returns the function that appends the last part of a client's transaction. */
+  /**
+   * Makes the command for the last part of a client's transaction. Returns a function that appends
+   * the command, so that the caller can choose when.
+   */
   end(
     append: EarlyCommand["append"],
     part: Uint8Array,
@@ -93,7 +96,8 @@ export class CommandChain {
   }
 
   /**
-   * Appends parts together, and waits for them, so that other commands can pass between two calls.
+   * Appends parts of a transaction together, and waits for their results. The wait lets other
+   * commands get into the log before the caller sends more parts.
    */
   send(...parts: ReadonlyArray<Uint8Array>): Effect.Effect<void> {
     return Effect.suspend(() => {

@@ -21,7 +21,10 @@ const pauseMsMax = 4
 
 const isSuccessor = (request: Request | undefined): boolean => request?.run.isTentative === true && asksForLock(request)
 
-/** Returns true if a transaction waits for the lock, and can run before the log has a commit. */
+/**
+ * Returns true if another transaction is waiting for the lock, and accepts tentative results. It
+ * can then run before the previous commit is in the log.
+ */
 export const hasSuccessor = ({ running, waiting }: State): boolean =>
   isSuccessor(running.at(-1)) || isSuccessor(waiting.front[0]) || isSuccessor(waiting.latest?.request)
 
@@ -36,7 +39,10 @@ export class CommitBatching {
     this.timer = Timer.make(now, () => this.flush())
   }
 
-  /** Calls `append` now or soon, after all earlier ones. */
+  /**
+   * Calls `append` now, or holds it back briefly for a batch. The order of the calls is kept.
+   * `isFollowed` says that another transaction is waiting for the lock.
+   */
   add(append: () => void, isFollowed: boolean): void {
     this.#streak = isFollowed ? this.#streak + 1 : 0
     this.#held.push(append)

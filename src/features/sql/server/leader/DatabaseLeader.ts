@@ -46,10 +46,10 @@ export interface Parts {
   readonly fork: (work: Effect.Effect<unknown>) => Fiber.Fiber<unknown>
 }
 
-/** A leader whose file is not usable tries this often to hand over, in milliseconds. */
+/** The interval at which a leader with an unusable file tries to transfer its leadership. */
 const handOverMs = 2000
 
-/** The pause after a transaction of the leader has failed. */
+/** The pause after one of the leader's own transactions (`#sendOwn`) has failed. */
 const retryMs = 100
 /** The pause after repeated errors. */
 const troubleMs = 10_000
@@ -109,7 +109,10 @@ export class DatabaseLeader {
     this.events.addAfter(checked, request)
   }
 
-  /** Grants no new lock. Returns the wait for the transaction that has it. */
+  /**
+   * Prepares a transfer of leadership: grants the write lock to no further transaction. If one
+   * holds the lock, returns an effect that waits for its end.
+   */
   drain(): Effect.Effect<unknown> | undefined {
     this.events.send({ _tag: "TransferPlanned" })
     if (!isLocked(this.events.state)) return undefined
@@ -121,7 +124,10 @@ export class DatabaseLeader {
     this.#parts.fork(Effect.map(Effect.sleep(afterMs), () => this.events.send({ _tag: "TransferEnded" })))
   }
 
-  /** Waits for the commands on their way, and begins a chain at the applied state. */
+  /**
+   * Waits until all appended commands have their results. Then starts a new `CommandChain`, whose
+   * first command builds on the pages that this server has applied.
+   */
   readonly #newChain: Effect.Effect<CommandChain> = Effect.gen({ self: this }, function*() {
     const { newVersion, node, replica } = this.#parts
     this.#commits.flush()
@@ -144,8 +150,9 @@ export class DatabaseLeader {
     // run while they wait here, so they could otherwise hang forever.
     const impatience = this.#parts.fork(Effect.delay(this.#refuseAll, handOverMs))
     const opened = Effect.map(this.#writer.open(copy, options, this.#parts.replica.shortenWal), (difference) => {
-      // A difference means damage only if the chain is intact. Otherwise a late command of an
-      // earlier chain may have changed the files.
+      // `difference` says how the writer's files differ from the expected state. That means damage
+      // only if the `CommandChain` is not broken. If it is, a late command of an earlier chain may
+      // have changed the files.
       if (difference !== undefined && !chain.isBroken) pages.rebuild(difference)
     })
     // Check the pages after the writer has opened. A checkpoint between an earlier check and the
@@ -164,7 +171,7 @@ export class DatabaseLeader {
     this.problem = undefined
   })
 
-  /** Appends the last part of a transaction, whose result is the answer. */
+  /** Appends the last part of a transaction. The result of that command answers the client. */
   #append(chain: CommandChain, request: Request, part: Uint8Array, store?: Uint8Array): void {
     this.events.send({ _tag: "PassedOn" })
     const append = chain.end(request.append, part, store, request.old !== undefined)
@@ -226,13 +233,14 @@ export class DatabaseLeader {
   #toTask(request: Request, isContinued: boolean): Task {
     const { old, run: { holdMs, isGroup, skip = 0, work }, store } = request
     const { newVersion, replica } = this.#parts
-    // Grant no lock to a client that has given up. Otherwise each such client would block the queue
-    // until its hold expires, while further clients give up.
+    // Grant no lock to a client that has stopped waiting. Otherwise each such client would block
+    // the queue until its lock expires, and more clients would time out meanwhile.
     const isHeld = (holdMs ?? 0) > 0 && request.isAwaited()
-    // Clients of level 4 expect a refused statement to end their turn.
+    // Only these two values of `holdMs` keep the transaction open after a refused statement.
+    // Clients of feature level 4 expect a refusal to end it.
     const outlastsRefusal = holdMs === lockHoldMs || holdMs === firstLockHoldMs
-    // A failure of this commit needs no log entry. The request lacks the earlier statements, so a
-    // duplicate of it can't run in a later turn.
+    // If this commit fails, the failure needs no log entry to guard against a duplicate request.
+    // The request lacks the transaction's earlier statements, so a duplicate can't run it again.
     const commits = request.run.staysOpen === true && hasOnlyNewStatements(request)
     return {
       work,
@@ -272,11 +280,15 @@ export class DatabaseLeader {
     if (this.events.state.replies.length > 0) this.#commits.flush()
   }
 
-  /** Decides about the request that was running when the writer failed. The others run again. */
+  /**
+   * Handles the request that was running when the writer failed: sets its error reply, or leaves it
+   * to be tried again. The other requests of the batch run again.
+   */
   readonly #blame = Effect.fnUntraced(
     function*(this: DatabaseLeader, request: Request, error: HostError, limitMs: number) {
       const { isDamaged = false, isTimeout = false, message } = error
-      // The client then sends each write alone, which shows the one to blame.
+      // For a group of writes, make the client send each write alone, so that only the one that
+      // causes the failure gets an error.
       if (request.run.isGroup === true) request.reply = again
       else if (isTimeout) request.reply = timeLimit(limitMs)
       else if (isDamaged && !(yield* this.#parts.replica.pages.checks.suspect)) {
@@ -287,7 +299,7 @@ export class DatabaseLeader {
     }
   )
 
-  /** Lets the writer run the first requests. */
+  /** Runs a batch of requests in the writer, and acts on its answers. */
   readonly #runAll = Effect.fnUntraced(function*(this: DatabaseLeader, chain: CommandChain, batch: Batch) {
     const { isContinued, requests } = batch
     const all = requests.map((request, i) => this.#toTask(request, i === 0 && isContinued))
@@ -323,7 +335,7 @@ export class DatabaseLeader {
     return Effect.void
   }
 
-  /** Tries once in this term to hand over. */
+  /** Tries to transfer the leadership to another server, at most once in this term. */
   readonly resign: Effect.Effect<unknown> = Effect.suspend(() =>
     Fiber.await(this.#resigning ??= this.#parts.fork(this.#parts.handOver))
   )
@@ -339,7 +351,7 @@ export class DatabaseLeader {
     if ((yield* Effect.timeoutOption(repaired, handOverMs))._tag === "None") yield* this.#refuseAll
   })
 
-  /** Sends a transaction of the leader itself. */
+  /** Appends a transaction that no client has asked for, such as the conversion to pages. */
   #sendOwn<E>(send: (chain: CommandChain) => Effect.Effect<void, E>): Effect.Effect<void, E> {
     return Effect.flatMap(
       this.#newChain,
@@ -418,7 +430,7 @@ export class DatabaseLeader {
     this.#isSeeded = true
   }
 
-  /** Calls `onEnd` before it refuses the requests that are left. */
+  /** Runs the leader's loop. When it ends, it calls `onEnd` and then refuses the requests left. */
   run(onEnd: () => void): Effect.Effect<never> {
     const { fork, node, replica } = this.#parts
     if (!replica.hasPacking.isOpen()) fork(Effect.map(replica.hasPacking.await, () => this.#writer.wear()))

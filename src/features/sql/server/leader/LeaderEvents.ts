@@ -33,7 +33,7 @@ export class LeaderEvents {
   readonly #woken = Latch.makeUnsafe()
   readonly #observers = new Set<() => void>()
   #state: State
-  /** Ends `wait` at its deadline. */
+  /** Wakes the leader from `wait()` when the deadline of that call has come. */
   readonly timer: Timer.Timer
 
   constructor(parts: Parts) {

@@ -13,7 +13,9 @@ export interface Facts {
   readonly needsConversion: boolean
   /** True if the log has the first parts of a transaction, but not its end. */
   readonly hasStagedPages: boolean
-  /** True if the next command of this leader would continue the pages of the log. */
+  /**
+   * True if this leader has an unbroken `CommandChain`, so its next command fits the log's pages.
+   */
   readonly hasChain: boolean
   readonly writer: WriterState
   readonly hasOpenTransaction: boolean
@@ -27,11 +29,13 @@ export type Phase =
    * space wouldn't be freed.
    */
   | "ReleasingFile"
-  /** Waits briefly for the file, and then hands over. */
+  /** Waits briefly for the file, and then tries to transfer the leadership. */
   | "AwaitingFile"
   /** Sends the whole database as pages. */
   | "Converting"
-  /** Frees the room of a transaction that will never end. */
+  /**
+   * Discards the pages of a partly appended transaction that will never end, to free their space.
+   */
   | "DiscardingStaged"
   /** Opens the writer, and probes it after a failure. */
   | "Opening"

@@ -5,18 +5,21 @@ import * as WriteLock from "./WriteLock.ts"
 import * as WriteQueue from "./WriteQueue.ts"
 import type { Request } from "./WriteQueue.ts"
 
-/** The writer's work for no particular request. `Troubled` hands over after repeated errors. */
+/**
+ * Work that serves no particular request. `Troubled` follows repeated errors, and tries to transfer
+ * the leadership.
+ */
 export type Upkeep = Exclude<Phase, "Serving"> | "Troubled"
 
 /** A reply that needs no entry in the log. */
 export interface Reply {
   readonly request: Request
   readonly bytes: Uint8Array
-  /** The serial of the latest command whose rows it may show. */
+  /** The serial of the latest command whose rows the reply may show. */
   readonly serial: number
   /** False until it is certain that no other leader has newer rows. */
   readonly isCurrent: boolean
-  /** Present if the transaction stays open. */
+  /** Present if the transaction stays open. The client sends `turn` with its next request. */
   readonly open?: { readonly turn: Version; readonly isHeld: boolean } | undefined
 }
 
@@ -25,7 +28,10 @@ export type Admission =
   /** Requests for the lock wait in `postponed` until all `transfers` have ended. */
   | { readonly _tag: "Draining"; readonly transfers: number; readonly postponed: ReadonlyArray<Request> }
 
-/** Each request is in one place: `waiting`, `running`, `replies`, the lock or the admission. */
+/**
+ * Each request is in exactly one place: `waiting`, `running`, `replies`, `lock.next` or
+ * `admission.postponed`.
+ */
 export interface State {
   readonly idleMs: number
   readonly writer: Upkeep | "Ready" | "Running" | "Ended"
@@ -39,7 +45,7 @@ export interface State {
   readonly applied: number
   /** The number of failures since the writer last opened. */
   readonly failures: number
-  /** True while requests would wait in vain. */
+  /** True while the leader refuses new requests, because it can't run them at present. */
   readonly isRefusing: boolean
 }
 
@@ -51,9 +57,12 @@ export type Event =
   | { readonly _tag: "Idle"; readonly facts: FileFacts }
   /** The first running request has this reply. */
   | { readonly _tag: "Replied"; readonly reply: Reply }
-  /** The first running request goes to the log, or arrives again after a wait. */
+  /**
+   * The first running request leaves `running` without a reply. Either its command goes to the log,
+   * or it will arrive again after a wait.
+   */
   | { readonly _tag: "PassedOn" }
-  /** So many of the running requests can't succeed. */
+  /** `count` of the running requests can't succeed, and are given up. */
   | { readonly _tag: "GivenUp"; readonly count: number }
   | { readonly _tag: "Applied"; readonly serial: number }
   /** The writer has pages that the log will never have. */
@@ -71,7 +80,10 @@ export interface Batch {
   readonly isContinued: boolean
 }
 
-/** The writer's next work. It follows `Idle` or `Failed`, and ends with `Idle`. */
+/**
+ * The writer's next work. The leader gets it in response to the event `Idle` or `Failed`, and sends
+ * `Idle` when the work is done.
+ */
 export type Work =
   | Batch
   | { readonly _tag: "Upkeep"; readonly upkeep: Upkeep }

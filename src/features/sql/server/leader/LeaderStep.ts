@@ -38,8 +38,8 @@ const wakeTimeOf = ({ admission, idleMs, lock, waiting }: State): number => {
 }
 
 /**
- * Handles a client's rollback. It accepts any turn of the lock's owner, and not just the latest,
- * because the owner may have missed a reply.
+ * Handles a client's rollback. Each reply to the lock's owner carries a new transaction id
+ * (`turn`). Any of those ids is accepted, because the owner may have missed the latest reply.
  */
 const rollBack = (state: State, request: WriteQueue.Request): State => {
   const { lock } = state
@@ -78,7 +78,10 @@ const postpone = (state: State): State => {
 
 const begin = (state: State, upkeep: Upkeep): Step => to({ ...state, writer: upkeep }, { _tag: "Upkeep", upkeep })
 
-/** Opens the writer only when a request needs it. */
+/**
+ * Chooses the next work: waiting, opening the writer, or running a batch of requests. The writer is
+ * opened only when a request needs it.
+ */
 const serve = (state: State, { hasChain, writer }: FileFacts): Step => {
   const { lock, waiting } = state
   if (lock._tag === "Held" ? lock.next === undefined : WriteQueue.isEmpty(waiting)) {
@@ -102,7 +105,10 @@ const serve = (state: State, { hasChain, writer }: FileFacts): Step => {
   return to(next, { _tag: "Run", requests, isContinued })
 }
 
-/** Removes the first `count` running requests. The lock owner's is always first in its batch. */
+/**
+ * Removes the first `count` running requests. If the lock's owner had a request running, that was
+ * the first of them, so the lock is freed.
+ */
 const leave = (state: State, count: number): State => {
   const next = { ...state, running: state.running.slice(count) }
   return state.lock.turn === undefined ? unlock(next) : next
@@ -163,7 +169,10 @@ const onConfirmed = (state: State, reply: Reply, isLeader: boolean, nowMs: numbe
   return to(isOwner(lock, reply.open?.turn) ? unlock(next) : next, refusal, wake)
 }
 
-/** Queues the requests again whose unsent replies show rows that the log will never have. */
+/**
+ * Called when the log will never get some of the writer's pages. Drops the unsent replies that may
+ * show those rows, and queues their requests again.
+ */
 const onBroken = (state: State): Step => {
   const lost = state.replies.filter(({ serial }) => serial > state.applied)
   const replies = state.replies.filter(({ serial }) => serial <= state.applied)

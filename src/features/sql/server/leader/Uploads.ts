@@ -39,10 +39,16 @@ interface Upload {
 
 const uploadsMax = 8
 
-/** The system would otherwise write the whole file at once, and the log would wait for that. */
+/**
+ * An upload is synced after this many bytes. The operating system would otherwise write the whole
+ * file at once, and the syncs of the Raft log would wait for that.
+ */
 const unsyncedBytesMax = 16 << 20
 
-/** A file can be larger than its imported rows, because of half-empty pages or UTF-16. */
+/**
+ * Returns the size limit for an uploaded file. It is above the database's limit, because a file can
+ * be larger than its imported rows, with half-empty pages or UTF-16.
+ */
 const fileBytesMax = (bytesMax: number): number => 4 * bytesMax + (16 << 20)
 
 const noRoom = (message: string): UploadReply => ({ _tag: "NoRoom", message })
@@ -137,7 +143,7 @@ export class Uploads {
       ? { _tag: "OverLimit" }
       : this.#checkDisk(upload.bytes - at)
     if (refusal !== undefined) return Effect.as(this.#remove(id), refusal)
-    // After a failed sync, earlier pieces may be lost too.
+    // Delete the upload if a write fails, because a failed sync may have lost earlier pieces too.
     return Effect.as(Effect.onError(this.#write(id, upload, at, piece), () => this.#remove(id)), accepted)
   }
 

@@ -20,7 +20,7 @@ export interface Held {
   readonly turn: Version | undefined
   readonly holdMs: number
   readonly sinceMs: number
-  /** Infinite while the owner waits for the leader. */
+  /** The time since which the owner has been idle. `Infinity` while it waits for a reply. */
   readonly idleSinceMs: number
   /** The owner's request that waits for the writer. */
   readonly next?: Request | undefined
@@ -40,8 +40,9 @@ export type WriteLock = Free | Held
 export const free: Free = { _tag: "Free" }
 
 /**
- * The range of `holdMs`, the time for which other writes wait for the owner's next statement,
- * unless it asks for the full lock. `transaction` and clients of level 4 use such short holds.
+ * The range to which a request's `holdMs` is clamped. That is how long other writes wait for the
+ * owner's next statement. `transaction` and clients of feature level 4 use such short holds. The
+ * range doesn't apply to an owner that asks for the full lock (`lockHoldMs`).
  */
 const holdMsMin = 500
 const holdMsMax = 5000

@@ -5,23 +5,26 @@ import type { Run } from "../../model/Messages.ts"
 export interface Request extends Pick<EarlyCommand, "append" | "answer" | "isAwaited"> {
   readonly run: Run
   readonly store?: Uint8Array | undefined
-  /** Set if a client of level 3 has sent it. */
+  /** The kind of request, if a client of feature level 3 has sent it. */
   readonly old?: "Write" | "Rehearsal"
   /** Its reply, if that is decided without the writer. */
   reply?: Uint8Array
-  /** The attempts that a failure of the writer or of the log has ended. */
+  /** The number of attempts that have failed because of the writer or the log. */
   failures: number
   hasAwaitedMigrations?: boolean
 }
 
-/** Returns true if a request lacks the earlier statements, so it can only continue an open turn. */
+/**
+ * Returns true if a request doesn't repeat the earlier statements of its transaction. It can then
+ * run only while that transaction is still open in the writer.
+ */
 export const hasOnlyNewStatements = ({ run }: Request): boolean => run.skip === undefined
 
 export const asksForLock = ({ run }: Request): boolean => (run.holdMs ?? 0) > 0
 
 /**
- * Returns true if a request gets its own call of the writer. A group does, so that the log commits
- * one group while the writer runs the next.
+ * Returns true if a request gets its own call of the writer. That includes a request with a group
+ * of writes, so that the log commits one group while the writer runs the next.
  */
 const isAlone = ({ reply, run }: Request): boolean => reply !== undefined || run.isLong === true || run.isGroup === true
 

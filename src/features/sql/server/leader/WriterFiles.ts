@@ -15,7 +15,7 @@ import type { WriterState } from "./LeaderPhase.ts"
 
 const ends = ["", "-wal"]
 
-/** The WAL is synced once a call has taken so long. */
+/** Syncs of the writer's WAL begin once a call of the writer has run for this long. */
 const longMs = 100
 /** The pause between further syncs. */
 const syncPauseMs = 10
@@ -47,8 +47,9 @@ export class WriterFiles {
   }
 
   /**
-   * Gives the writer the applied state: the main file, and a copy of the server's WAL. If they
-   * don't have `stamp`, the writer stays closed, and the result says why.
+   * Opens the writer on the applied state: the main file, and a copy of the server's WAL. If these
+   * files don't match the expected `stamp` (last command and checksum), the writer stays closed,
+   * and the result describes the difference.
    */
   readonly open = Effect.fnUntraced(
     function*(this: WriterFiles, copy: ReplicaFile, { stamp, ...options }: Opening, shortenWal: Effect.Effect<void>) {
@@ -114,7 +115,7 @@ export class WriterFiles {
     return this.#state
   }
 
-  /** Marks the writer's pages as void, because the log will never have them. */
+  /** Makes the writer reopen before its next use, because it has pages that the log never gets. */
   abandon(): void {
     this.#state = "Closed"
   }
@@ -123,7 +124,7 @@ export class WriterFiles {
     if (this.#state === "Fresh") this.#state = "Worn"
   }
 
-  /** Returns the answers to the first tasks. */
+  /** Runs tasks in order, and returns their answers. The writer may stop before the last task. */
   run(
     all: ReadonlyArray<Task>,
     limitMs: number
@@ -150,7 +151,7 @@ export class WriterFiles {
     return orUndefined(() => new Uint32Array(new Uint8Array(readFileSync(`${this.#name}-task`)).buffer)[0]) ?? 0
   }
 
-  /** Ends the process, and with it all that the log lacks. */
+  /** Ends the writer's process. Changes that are not in the log are lost. */
   readonly stop: Effect.Effect<void> = Effect.suspend(() => {
     this.#forget()
     return Effect.andThen(this.#host.stop, Effect.ignoreCause(this.#files.unlink(this.#name, [...ends, "-task"])))

@@ -15,7 +15,10 @@ interface Parts {
   readonly fork: (work: Effect.Effect<unknown>) => unknown
 }
 
-/** The wait for the writer to close. An open transaction can keep it for longer. */
+/**
+ * The interval and the number of checks while `closeWriter` waits for the writer to close. An open
+ * transaction can keep the writer open beyond that.
+ */
 const pauseMs = 10
 const pausesMax = 50
 
@@ -44,7 +47,7 @@ export class WriterRoom {
     this.#events = events
   }
 
-  /** Adds the present budget to the first task. */
+  /** Tells the writer how much disk space it may use now, by adding that to the first task. */
   withBudget(tasks: ReadonlyArray<Task>): ReadonlyArray<Task> {
     const given = this.#parts.node.disk?.budget()
     if (given === undefined || tasks[0] === undefined) return tasks
@@ -52,7 +55,10 @@ export class WriterRoom {
     return tasks.with(0, { ...tasks[0], budget: { ...given, fileBytes: size * pageBytes, usedBytes } })
   }
 
-  /** Returns the wait for room, if a request that did not fit should run again. */
+  /**
+   * Decides whether to retry a request that didn't fit on the disk. If so, returns an effect that
+   * waits while the node frees space.
+   */
   beforeRetry(request: Request): Effect.Effect<unknown> | undefined {
     const { fork, node: { disk }, now } = this.#parts
     if (disk?.budget() === undefined) return undefined
@@ -73,7 +79,7 @@ export class WriterRoom {
     return reclaimed
   }
 
-  /** A writer that is closing still has its WAL. */
+  /** Returns true if the writer is due to close, or is closing, and so still has its WAL. */
   #hasWornWal(): boolean {
     return this.#writer.state === "Worn" || this.#events.state.writer === "ClosingWriter"
   }

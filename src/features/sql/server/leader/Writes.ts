@@ -1,4 +1,4 @@
-/** Takes the writes of clients, also in the form of level 3, for the `DatabaseLeader`. */
+/** Passes the writes of clients to the `DatabaseLeader`, also those of feature level 3. */
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"

@@ -22,7 +22,10 @@ interface Chain {
  */
 const schemaStep = 1 << 20
 
-/** Puts a first page into WAL mode. Returns the number of free pages. */
+/**
+ * Edits a database's first page: sets WAL mode, and adds `schemaStep` to the schema number. Returns
+ * the number of free pages.
+ */
 const adapt = (first: Buffer): number => {
   first.fill(2, 18, 20)
   first.writeUInt32BE((first.readUInt32BE(40) + schemaStep) % 2 ** 31, 40)

@@ -50,7 +50,9 @@ export class StatementReplica implements ReplicaKind {
   /** Holds the files that a snapshot is reading. */
   #copying: Scope.Closeable | undefined
   readonly #notCopying = Latch.makeUnsafe(true)
-  /** The positions of the last two snapshots. A restart may need the earlier one. */
+  /**
+   * The log positions of the last two snapshots. A restart may have to begin at the earlier one.
+   */
   #snapshots: readonly [number, number] = [0, 0]
 
   /** `isOfPages` means that the present file was made from pages, so it must be deleted. */
@@ -196,7 +198,7 @@ export class StatementReplica implements ReplicaKind {
     )
   }
 
-  /** The last command of the file at the start, if the log doesn't have it. */
+  /** The index of the last command that the file had at startup, if the log lacks that command. */
   #unconfirmed: number | undefined
 
   /** See `StateMachine.reopen`. */
@@ -210,8 +212,8 @@ export class StatementReplica implements ReplicaKind {
   }
 
   /**
-   * Removes the file, unless it has passed through `position` and knows all results since then.
-   * Returns true if it has removed the file.
+   * Prepares to restore a snapshot at `position`. Keeps the file if it has applied that command and
+   * has the results of all later ones. Otherwise removes the file, and returns true.
    */
   #makeRoom(position: Position): Effect.Effect<boolean> {
     return Effect.gen({ self: this }, function*() {
@@ -251,7 +253,8 @@ export class StatementReplica implements ReplicaKind {
   readonly apply = Effect.fnUntraced(
     function*(this: StatementReplica, commands: ReadonlyArray<Committed>, store?: ApplyToStore) {
       if (!this.isOpen) yield* this.open
-      // The store must get each part once, however often the writer asks.
+      // Remember the key-value store's replies. The store must apply its part of each command only
+      // once, even if a retry makes the writer ask for it again.
       const stored = new Map<number, StoreReply>()
       let byIndex: ReadonlyMap<number, Committed> | undefined
       const attempt = Effect.gen({ self: this }, function*() {
@@ -280,7 +283,10 @@ export class StatementReplica implements ReplicaKind {
     return this.#idle.isOpen()
   }
 
-  /** See `StateMachine.patienceMs`. Another leader would need the same time. */
+  /**
+   * See `StateMachine.patienceMs`. It allows for a long migration while commands are applied,
+   * because another leader would need just as long.
+   */
   get patienceMs(): number {
     return this.#idle.isOpen() || this.#problems.size > 0 ? 0 : 2 * migrationMsMax
   }

@@ -1,6 +1,7 @@
 /**
- * Lets requests wait for the migrations of one server. Calls of its own program always wait. Other
- * clients may run an earlier program, so they wait only if a table or column is missing.
+ * Lets requests wait for the migrations of one server. Calls of the program inside that server
+ * always wait. Other clients may run an earlier program, so they wait only if a table or column is
+ * missing.
  */
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
@@ -60,7 +61,10 @@ export class MigrationGate {
     return `the migrations of the database ${this.#name} are not applied yet${reason}`
   }
 
-  /** Waits on behalf of this server's program. */
+  /**
+   * Waits for the migrations before a call of this server's own program. Fails if they have failed,
+   * or haven't ended within `deadlineMs`.
+   */
   enter(url: string, deadlineMs: number): Effect.Effect<void, DatabaseError | DeadlineExceeded> {
     return Effect.flatMap(Effect.timeoutOption(this.#ended.await, deadlineMs), () => {
       if (this.isOpen) return Effect.void
@@ -73,7 +77,7 @@ export class MigrationGate {
     })
   }
 
-  /** Waits on behalf of another client. */
+  /** Waits for the migrations for at most `migrationWaitMs`, on behalf of any other client. */
   readonly settled: Effect.Effect<void> = Effect.suspend(() =>
     this.#ended.isOpen() ? Effect.void : Effect.asVoid(Effect.timeoutOption(this.#ended.await, migrationWaitMs))
   )
@@ -86,7 +90,7 @@ export class MigrationGate {
     return !this.isOpen && missingIn(reply) !== undefined
   }
 
-  /** Adds the state of the migrations to a failure that they concern. */
+  /** If the reply reports a missing table or column, adds why the migrations aren't applied. */
   explain(reply: Uint8Array): Uint8Array {
     const failure = this.isOpen ? undefined : missingIn(reply)
     if (failure === undefined) return reply

@@ -30,7 +30,7 @@ const createTable = `create table if not exists titan_migrations (
   name text primary key, checksum text not null, applied_at text not null default current_timestamp
 )`
 
-/** The position of the statement that inserts the row. */
+/** The position of the insert into `titan_migrations` among the statements of a migration. */
 const rowPosition = 1
 
 const readApplied = Effect.fnUntraced(function*(local: Database, consistency: "stale" | "follower") {
@@ -47,7 +47,10 @@ const readApplied = Effect.fnUntraced(function*(local: Database, consistency: "s
 
 const literal = (text: string): string => `'${text.replaceAll("'", "''")}'`
 
-/** Describes a migration that differs from its row. Rows of unknown migrations are no problem. */
+/**
+ * Returns an error message if a migration was changed or renamed after it was applied. An applied
+ * migration that this server doesn't know is no error.
+ */
 const mismatch = (all: ReadonlyArray<Migration>, applied: Applied): string | undefined => {
   const names = new Set(all.map(({ name }) => name))
   const unknown = new Map([...applied].flatMap(([name, checksum]) => names.has(name) ? [] : [[checksum, name]]))
@@ -68,8 +71,8 @@ const mismatch = (all: ReadonlyArray<Migration>, applied: Applied): string | und
 const isFinal = (error: SqlFailure): boolean => {
   if (error._tag === "Malformed") return error.reason === "Unencodable"
   if (error._tag !== "DatabaseError") return error._tag === "TooLarge"
-  // A time limit is the migration's fault only if the error names a statement. Without a position,
-  // its server has changed or was busy, so another attempt can help.
+  // A timeout is the migration's fault only if the error has the `position` of a statement.
+  // Otherwise the server has changed or was busy, so another attempt can help.
   if (error.reason === "TimeLimit") return error.position !== undefined
   return !["NoDatabase", "Conflict", "Migration"].includes(error.reason)
 }
@@ -137,7 +140,8 @@ export const apply = Effect.fnUntraced(function*(parts: Parts, given: ReadonlyAr
   for (const { source } of given.filter(isEmpty)) {
     yield* Effect.annotateLogs(Effect.logWarning("skips a migration that has no statements"), { migration: source })
   }
-  // After a restart, the own copy usually has all of them, and stale reads then need no leader.
+  // After a restart, this server's copy usually has all migrations. Check it with a stale read
+  // first, which needs no leader.
   const known = yield* read("stale")
   if (given.every((one) => known.has(one.name) ? known.get(one.name) === one.checksum : isEmpty(one))) return
   const sent = new Set<Migration>()

@@ -9,7 +9,7 @@ import type { SizeLimit } from "../SizeLimit.ts"
 export interface LocalDatabase {
   /** Takes a snapshot with at least `revision`. The caller must have checked the right to read. */
   readonly snapshot: (revision: number, counters?: Counters, isExtra?: boolean) => Effect.Effect<Lent>
-  /** Returns true if every leader understands `Work.keepsResults`. */
+  /** Returns true if the feature level ensures that any leader understands `Work.keepsResults`. */
   readonly keepsResults: () => boolean
   readonly transactionIdleMs: number
 }

@@ -67,7 +67,10 @@ export class ReadTransactions {
     this.#parts = parts
   }
 
-  /** Stops after a failure. Returns `undefined` if `read` does, or if the replies are too large. */
+  /**
+   * Runs the statements with `read`, and stops after a failed one. Returns `undefined` if `read`
+   * returns `undefined`, or if the replies are too large.
+   */
   readonly #readAll = Effect.fnUntraced(function*(
     this: ReadTransactions,
     { repeated, statements }: Reads,
@@ -91,7 +94,10 @@ export class ReadTransactions {
     return all
   })
 
-  /** Gives up if a write comes between, or if a read is too slow to repeat in each request. */
+  /**
+   * Tries the reads on the latest state, without a snapshot. Returns `undefined` if a write comes
+   * between them, or if a read that is repeated from an earlier request can't be answered at once.
+   */
   #withoutSnapshot(query: Reads, revision: number): Effect.Effect<Replies> {
     const { read, replica } = this.#parts
     const ifCurrent = (reply: Uint8Array): Uint8Array | undefined => replica.revision === revision ? reply : undefined
@@ -168,7 +174,9 @@ export class ReadTransactions {
     )
   })
 
-  /** Returns the wait for the transactions that are reading, if there are any. */
+  /**
+   * Returns an effect that waits for the open read transactions, or `undefined` if none is open.
+   */
   drain(): Effect.Effect<unknown> | undefined {
     const isReading = (): boolean => this.#running > 0 || [...this.#kept.values()].some((one) => !one.needsLock)
     return isReading() ? Effect.repeat(Effect.sleep(drainPollMs), { while: isReading }) : undefined

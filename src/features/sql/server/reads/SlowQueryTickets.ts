@@ -1,6 +1,7 @@
 /**
  * Keeps the answers of slow statements until their clients fetch them. Clients send reads in
- * batches and expect an answer within a second, so a slow statement first gets a ticket.
+ * batches and expect an answer within a second. So a slow statement is first answered with a
+ * ticket: an id with which the client asks for the result.
  */
 import type * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -72,8 +73,8 @@ export class SlowQueryTickets {
   }
 
   /**
-   * Replaces a first reply of `noTicket` by a ticket for that reply. Clients of earlier versions
-   * understand `noTicket` only when they fetch a ticket.
+   * If a query's direct reply would be `noTicket`, issues a ticket whose result is that reply.
+   * Clients of earlier versions understand `noTicket` only as the answer to fetching a ticket.
    */
   #first(exit: Exit.Exit<Uint8Array>, fiber: Fiber.Fiber<Uint8Array>): Exit.Exit<Uint8Array> {
     return Exit.isSuccess(exit) && exit.value === noTicket ? Exit.succeed(this.#issue(fiber)) : exit

@@ -1,6 +1,7 @@
 /**
- * Decides when a server compares its pages with their checksums. SQLite reads pages without them,
- * so a leader with a damaged page could compute a wrong write, and all servers would store it.
+ * Decides when a server compares its pages with their checksums. SQLite doesn't compare them when
+ * it reads, so a leader with a damaged page could compute a wrong write, and all servers would
+ * store it.
  *
  * A server verifies a page when it changes it, copies it into a snapshot, or has moved it by a
  * checkpoint. The writer verifies its WAL when it opens, and at a write 10 minutes after its last
@@ -65,7 +66,10 @@ export class PageChecks {
     return this.#parts.ledger().size * pageBytes <= smallBytesMax
   }
 
-  /** Returns the file if the ledger has its checksums. After a restart, the file can be ahead. */
+  /**
+   * Returns the file if it is at the same command as the ledger, so that the ledger's checksums
+   * apply to it. After a restart, the file can be ahead.
+   */
   #comparable(): ReplicaFile | undefined {
     const copy = this.#parts.copy()
     const { isShared, stamp } = this.#parts.ledger()
@@ -84,14 +88,15 @@ export class PageChecks {
     return this.#run((copy) => copy.check(this.#parts.ledger, pause))
   }
 
-  /** Notes a file that this process has not written. */
+  /** Records a file that existed at startup, so that `admit` checks it before it is used. */
   onFound(copy: ReplicaFile): void {
     this.#found = { copy }
   }
 
   /**
-   * Opens `present`, for which all users of the file wait. A file from before the start must pass a
-   * check first. Commands are applied meanwhile, because they verify each page that they change.
+   * Makes the file available to readers and the writer, by opening the latch `present`. A file that
+   * existed at startup must pass a check first. Commands are applied meanwhile, because they verify
+   * each page that they change.
    */
   admit(copy: ReplicaFile): void {
     const { fork, ledger, onDamage, present } = this.#parts

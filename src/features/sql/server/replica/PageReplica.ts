@@ -31,7 +31,7 @@ import { attemptsPerLine, cannotWrite, type Parts, pauseMs, type ReplicaKind } f
 import * as SnapshotContent from "./SnapshotContent.ts"
 import { applyPart } from "./StoreParts.ts"
 
-/** The leader's view of what happens to the database. */
+/** Callbacks through which the leader learns of applied commands and of the loss of the file. */
 export interface Observer {
   readonly onApplied: (version: Version) => void
   readonly onLoss: () => void
@@ -48,7 +48,8 @@ const received = Reply.success(new Uint8Array())
 const flushMs = 200
 
 /**
- * A server takes a snapshot after so many bytes of recorded rows, plus the size of the database.
+ * A server takes a snapshot once the changed rows that it has recorded for watches exceed the size
+ * of the database by this many bytes.
  */
 const unpackedBytesMax = 512 << 20
 
@@ -66,7 +67,7 @@ export class PageReplica implements ReplicaKind {
   /** The reason why the file is rebuilt, if that is an error. */
   rebuildCause: string | undefined
   isOpen = false
-  /** True if the log had the last command of the file at the start. */
+  /** True if, at startup, the log contained the last command that the file had applied. */
   #isInLog = false
   observer: Observer | undefined
   #applied: Array<number> = []
@@ -237,7 +238,7 @@ export class PageReplica implements ReplicaKind {
     return false
   }
 
-  /** Shows the latest commits soon, and starts checkpoints. */
+  /** Starts the background work after commits: making them visible to readers, and checkpoints. */
   #tend(): void {
     const { fork, isInThread } = this.#parts
     if (isInThread) this.#flush()
@@ -266,8 +267,8 @@ export class PageReplica implements ReplicaKind {
   }
 
   /**
-   * Compares the file with the ledger. A file that was ahead at the start is compared once the
-   * ledger has reached the command of its stamp.
+   * Compares the file with the ledger. The file's stamp names its last command. If the file was
+   * ahead at startup, the comparison waits until the ledger has reached that command.
    */
   #compareStamps(index: number): void {
     const { copy, ledger } = this
@@ -310,7 +311,7 @@ export class PageReplica implements ReplicaKind {
     return withRevision(end.reply, index)
   }
 
-  /** Runs no SQL, and waits for no disk. */
+  /** Applies commands to the ledger and the file, without running SQL or waiting for the disk. */
   readonly apply = Effect.fnUntraced(
     function*(this: PageReplica, commands: ReadonlyArray<Committed>, store?: ApplyToStore) {
       const results: Array<Uint8Array> = []
@@ -329,8 +330,8 @@ export class PageReplica implements ReplicaKind {
           results.push(reply === undefined ? this.#take(step) : replies.encode({ _tag: "StoreRefused", reply }))
         }
         this.#compareStamps(committed.index)
-        // Measure the work between two yields in pages, and not in bytes of the log. A few of those
-        // can change many pages, or unpack to large rows.
+        // Decide when to yield by the number of pages, and not by the size of the commands. A short
+        // command can change many pages, or unpack to large rows.
         pages += (step?.patches.length ?? 0) + (this.#unpackedBytes - unpackedBefore) / pageBytes
         if (pages < partPages) continue
         pages = 0
@@ -379,7 +380,7 @@ export class PageReplica implements ReplicaKind {
     return Stream.ensuring(SnapshotContent.write(ledger, this.history, pages), Effect.sync(release))
   })
 
-  /** Takes the file that a start has found. See `StateMachine.reopen`. */
+  /** Uses the file that exists when the server starts. See `StateMachine.reopen`. */
   reopen(copy: ReplicaFile, isInLog: (entry: Position) => boolean): number {
     this.copy = copy
     this.checks.onFound(copy)
@@ -396,8 +397,8 @@ export class PageReplica implements ReplicaKind {
     return Effect.gen({ self: this }, function*() {
       if (this.copy === undefined) yield* this.drop
       const ledger = yield* SnapshotContent.readState(content, this.history)
-      // If the file must be rebuilt at a start, read the snapshot's pages now to verify them. The
-      // start can still do without a damaged snapshot.
+      // If the file must be rebuilt at startup, read the snapshot's pages now to verify them. At
+      // this point, the server can still start without a snapshot that proves damaged.
       if (!this.isOpen && !this.#fits(ledger)) yield* Stream.runDrain(content)
       this.#use(ledger)
       this.isOpen = true
@@ -413,7 +414,7 @@ export class PageReplica implements ReplicaKind {
     return (isAhead || isSame) && !this.#files.isRetired()
   }
 
-  /** Goes on from `ledger`. The file is rebuilt unless it fits. */
+  /** Makes `ledger` the current state. The file is rebuilt unless `#fits` accepts it. */
   #use(ledger: PageLedger): void {
     const { copy } = this
     const { fork, node } = this.#parts

@@ -15,7 +15,7 @@ import { slowReadsMax } from "../../model/Limits.ts"
 import { TextCache } from "../../model/TextCache.ts"
 import { HostError, type Timed } from "../SqliteProcess.ts"
 
-/** A text is quick if SQLite has needed at most so many milliseconds. */
+/** A SQL text counts as quick if its last run took at most this many milliseconds. */
 const quickMs = 10
 
 /** The time limit of a trial, and of a read in the shared process, in milliseconds. */
@@ -52,7 +52,7 @@ interface Waiter<H> {
   /** Opens when `host` is set. */
   readonly turn: Latch.Latch
   host?: H | undefined
-  /** Decides the order of the trials. */
+  /** The estimated number of rows that the read visits. Reads with fewer get their trial first. */
   rows: number
   isPutBack: boolean
 }
@@ -88,7 +88,11 @@ export class ReadQueue<H> {
     return mayShare && (this.#times.get(sql) ?? Infinity) <= quickMs
   }
 
-  /** Returns the error of a read that has to run again: it was passed over, or cut short. */
+  /**
+   * Runs a read in `host`. If the read must run again, its error is returned as a value. That
+   * happens if the process ended before the read began, or if the read exceeded `trialMs` in the
+   * shared process or in a trial.
+   */
   #runOn<A>(host: H, { limitMs, run, sql }: Read<H, A>): Effect.Effect<A | HostError, HostError> {
     const onTime = (ms: number): void => void this.#times.set(sql, ms)
     const isShort = limitMs > trialMs && (host === this.#shared || host === this.#trial)
@@ -99,7 +103,10 @@ export class ReadQueue<H> {
     )
   }
 
-  /** Among reads of one size the latest goes first, so that it doesn't wait for a backlog. */
+  /**
+   * Queues a read for a trial, ordered by `rows`. Among reads with the same estimate the newest
+   * goes first, so that it doesn't wait for a backlog.
+   */
   #addCandidate(waiter: Waiter<H>, rows: number, isPutBack: boolean): void {
     waiter.rows = rows
     waiter.isPutBack = isPutBack

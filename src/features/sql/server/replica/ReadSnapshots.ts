@@ -75,7 +75,7 @@ export class ReadSnapshots {
 
   /**
    * Takes a snapshot of the file, which must show `revision`. `limitMs` applies to each read. With
-   * `isExtra`, the caller limits the number of snapshots.
+   * `isExtra`, the limit on the number of snapshots is skipped, and the caller enforces its own.
    */
   open(revision: number, counters: Counters | undefined, limitMs: number, isExtra = false): Effect.Effect<Lent> {
     const { fork } = this.#parts

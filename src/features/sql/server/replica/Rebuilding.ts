@@ -35,7 +35,7 @@ export const toStep = (at: Position, bytes: Uint8Array): Step | undefined => {
   return { at, command, part, patches: patchesOf(part.pages) }
 }
 
-/** Applies a step to the ledger, also if the file fails. Returns the recorded changes. */
+/** Applies a step to the ledger, even if writing the file fails. Returns the recorded changes. */
 export const applyStep = (
   { at, command, part, patches }: Step,
   ledger: PageLedger,
@@ -114,7 +114,10 @@ const fromSnapshot = Effect.fnUntraced(function*({ files, node, open }: Parts, l
 /** So many pages are patched between two yields. */
 const slicePages = 256
 
-/** Calls `onDone` at a moment at which the file has all commands that the node has applied. */
+/**
+ * Rebuilds the file. Calls `onDone` at a moment at which the new file has all commands that the
+ * node has applied.
+ */
 export const rebuild = Effect.fnUntraced(function*(
   given: Parts,
   onDone: (ledger: PageLedger) => void

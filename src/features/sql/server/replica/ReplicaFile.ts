@@ -22,7 +22,7 @@ const syncPauseMs = 10
 /** A checkpoint's process is killed after this time, plus one second for each MB of WAL. */
 const checkpointMsMin = 10_000
 
-/** Yields the first number and the count of each slice of so many pages. */
+/** Splits `pages` pages into slices, and yields the first page number and the count of each. */
 function* slices(pages: number, from: number): Generator<readonly [number, number]> {
   for (let done = 0; done < pages; done += slicePages) yield [from + done, Math.min(slicePages, pages - done)]
 }
@@ -55,16 +55,21 @@ export class ReplicaFile {
   readonly #isInThread: boolean
   readonly #checkpointer: Host<"Checkpointer">
   readonly #checkpointing = Semaphore.makeUnsafe(1)
-  /** Closed while `file.isPaused`. */
+  /** Closed while SQLite empties the WAL (`file.isPaused`). */
   readonly unpaused = Latch.makeUnsafe(true)
   /** The number of users that read the files directly. No checkpoint begins while there are any. */
   #holds = 0
   #isClosed = false
   /** True from the end of the connections until the descriptors are closed. */
   #mayCloseDescriptors = false
-  /** The size of the WAL after the last checkpoint, or 0 if a hold has prevented that one. */
+  /**
+   * The size of the WAL after the last checkpoint, or 0 if a `hold` has prevented that checkpoint.
+   */
   #checkedBytes = 0
-  /** The checksums that `check` has computed while the file was ahead, from page 1 on. */
+  /**
+   * The checksums that `check` has computed while the file was ahead of the ledger, from page 1 on.
+   * `meet` compares them once the ledger has caught up.
+   */
   readonly #computed: Array<number> = []
 
   constructor(files: Files, isInThread: boolean) {
@@ -111,7 +116,10 @@ export class ReplicaFile {
     return !this.isHeld && this.file.walBytes >= this.#checkedBytes + checkpointBytes
   }
 
-  /** After a failure, it waits for the end of the process, which may still change the WAL. */
+  /**
+   * Runs a checkpoint in its process. After a failure, it waits until that process has ended,
+   * because the process may still change the WAL.
+   */
   #run(mode: "passive" | "truncate"): Effect.Effect<void, HostError> {
     const limitMs = checkpointMsMin + this.file.walBytes / 1000
     return Effect.tapError(this.#checkpointer.call("run", [mode], { limitMs }), () => this.#checkpointer.stop)
@@ -181,7 +189,8 @@ export class ReplicaFile {
 
   /**
    * Compares all pages with their checksums. Dies with `Damaged` if one differs. A file that is
-   * ahead is compared with its own stamp, because the ledger can't catch up without a quorum.
+   * ahead of the ledger is compared with the combined checksum in its own stamp instead, because
+   * the ledger can't catch up without a quorum.
    */
   check(ledger: () => PageLedger, pause: Effect.Effect<void>): Effect.Effect<void> {
     if (this.file.isDeleted) return deleted
@@ -227,7 +236,10 @@ export class ReplicaFile {
     })
   }
 
-  /** Returns the present pages, and then the staged ones. The caller must hold this copy. */
+  /**
+   * Returns the committed pages, and then those of an unfinished transaction (`staged`). The caller
+   * must have called `hold`.
+   */
   slices(view: View, { checksums, isShared, size, staged }: PageLedger): Stream.Stream<Slice> {
     const room = Buffer.alloc(slicePages * pageBytes)
     /** Brings a page of the main file up to date, and verifies it. */
@@ -271,7 +283,7 @@ export class ReplicaFile {
     return Stream.concat(Stream.fromEffectDrain(synced), both)
   }
 
-  /** All readers of this process must be closed. */
+  /** Closes the file. The caller must first close all readers of it in this process. */
   readonly close: Effect.Effect<void> = Effect.suspend(() => {
     if (this.#isClosed) return Effect.void
     this.#isClosed = true

@@ -37,7 +37,7 @@ export interface ReplicaKind {
   readonly canCheckpoint: boolean
   /** See `StateMachine.patienceMs`. */
   readonly patienceMs: number
-  /** Opens the file, if no snapshot has done so. The node then begins with the first command. */
+  /** Opens the file when there is no snapshot to restore. The node then applies the whole log. */
   readonly open: Effect.Effect<void>
   apply(commands: ReadonlyArray<Committed>, store?: ApplyToStore): Effect.Effect<ReadonlyArray<Uint8Array>>
   /** Lets readers see all applied commands. Returns `undefined` if that is not possible at once. */

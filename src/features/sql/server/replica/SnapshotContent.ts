@@ -24,10 +24,10 @@ import type { Slice } from "./ReplicaFile.ts"
 
 const format = 2
 
-/** This format has `Recent` too, which only a log of feature level 5 leads to. */
+/** The format that adds `Recent` pieces. They occur only from feature level 5 on. */
 const formatWithRecent = 3
 
-/** This format has `CompressedChanges` too, which only feature level 6 leads to. */
+/** The format that adds `CompressedChanges` pieces. They occur only from feature level 6 on. */
 const formatWithCompression = 4
 
 export const hasPages = (given: number | undefined): boolean =>
@@ -64,14 +64,17 @@ const piece = union({
   Pages: struct({ bytes }),
   /** The next bytes of `PageLedger.recent`. */
   Recent: struct({ bytes }),
-  /** The padding fills a page, because snapshots share no shorter pieces. */
+  /** `padding` fills the piece up to a page, because shorter pieces aren't shared by snapshots. */
   CompressedChanges: struct({ key, previous: key, plainLength: count, bytes, padding: bytes })
 })
 type Piece = TypeOf<typeof piece>
 
 const pieces = codecOf(format, piece)
 
-/** Writes the piece behind room for its length, so that pages are copied only once. */
+/**
+ * Encodes a piece with its length in front. It leaves room for the length before it encodes, so
+ * that pages are copied only once.
+ */
 const framed = (one: Piece): Uint8Array => {
   const out = new Output()
   for (const byte of [0, 0, 0, 0, format]) out.byte(byte)
@@ -148,8 +151,8 @@ const pieceOf = Effect.fnUntraced(function*({ read, readSome }: Slice, { earlier
 })
 
 /**
- * Returns the pieces with the pages. It reads only the pages that the storage lacks. Without
- * `names`, it reads all of them.
+ * Returns the pieces that contain the pages. `names` identifies the pages that the snapshot storage
+ * has already, which are not read again. Without `names`, all pages are read.
  */
 export const pagesOf = (slices: Stream.Stream<Slice>, names: Captured | undefined): Stream.Stream<Uint8Array> =>
   Stream.mapEffect(slices, (slice) => {
@@ -157,7 +160,10 @@ export const pagesOf = (slices: Stream.Stream<Slice>, names: Captured | undefine
     return pieceOf(slice, known ?? { name: {} })
   })
 
-/** Takes the history as it is now. `ledger` must not change any more. `pages` is from `pagesOf`. */
+/**
+ * Returns the content of a snapshot, with the history as it is at this call. `ledger` must not
+ * change any more. `pages` is from `pagesOf`.
+ */
 export const write = (
   ledger: PageLedger,
   history: ChangeHistory,
@@ -181,8 +187,8 @@ const lostFrame = (length: number): Uint8Array => {
 }
 
 /**
- * Returns true if the pieces up to `last` complete the essential state. The rest serves only
- * watches, so a damaged piece there can be skipped.
+ * Returns true if the piece after `last` belongs to the history of changes, because the essential
+ * state is complete. The history serves only watches, so a damaged piece there can be skipped.
  */
 const isInHistory = (last: Piece["_tag"] | undefined, { checksums, size, staged }: PageLedger): boolean => {
   if (last === "Changes" || last === "CompressedChanges") return true
@@ -223,8 +229,9 @@ const take = (
 }
 
 /**
- * Ends after the state unless it has `onPages`. It skips damaged pieces of the history. Watches
- * notice that, because each block names its predecessor, and packed changes have a checksum.
+ * Reads a snapshot's state, and its pages too if `onPages` is given. It skips damaged pieces of the
+ * history. Watches notice the gap, because each block names its predecessor, and packed changes
+ * have a checksum.
  */
 const readInto = <E>(
   content: Stream.Stream<Uint8Array, E>,

@@ -1,4 +1,4 @@
-/** Passes the jobs, keys and conditions of a transaction to the store. */
+/** Passes the jobs, keys and conditions of a SQL transaction to the key-value store. */
 import * as Effect from "effect/Effect"
 import { asPart } from "../../../../layers/kv/machine/DatabasePart.ts"
 import { partProblem } from "../../../../layers/kv/machine/Validation.ts"
@@ -15,8 +15,9 @@ const operationOf = (part: Uint8Array): Operation | undefined => {
 }
 
 /**
- * Applies the store's part, which is the command of `committed`. Returns the store's reply if it
- * has refused the part, or if a condition is false.
+ * Applies the part of a transaction that is for the store, which the caller passes as
+ * `committed.command`. Returns the store's reply if the store has refused it, or if a condition is
+ * false.
  */
 export const applyPart = (
   store: ApplyToStore | undefined,

@@ -150,7 +150,10 @@ export class Watches {
     })
   }
 
-  /** Returns the next message, and the key after it unless it is the last one. */
+  /**
+   * Waits for a watch's next message. Returns it with the key from which to continue, or with
+   * `null` if the message ends the watch.
+   */
   #next(table: string, key: bigint, generation: number): Effect.Effect<Step, SubscriptionFailed> {
     // Reading and beginning to wait are one step, so that no notification falls between them.
     return Effect.callback((resume) => {
@@ -168,7 +171,7 @@ export class Watches {
     })
   }
 
-  /** `revision` returns the file's revision. */
+  /** Returns the messages of one watch. `revision` returns the file's revision. */
   watch(request: Watch, clusterId: string, revision: () => number): Stream.Stream<Uint8Array, SubscriptionFailed> {
     return Stream.unwrap(this.#present.whenOpen(Effect.sync(() => {
       if ((request.clusterId ?? clusterId) !== clusterId) {
@@ -183,7 +186,7 @@ export class Watches {
     })))
   }
 
-  /** Runs an effect that replaces the history. */
+  /** Runs an effect that replaces the history. Open watches end, and new ones wait for it. */
   without<A, E>(replace: Effect.Effect<A, E>): Effect.Effect<A, E> {
     return Effect.suspend(() => {
       this.#present.closeUnsafe()
