@@ -15,7 +15,8 @@ import * as Backoff from "./time/Backoff.ts"
 
 /**
  * The reasons of `MachineError` after which the stream is resumed. `SubscriptionFailed` is included
- * because it may stand for the temporary `TooMany`, and the browser isn't told whether it does.
+ * because its cause may be temporary (the server's refusal `TooMany`), and the browser isn't told
+ * the cause.
  */
 const passingReasons: ReadonlySet<unknown> = new Set<MachineError["reason"]>([
   "DeadlineExceeded",

@@ -45,7 +45,8 @@ export { MachineError } from "./procedures/MachineError.ts"
 export type { Procedure, Reply, Request } from "./procedures/Procedures.ts"
 
 /**
- * The requirement of a machine's `client`. `serve`, `serveAlone` and `layerClient` provide it.
+ * The service that an effect requires when it uses a machine's `client`. `serve`, `serveAlone` and
+ * `layerClient` provide it.
  *
  * @category models
  * @since 0.5.0
@@ -70,9 +71,10 @@ export interface Machine<Id, C extends Procedure, Q extends Procedure, E = never
    */
   readonly layerClient: (options?: { readonly alone?: boolean }) => Layer.Layer<Id, never, RaftClient>
   /**
-   * Gives each event to `handler`, at least once and in order. Add the layer to every server; it
-   * works on the leader. A failure repeats the event after a growing pause. The cluster stores the
-   * position under `name`, and keeps all later events.
+   * Gives each of the machine's events to `handler`, at least once and in order. Add the layer to
+   * every server; `handler` runs only on the one that leads. If it fails, it gets the same event
+   * again after a growing pause. The cluster stores the consumer's position under `name`, and keeps
+   * all later events.
    */
   readonly layerConsumer: <R = never>(
     name: string,
@@ -97,8 +99,9 @@ export interface Machine<Id, C extends Procedure, Q extends Procedure, E = never
    */
   readonly "~versions": {
     /**
-     * Lets TypeScript infer the type of this version's commands. In a definition made by Titan 0.5,
-     * which has no `options`, this field also holds the versions at run time.
+     * Lets TypeScript infer the type of this version's commands. At run time, Titan reads the
+     * versions from `options` below. Definitions made by Titan 0.5 lack `options`, so their
+     * versions are read from this field instead.
      */
     readonly chain: Previous<Request<C>>
     readonly options: UntypedOptions
@@ -136,7 +139,10 @@ export interface Implementation<Id, S, C extends Procedure, Q extends Procedure,
  */
 export interface Previous<C> {
   readonly name?: string
-  /** The latest version up to this one that has `convert`. Programs don't use it. */
+  /**
+   * The number of the latest version, up to this one, that has the option `convert`. Programs don't
+   * use it.
+   */
   readonly convertedAt?: number | undefined
   readonly "~versions"?: { readonly chain: Previous<C>; readonly options?: UntypedOptions }
   readonly reducer?: { readonly apply: (state: never, command: C, at: never) => unknown }
@@ -159,8 +165,9 @@ export interface Options<Version, C extends Procedure, Q extends Procedure, E, O
   /** The schema of the `events` that commands return. */
   readonly event?: Schema.Codec<E, unknown>
   /**
-   * How long the cluster remembers the reply to a command with a `primaryKey`, at least. A
-   * repetition within that time gets the same reply, and doesn't run again. Default 24 hours.
+   * The minimum time for which the cluster remembers the reply to a command with a `primaryKey`. If
+   * the command is repeated within that time, it gets the same reply and doesn't run again. Default
+   * 24 hours.
    */
   readonly keepKeys?: Durations.Input
   /**
@@ -180,7 +187,10 @@ export interface Options<Version, C extends Procedure, Q extends Procedure, E, O
    * send the commands that it knows.
    */
   readonly previous?: Previous<Old>
-  /** Converts the commands of older clients and waiting timers, if their form has changed. */
+  /**
+   * Converts a command from the form of `previous` to this version's, if the form has changed. Such
+   * commands come from older clients, and from timers that were set before the upgrade.
+   */
   readonly convert?: (old: NoInfer<Old>) => Request<NoInfer<C>> & { readonly _tag: Tag }
   /** Returns true for the commands that `previous` may apply. By default its schema decides. */
   readonly isKnown?: (command: Request<NoInfer<C>>) => boolean
@@ -498,8 +508,8 @@ export interface AnyImplementation {
 }
 
 /**
- * Runs machines in a server or a test cluster, and adds their clients to its services. `host` gets
- * the value for the option `machines`.
+ * Runs machines in a server or a test cluster, and adds their clients to its services. `host` makes
+ * the layer of that server or cluster, and must pass its argument as the option `machines`.
  *
  * **Example** (A server with its settings from `Config`)
  *

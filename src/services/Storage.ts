@@ -115,17 +115,17 @@ export interface Identity {
  */
 export interface KnownDisks {
   /**
-   * True once this disk may take part: this server has asked the others, and none of them knew
-   * another disk under its name.
+   * True once this server may take part in the cluster with its present disk. It has then asked the
+   * other servers, and none of them had recorded another disk for its server id.
    */
   readonly isAdmitted: boolean
   /** The first disk that was seen for each other member. */
   readonly disks: ReadonlyMap<NodeId, DiskId>
   /**
-   * For each id that was added to the cluster, the log index since which it belongs to its present
-   * member. This server's own id may be among them. A disk that had the id before that index
-   * belongs to a former member, and is no longer accepted. If a storage drops this field, its
-   * server learns it again from the others.
+   * For each server id that was added to the cluster, the log index since which the id belongs to
+   * its present member. This server's own id may be among them. A disk that was used under the id
+   * before that index belongs to a former member, and is no longer accepted. If a storage drops
+   * this field, its server learns it again from the others.
    *
    * @since 0.7.0
    */
@@ -153,7 +153,7 @@ export interface Recovered {
    * otherwise `damage` gives the reason.
    */
   readonly snapshot: Snapshot
-  /** The entry before the first one in `entries`. It is the origin if the log is complete. */
+  /** The entry before the first one in `entries`, or index 0 if no entries were dropped. */
   readonly prev: EntryId
   /** The configuration in force at `prev`. */
   readonly configuration: Configuration
@@ -311,7 +311,7 @@ export class Storage extends Context.Service<Storage, {
   readonly recover: (initial: Configuration) => Effect.Effect<Recovered, StorageError>
   /**
    * Replaces the configuration at the beginning of the log, and returns once it is durable. Called
-   * only while the log is empty and begins at its origin. Without this optional method, the
+   * only while the log is empty and begins at index 0. Without this optional method, the
    * configuration of the first `recover` stays, and only a new storage can correct a mistake in it.
    */
   readonly begin?: (configuration: Configuration) => Effect.Effect<void, StorageError>
@@ -353,8 +353,9 @@ export class Storage extends Context.Service<Storage, {
   ) => Effect.Effect<Snapshot, StorageError>
   /**
    * Writes `content` like `saveSnapshot`, but keeps it beside the current snapshot, so that a write
-   * with `install` can use it. This method is optional. Without it, a cluster that this server
-   * founds numbers its entries from 1.
+   * with `install` can use it. A new or recovered cluster uses such a snapshot to move its log to a
+   * higher index. Without this optional method, a cluster that this server founds numbers its
+   * entries from 1.
    */
   readonly prepareSnapshot?: (
     of: Pick<Snapshot, "last" | "configuration" | "level">,
@@ -372,7 +373,8 @@ export class Storage extends Context.Service<Storage, {
    */
   readonly checkSnapshot?: Effect.Effect<string | undefined>
   /**
-   * Present if snapshots share the pages of databases.
+   * Gives access to the pages of SQL databases that snapshots refer to instead of copying them.
+   * Absent if this storage keeps only whole snapshots.
    *
    * @internal
    */

@@ -102,9 +102,9 @@ export type ContactProblem =
   | "ConnectionRefused"
   /** No answer arrives. */
   | "Silent"
-  /** It answers, but does not accept this server as a peer. */
+  /** The server answers, but does not accept this one as a peer. */
   | "Unwanted"
-  /** Its address is unknown. */
+  /** The server's address is unknown. */
   | "NoAddress"
   | "Unreachable"
 
@@ -245,11 +245,12 @@ export class Transport extends Context.Service<Transport, {
    */
   readonly removedBy?: () => NodeId | undefined
   /**
-   * Returns true if the transport has yet to deliver the event `Begins`. A transport that never
-   * delivers it leaves this method out.
+   * Returns true while the transport is still asking the other servers which cluster this new
+   * server belongs to, and so has yet to deliver the event `Begins` with the answer. A transport
+   * that never asks leaves this method out.
    */
   readonly isNew?: () => boolean
-  /** Returns whether this server has found a cluster, and waits until a member adds it. */
+  /** Returns true if this new server has found an existing cluster, and waits to be added to it. */
   readonly isWaiting?: () => boolean
   /**
    * Returns the new addresses of members that have moved, possibly including this server. A member
@@ -278,7 +279,7 @@ export class Transport extends Context.Service<Transport, {
   readonly supportedLevels?: () => ReadonlyMap<NodeId, number>
   /**
    * Returns the named state machines that the connected servers have announced, and the feature
-   * level of each. Without this method, the nodes ask each other too.
+   * level of each. Without this method, the nodes ask each other in messages with a `note`.
    */
   readonly supportedMachines?: () => ReadonlyMap<NodeId, Readonly<Record<string, number>>>
   /**

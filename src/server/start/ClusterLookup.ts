@@ -33,7 +33,7 @@ export interface Options<E> {
   readonly givenName: string | undefined
   /** The name of a new cluster. */
   readonly name: string
-  /** With `join`: the server never votes. */
+  /** True if a server that joins an existing cluster is to stay a learner, which never votes. */
   readonly learner: boolean
   /** Reads the CA and the token for the request to join. */
   readonly credentials: Effect.Effect<Security, E>
@@ -63,8 +63,9 @@ const lostDisk = (id: NodeId, directory: string): ServerError =>
   })
 
 /**
- * Refuses to start between the steps of a recovery. Otherwise this server would begin with an empty
- * directory, and the next start would not show that it ever had data.
+ * The error for a data directory whose recovery from a lost quorum was interrupted. If the server
+ * started, it would begin with an empty directory, and the next start would not show that it ever
+ * had data.
  */
 const interruptedRecovery = (directory: string, found: string): ServerError =>
   new ServerError({
@@ -143,7 +144,8 @@ export const findClusterId = Effect.fnUntraced(function*<E>(options: Options<E>)
   const interrupted = yield* LostQuorum.findInterrupted(directory)
   if (interrupted !== undefined) return yield* interruptedRecovery(directory, interrupted)
   yield* RefusedCopy.check(directory, id)
-  // Check before asking to join, or the cluster would get a member that never starts.
+  // Check the directory's location before asking to join. If the check failed afterwards, the
+  // cluster would have a member that never starts.
   const misplaced = DisposableFolders.problem(directory, (yield* SettingNames)("directory"))
   if (misplaced !== undefined) return yield* invalid(misplaced)
   const identity = yield* identityIn(directory, id)
@@ -202,7 +204,10 @@ export const joinUntilKnown = Effect.fnUntraced(function*<E>(options: Options<E>
   }
 })
 
-/** Stores the cluster name if the cluster id was made from it. */
+/**
+ * Stores the cluster name in the data directory, but only if `clusterId` is the id that this server
+ * derives from its own options, which include that name.
+ */
 export const storeName = <E>({ cluster: { begins }, directory, name }: Options<E>, clusterId: string) =>
   begins._tag === "Bootstrap" && begins.clusterId === clusterId
     ? ClusterName.ifPossible(ClusterName.write(directory, name))

@@ -14,10 +14,15 @@ import type { DiskRefused } from "../../layers/peer/connections/PeerInbox.ts"
 import * as WholeFile from "../../layers/storage/wal/WholeFile.ts"
 import { ServerError } from "../ServerError.ts"
 
-/** Only its presence counts. Its text is for the operator. */
+/**
+ * The file that keeps a copy from starting. Only its presence counts; its text is for the operator.
+ */
 const fileName = "refused"
 
-/** Marks the directory if it is a copy. A failure is only logged: the server stops anyway. */
+/**
+ * Writes the file `refused` if the cluster has refused the directory as a stale copy. A failure to
+ * write is only logged, because the server stops anyway.
+ */
 export const mark = (directory: string, { isCopy, message }: DiskRefused): Effect.Effect<void> =>
   isCopy === true
     ? Effect.catch(WholeFile.write(directory, fileName, Buffer.from(`${message}\n`)), (error) =>

@@ -127,7 +127,10 @@ const only = (who: string, these: ReadonlyArray<string>, others: ReadonlyArray<s
   return extra.length === 0 ? [] : [`only ${who} has ${extra.join(" ")}`]
 }
 
-/** Describes the cluster that a new server has found, and how its members differ from the list. */
+/**
+ * Returns the message for a new server that has met a member of an existing cluster with another
+ * id. It says how the list of servers with which that cluster started differs from this server's.
+ */
 export const describeOtherCluster = (
   { id, urls }: ClusterSettings.Cluster,
   { member, servers }: OtherCluster

@@ -55,7 +55,7 @@ export const check = Effect.fnUntraced(function*(description: Description) {
 
 export type Checked = Effect.Success<ReturnType<typeof check>>
 
-/** A server that can start. */
+/** The result of `prepare`: everything that is needed to start the server. */
 export interface Prepared<E = never> {
   readonly composition: ServerLayer.StoreOptions & { readonly security: Security.Open }
   readonly membership: ClusterLookup.Options<E>

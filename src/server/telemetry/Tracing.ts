@@ -46,8 +46,8 @@ const sampling = (ratio: number) =>
   )
 
 /**
- * Returns the innermost message. It usually comes from the operating system, such as `connect
- * ECONNREFUSED 127.0.0.1:4318`.
+ * Returns the message of the last error in the chain of causes. It usually comes from the operating
+ * system, such as `connect ECONNREFUSED 127.0.0.1:4318`.
  */
 const innermost = (error: Error): string => error.cause instanceof Error ? innermost(error.cause) : error.message
 

@@ -21,7 +21,7 @@ export class Clients extends Context.Service<Clients, {
   readonly withToken: (token: string) => Effect.Effect<KeyValueClient["Service"], never, Scope.Scope>
 }>()("titan/layers/ui/Clients") {}
 
-/** `clientOf` returns the client that sends a token. */
+/** Provides `Clients`, with one client per token. `clientOf` makes the client for a given token. */
 export const layer = (
   clientOf: (token: string | undefined) => Layer.Layer<RaftClient, SettingsError>
 ): Layer.Layer<Clients> =>

@@ -51,7 +51,8 @@ const viewOf = (
   members: ReadonlyArray<Member>,
   nowMs: number
 ): ServerView => {
-  // This server may have heard from the other one before the page was opened.
+  // Also count this server's own Raft contact with the other one. Polls begin only when a page is
+  // opened, so that contact may be the only one known.
   const contactMs = own.peers?.find((peer) => peer.id === id)?.contactAgeMs ?? Infinity
   const silentMs = Math.min(seen === undefined ? Infinity : nowMs - seen.atMs, contactMs)
   return {
@@ -109,7 +110,7 @@ class Collector {
     this.#polls = polls
   }
 
-  /** Makes the next view at once. */
+  /** Wakes the collector, so that it makes the next view now instead of after its pause. */
   readonly wake = (): void => {
     Deferred.doneUnsafe(this.#wake, Exit.void)
   }

@@ -37,7 +37,7 @@ export interface Options {
   readonly tokens: Tokens.Tokens | undefined
   /** The size limit for a value of the key-value store, or `undefined` if there is no store. */
   readonly valueBytesMax: number | undefined
-  /** Returns the client that sends a token. */
+  /** Makes a client that sends the given token with its requests. */
   readonly clientOf: (token: string | undefined) => Layer.Layer<RaftClient, SettingsError>
 }
 

@@ -13,7 +13,7 @@ export interface Sample {
 export interface Rates {
   /** Committed entries per second, or null if they are not known yet. */
   readonly writesPerSecond: number | null
-  /** The mean time of a command, or null if there was none. */
+  /** The mean time that the leader took to answer a command, or null if it answered none. */
   readonly commitMs: number | null
   readonly machineRates?: ReadonlyArray<MachineRate>
 }

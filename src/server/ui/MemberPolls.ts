@@ -10,7 +10,7 @@ import { ServerEvent } from "../../services/status/ServerEvent.ts"
 import { ServerStatus } from "../../services/status/ServerStatus.ts"
 import { monotonicMs } from "../../services/time/MonotonicClock.ts"
 
-/** The answers of another server. */
+/** The results of polling one other server. */
 export interface Polled {
   readonly id: string
   readonly url: string

@@ -18,8 +18,8 @@ import { type Answer, isRead, type Request } from "../api/Responses.ts"
 import * as PageFiles from "./PageFiles.ts"
 
 /**
- * Every change needs this header. Pages of other sites can't send it, because this server never
- * allows it in a CORS response.
+ * Every request that changes data must carry this header. Pages of other sites can't send it,
+ * because this server never allows it in a CORS response.
  */
 const changesHeader = "titan-changes"
 
@@ -63,8 +63,9 @@ const isForeign = ({ headers }: Request): boolean => {
 }
 
 /**
- * Returns true if a reader follows a link to the dashboard, for example from a wiki or from another
- * server's dashboard. The files contain no data, and the other page can't read or frame them.
+ * Returns true if a user has followed a link to the dashboard, for example from a wiki or from
+ * another server's dashboard. Such a request is allowed although it comes from another site,
+ * because the dashboard's files contain no data, and the other page can't read or frame them.
  */
 const isLinkToPage = (request: Request): boolean =>
   isRead(request) && (requestPath(request) === "/ui/" || PageFiles.isFile(requestPath(request))) &&

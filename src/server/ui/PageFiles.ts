@@ -21,7 +21,10 @@ const files: Readonly<Record<string, PageFile>> = {
   "/ui/dashboard.css": { name: "dashboard.css", contentType: "text/css; charset=utf-8" }
 }
 
-/** Returns true for a path of `/ui` that needs no token, because everybody may have the files. */
+/**
+ * Returns true if `path` names a file of the dashboard. The files are public, so they need no
+ * token.
+ */
 export const isFile = (path: string): boolean => Object.hasOwn(files, path)
 
 /**

@@ -10,7 +10,9 @@ import type { Role } from "../../services/errors/RaftErrors.ts"
 import type { ServerEvent } from "../../services/status/ServerEvent.ts"
 import type { Member, ServerStatus } from "../../services/status/ServerStatus.ts"
 
-/** The data for which a limited token has a role. */
+/**
+ * The keys and databases that a token may read, or may write, if its rights cover only some data.
+ */
 export interface Reach {
   /** Prefixes of keys, with one character for each byte. They include those of queues and locks. */
   readonly prefixes: ReadonlyArray<string>

@@ -95,7 +95,8 @@ export class Timeline {
     const { server, timeMs } = event
     const isBack = this.#away.delete(server)
     const last = this.#returns.get(server)
-    // Another server may already have reported that this one is back. Then replace that event.
+    // If another server has already reported that the started server is back, replace that report
+    // with this event, so that the timeline shows only one.
     const isReported = last !== undefined && Math.abs(last.timeMs - timeMs) < returnMs
     const started = isBack || isReported ? { ...event, text: `${server} has started again and is back` } : event
     this.#returns.set(server, started)

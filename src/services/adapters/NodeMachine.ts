@@ -1,7 +1,7 @@
 /**
  * Adapts a program's `StateMachine` for its node. A starting node calls `adopt`, then runs its
- * checks, and then calls `adapt`. The checks need the schemas that `adopt` provides, and they put a
- * guard around `apply` that `adapt` must see.
+ * checks, and then calls `adapt`. The order matters: the checks need the schemas that `adopt`
+ * provides, and they replace `apply` with a guarded version, which `adapt` must then use.
  */
 import * as Effect from "effect/Effect"
 import { attached } from "../composition/BoundService.ts"
@@ -15,7 +15,11 @@ import * as Eager from "../scheduling/Eager.ts"
 type Filled = "limits" | "onSnapshotFailed" | "renumber"
 
 export interface NodeMachine extends Omit<Service, Filled>, Required<Pick<Service, Filled>>, Reception.Reception {
-  /** The eager form of `apply` (`Eager.ts`). */
+  /**
+   * Like `apply`, but may do the work during the call, which saves the cost of a fiber. It returns
+   * an `Exit` if it has finished, and otherwise an effect that the caller must run exactly once.
+   * See `Eager.ts`.
+   */
   readonly applyNow: Service["apply"]
   /** True if the results are encoded as in `Reply.ts`, which shows whether a command has failed. */
   readonly hasReplies: boolean

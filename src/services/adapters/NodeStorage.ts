@@ -18,7 +18,7 @@ import type { SnapshotReader, SnapshotWriter, Storage, StorageError } from "../S
 type Service = Storage["Service"]
 
 export interface Outgoing extends SnapshotReader {
-  /** `undefined` if the snapshot must be sent whole. */
+  /** The shared pages that the snapshot refers to, or `undefined` if it must be sent whole. */
   readonly pages: SharedPages.PageList<StorageError> | undefined
 }
 
@@ -86,8 +86,8 @@ export const allowReuse = (
 const reading = (storage: Service, warn: Warn): Pick<NodeStorage, "openSnapshot" | "openToSend"> => {
   const { pages } = storage
   const open = Effect.gen(function*() {
-    // Call `isInUse` before and after opening, because a newer snapshot may become the latest one
-    // in between.
+    // Warn about a decorator only if the opened snapshot shares pages. Ask `isInUse` both before
+    // and after opening, because a newer snapshot may become the latest one in between.
     const wasShared = pages?.isInUse() === true
     const reader = yield* storage.openSnapshot
     if (reader === undefined || !wasShared || !pages.isInUse()) return reader

@@ -1,5 +1,6 @@
 /**
- * Adapts a program's `Transport` for its node: fills in defaults, and separates notes from Raft.
+ * Adapts a program's `Transport` for its node. It fills in defaults, and separates Raft's messages
+ * from notes, which are short texts that nodes send each other for other purposes.
  */
 import * as Effect from "effect/Effect"
 import { constFalse, constUndefined, constVoid } from "effect/Function"
@@ -13,7 +14,7 @@ type Service = Transport["Service"]
 
 /** A message between nodes that is no part of Raft. It may be lost, repeated or late. */
 export interface Note {
-  /** One word. */
+  /** The kind of the note. It must be one word, because a space separates it from `body`. */
   readonly topic: string
   readonly body: string
 }
@@ -27,7 +28,11 @@ export type NodeInbound = Inbound | { readonly _tag: "Note"; readonly from: Node
 type Abilities = { readonly [K in "isWaiting" | "moved" | "supportedLevels" | "supportedMachines"]: Service[K] }
 
 export interface NodeTransport extends Required<Omit<Service, keyof Abilities | "inbound" | "sendsAs">>, Abilities {
-  /** The eager form of `send` (`Eager.ts`). */
+  /**
+   * Like `send`, but may send during the call, which saves the cost of a fiber on frequent paths.
+   * It returns an `Exit` if it has finished, and otherwise an effect that the caller must run
+   * exactly once. See `Eager.ts`.
+   */
   readonly sendNow: Service["send"]
   readonly sendNote: (to: NodeId, note: Note) => Effect.Effect<void>
   readonly inbound: (deliver: (event: NodeInbound) => void) => Effect.Effect<void, never, Scope.Scope>
@@ -49,7 +54,8 @@ export const carrierOf = ({ body, topic }: Note): InstallSnapshotResponse => ({
 export const noteIn = (message: PeerMessage): Note | undefined => {
   if (message._tag !== "InstallSnapshotResponse" || typeof message.note !== "string") return undefined
   const [topic = ""] = message.note.split(" ", 1)
-  // A program's codec may turn the absent field of a real answer into an empty text.
+  // An empty `note` is no note. A program's codec may decode the absent field of a real snapshot
+  // response as an empty string.
   return topic === "" ? undefined : { topic, body: message.note.slice(topic.length + 1) }
 }
 
@@ -61,7 +67,8 @@ export const adapt = (given: Service): NodeTransport => {
   // `this`.
   return {
     send: (to, message) => transport.send(to, message),
-    // A program may replace `send` later, for example to inject a fault.
+    // Check at each call that `send` is still the original function, because a program may replace
+    // it later, for example to inject a fault.
     sendNow: (to, message) => (transport.send === first ? firstNow : Eager.of(transport, "send"))(to, message),
     sendNote: (to, note) => transport.send(to, carrierOf(note)),
     inbound: (deliver) =>

@@ -1,7 +1,7 @@
 /**
  * Adapts the time that a client waits for an answer before it asks another server. The time is
  * `attemptMs` while servers answer quickly, so that failover is fast. It grows for a server that is
- * slow or far away, so that the whole deadline is of use.
+ * slow or far away, which would otherwise time out in every attempt, however long the deadline is.
  */
 
 /** The limit may grow to this multiple of `attemptMs`, or to half the deadline if that is more. */
@@ -33,7 +33,9 @@ export class AttemptTimeouts {
     this.#afterTimeout.set(url, Math.min(this.#msMax, 2 * limitMs))
   }
 
-  /** Records a successful attempt. Servers that were silent get the short limit again. */
+  /**
+   * Records a successful attempt, and resets the limits that timeouts had raised, for all servers.
+   */
   answered(url: string, tookMs: number): void {
     // Skip `clear` for an empty map, because V8 would allocate a new table even then.
     if (this.#afterTimeout.size > 0) this.#afterTimeout.clear()

@@ -99,7 +99,9 @@ export class DeadlineExceeded extends Schema.TaggedError<DeadlineExceeded>()("De
  */
 export class Unauthorized extends Schema.TaggedError<Unauthorized>()("Unauthorized", {
   attempts,
-  /** Names the part of the data that the request needs, if the token is limited to others. */
+  /**
+   * Names the data that the request needs, if the token is valid but has rights only to other data.
+   */
   part: Schema.optionalKey(Schema.String),
   outcome: Schema.tag("not-applied")
 }) {

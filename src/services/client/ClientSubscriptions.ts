@@ -26,8 +26,8 @@ import type { Connection } from "./Connection.ts"
  */
 export interface SubscribeOptions {
   /**
-   * Asks the leader first. It learns of changes some milliseconds before the others, but has more
-   * to do than they have.
+   * Asks the leader first. The leader learns of changes some milliseconds before the other servers,
+   * but it is also the busiest one.
    */
   readonly atLeader?: boolean | undefined
 }

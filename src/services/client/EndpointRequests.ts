@@ -76,8 +76,9 @@ const askStatus = (connect: Connect, url: string, deadlineMs: number): Effect.Ef
   })
 
 /**
- * Returns true if the server at `url` may be a member that works and has not answered. A URL that
- * no member has may lead to any member, through a proxy or by another name.
+ * Returns true if it is worth waiting for the server at `url`: it may be a member that hasn't sent
+ * its status yet and isn't reported down. If no member has this URL, it may lead to any of them,
+ * through a proxy or by another name.
  */
 const mayAnswer = (url: string, statuses: ReadonlyArray<ServerStatus>): boolean => {
   const members = statuses.flatMap((status) => status.members)
@@ -108,7 +109,8 @@ export const statuses = Effect.fnUntraced(function*(
   const givenUp = Effect.gen(function*() {
     for (;;) {
       yield* Effect.sleep(Math.max(1, attemptMs))
-      // The others may have noticed the failure only after their first answer.
+      // Ask the responsive servers again, because they may have noticed only after their first
+      // answer that the silent one is down.
       if (urls.some(isAwaited)) yield* Effect.forEach(up(), askAgain, all)
       if (!urls.some(isAwaited)) return
     }

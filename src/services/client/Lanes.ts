@@ -12,13 +12,13 @@ import { withShortPolls } from "./ShortPolls.ts"
 export type Propose = (command: Uint8Array, revise?: Revise) => Effect.Effect<Uint8Array, ProposeError>
 
 /**
- * The most lanes with their own names. Names can come from requests, so their number must be
- * limited. Further names share a lane.
+ * The most lanes that a client creates by name. Names can come from requests, so their number must
+ * be limited. Names beyond the limit share a lane.
  */
 const lanesMax = 64
 
 export class Lanes {
-  /** The rules and the session for the commands that belong to no lane. */
+  /** The sending rules, including the session, for the commands that belong to no lane. */
   readonly first: WriteTraffic
   readonly #all: Array<WriteTraffic>
   readonly #newTraffic: () => WriteTraffic

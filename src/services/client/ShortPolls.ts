@@ -14,7 +14,7 @@ import type { Connection } from "./Connection.ts"
 type Send = WriteTraffic["send"]
 type Write = Parameters<Send>[1][number]
 
-/** Shorter commands serve as their own polls. */
+/** A command of up to this many bytes is polled by sending it again in full. */
 const repeatedBytesMax = 4096
 
 const isLong = ({ bytes }: Write): boolean => bytes.length > repeatedBytesMax && NamedRequests.isNamed(bytes)

@@ -36,8 +36,9 @@ export const passesRequests: Mark = registered("titan/passesRequests")
 export const answersBySchemas: Mark = registered("titan/answersBySchemas")
 
 /**
- * On a machine's function, this holds the machine. On the test query of `InnerMachine.ts`, it holds
- * the set of machines that the query has reached.
+ * Links a function of a machine to that machine, so that a node can find the machine inside a
+ * program's wrapper. `InnerMachine.ts` also sends a probe query through the wrapper. On that query,
+ * this mark holds the set of machines that the query has reached.
  */
 export const owner: Mark = registered("titan/InnerMachine")
 
@@ -47,7 +48,10 @@ export const eagerForm: Mark = new WeakMap()
 /** Holds a variant of a `query` that answers without a fiber (`PromptQueries.ts`). */
 export const promptForm: Mark = new WeakMap()
 
-/** Holds a variant that takes the envelope and the request as two arguments (`Envelope.ts`). */
+/**
+ * Holds a variant of a function that takes the version prefix (`Envelope.ts`) and the request as
+ * two arguments, so that the caller needn't join them.
+ */
 export const apartForm: Mark = new WeakMap()
 
 /**
@@ -65,7 +69,10 @@ export const copy = <F extends object>(
 
 type Target = Partial<Record<"propose" | "read" | "readStale" | "subscribe", object | undefined>>
 
-/** Marks the functions of a node, or of a client whose connections can handle envelopes. */
+/**
+ * Sets `passesRequests` on the request functions of a node, or of a client whose connections can
+ * carry the version prefix (`Envelope.ts`).
+ */
 export const passingAll = <T extends Target>(target: T): T => {
   for (const send of [target.propose, target.read, target.readStale, target.subscribe]) {
     if (send) passesRequests.set(send, true)

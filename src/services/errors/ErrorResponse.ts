@@ -31,7 +31,7 @@ export const json = (
 ): HttpServerResponse.HttpServerResponse =>
   HttpServerResponse.jsonUnsafe(body, { status: ErrorTable.statusOf(body), headers })
 
-/** For a request that may succeed a second later. Every 503 has this header. */
+/** The header for a request that may succeed a second later. Every 503 has it. */
 export const retryAfter = { "retry-after": "1" }
 
 /** Like `json`, but forbids caching, because the same request may succeed later. */
@@ -61,7 +61,10 @@ export type Outcome = "not-applied" | "unknown"
 export const refusedOutcome = ({ headers }: Pick<HttpServerRequest.HttpServerRequest, "headers">): Outcome =>
   headers["titan-session"] === undefined ? "not-applied" : "unknown"
 
-/** The present request, as far as a redirect to another server depends on it. */
+/**
+ * The facts about the present request that `redirect` needs: the outcome to report, and the
+ * request's URL at another server.
+ */
 class Redirected extends Context.Reference<{
   readonly outcome: Outcome
   readonly urlAt: (id: string) => string | undefined

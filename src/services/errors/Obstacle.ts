@@ -15,7 +15,7 @@ export const obstacles = [
   "Proxy",
   "NotListening",
   "Timeout",
-  // The server's URL is unknown, or would expose the token.
+  // The client didn't ask, because the server's URL is unknown or has no TLS to protect the token.
   "NotAsked",
   "OtherServer",
   "Pending"

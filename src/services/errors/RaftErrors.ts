@@ -238,7 +238,7 @@ export type Role = (typeof roles)[number]
  */
 export class Forbidden extends Schema.TaggedError<Forbidden>()("Forbidden", {
   needed: Schema.Literals(roles),
-  /** Names the part of the data that the request needs, if the token is limited to others. */
+  /** Names the data that the request needs, if the token has rights only to other data. */
   part: Schema.optionalKey(Schema.String),
   outcome: Schema.tag("not-applied")
 }) {
@@ -439,7 +439,7 @@ export class SnapshotFailed extends Schema.TaggedError<SnapshotFailed>()("Snapsh
 export class SubscriptionFailed extends Schema.TaggedError<SubscriptionFailed>()("SubscriptionFailed", {
   reason: Schema.Literals(["Interrupted", "Unavailable", "Refused", "TooMany", "Unsupported", "Unauthorized"]),
   message: Schema.String,
-  /** Names the part of the data that the subscription needs, if the token is limited to others. */
+  /** Names the data that the subscription needs, if the token has rights only to other data. */
   part: Schema.optionalKey(Schema.String)
 }) {
   /** True if a new subscription can succeed although nothing else changes. */

@@ -21,10 +21,13 @@ export const storeFullText =
  */
 export const leasesQuota = "token:leases"
 
-/** The `part` of a refusal whose request names a lease that the token may not use. */
+/** The value of `Forbidden.part` if the request names a lease that the token may not use. */
 export const foreignLeasePart = "a lease of another token"
 
-/** The start of the `part` of a refusal that lasts until the cluster supports limited tokens. */
+/**
+ * The start of `Forbidden.part` if a token with limited rights is refused because the cluster's
+ * feature level doesn't support such tokens yet.
+ */
 export const untilLevelPart = "all data until the cluster uses feature level"
 
 const tags: ReadonlySet<unknown> = new Set<Refusal["_tag"]>(["Overloaded", "DiskFull", "Stopped"])
@@ -32,7 +35,10 @@ const tags: ReadonlySet<unknown> = new Set<Refusal["_tag"]>(["Overloaded", "Disk
 export const isRefusal = (error: unknown): error is Refusal =>
   error instanceof Error && "_tag" in error && tags.has(error._tag)
 
-/** Returns the text of a `Forbidden`. Only the refusals of limited tokens have a part. */
+/**
+ * Returns the message of a `Forbidden`. It has a `part` only if the token's rights cover just some
+ * of the data.
+ */
 export const missingRoleText = (
   { needed, part }: { readonly needed: string; readonly part?: string | undefined }
 ): string => {

@@ -11,7 +11,7 @@ export const phrases = {
   subscribe: "; subscribe "
 } as const
 
-/** Decodes the refusal of a peer, as a server's status reports it. */
+/** Returns the reason for a peer's refusal, given the text that a server's status has for it. */
 export const peerReason = (message: string): "SameClusterId" | undefined =>
   message.includes(phrases.sameClusterId) ? "SameClusterId" : undefined
 
@@ -24,7 +24,10 @@ export const stillJoining = "is still joining its cluster"
 /** Returns true if a peer's refusal is temporary, because the peer has only just joined. */
 export const isPassingRefusal = (message: string): boolean => message.includes(stillJoining)
 
-/** Returns the problem that has interrupted a subscription, if the message advises a new one. */
+/**
+ * If the message of an interrupted subscription advises subscribing again, returns the text before
+ * that advice, which describes the problem.
+ */
 export const interruptionIn = (message: string): string | undefined => {
   const end = message.indexOf(phrases.subscribe)
   return end === -1 ? undefined : message.slice(0, end)

@@ -21,7 +21,10 @@ export const commandEventBytesMax = 1 << 20
 /** The most bytes of past events that a machine keeps for subscribers that resume. */
 export const historyBytesMax = 8 << 20
 
-/** The most bytes of older events that a server keeps for a connected subscriber that is behind. */
+/**
+ * When events leave the history (`historyBytesMax`) before a connected subscriber has read them,
+ * the server keeps up to this many bytes of them for that subscriber.
+ */
 export const unreadBytesMax: number = defaultOf("unreadEventBytes")
 
 /** The bytes that each event counts for on top of its encoded size, for its overhead in memory. */
@@ -34,10 +37,10 @@ export const eventOverheadBytes = 100
 export const payloadDigitsMax = 1000
 
 /**
- * The same limit for the other typed machines. It is higher, because they take no JSON requests,
- * and their commands may contain RSA keys.
+ * Like `payloadDigitsMax`, for typed machines that weren't defined with `Machine`. It is higher,
+ * because they take no JSON requests, and their commands may contain RSA keys.
  */
 export const requestDigitsMax = 5000
 
-/** The most bytes of an initial state. It becomes a part of the command that opens the machine. */
+/** The most bytes of an initial state, which goes into the log command that creates the machine. */
 export const initialBytesMax = 1 << 20

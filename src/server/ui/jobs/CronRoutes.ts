@@ -32,8 +32,9 @@ const toJob = (
 })
 
 /**
- * How long an answer stays valid if one of its jobs has no planned next run. Such a job is paused
- * or has no program. Its runs still become due, and no change in the store signals that.
+ * How long a page may keep an answer that lists a job without a planned next run. Such a job is
+ * paused, or no program runs it. Its scheduled times still pass, which changes its `dueMs`, but
+ * nothing in the store changes to show that the answer is outdated.
  */
 const dueWithinMs = 10_000
 

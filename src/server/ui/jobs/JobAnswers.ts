@@ -51,7 +51,10 @@ const headers = { "cache-control": "no-store" }
 const isBeyondRights = (error: { readonly _tag: string }): boolean =>
   error._tag === "Unauthorized" && "part" in error && error.part !== undefined
 
-/** Answers with JSON. Errors have a tag, a message for the user and the outcome of a change. */
+/**
+ * Runs `handled` and answers with its result as JSON. An error's JSON has its `_tag`, a message for
+ * the user and, if the error has one, the `outcome` that says whether a change took effect.
+ */
 export const answer = <E extends Error & { readonly _tag: string }, R>(
   handled: Effect.Effect<object, E, R>
 ): Effect.Effect<HttpServerResponse.HttpServerResponse, never, R> =>

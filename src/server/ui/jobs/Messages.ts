@@ -14,7 +14,10 @@ export interface Unchanged {
 
 export interface Live {
   readonly isUnchanged?: undefined
-  /** Goes into the parameter `since` of the next request. */
+  /**
+   * Identifies this answer. The page sends it as `since` in its next request, and gets `Unchanged`
+   * if this answer is still current.
+   */
   readonly tag: string
   /** The clock of the server. */
   readonly timeMs: number
@@ -40,7 +43,7 @@ export interface ScheduledJobView {
   readonly nextMs: number | null
   /** The latest scheduled time that has passed without a run. */
   readonly dueMs: number | null
-  /** The labels of the programs that have the job, or null if they are not known. */
+  /** The labels of the programs that can run the job, or null if they are not known. */
   readonly programs: ReadonlyArray<string> | null
 }
 
@@ -76,7 +79,7 @@ export interface QueuedJobView extends WithNulls<Omit<StoredJob, "at" | "payload
   readonly terms: StoredOptions | null
   /** When a delayed job is due, when a running one has begun, or when the job has ended. */
   readonly atMs: number | null
-  /** JSON. */
+  /** The payload as JSON text. */
   readonly payload: string | null
   /** True if the payload or the result was left out because it is long. */
   readonly isCut: boolean
@@ -93,7 +96,7 @@ export interface QueueScheduleView {
   readonly name: string
   readonly schedule: string
   readonly timeZone: string
-  /** JSON, or the start of it. */
+  /** The payload as JSON text, cut off if it is long. */
   readonly payload: string
   /** Null if the schedule has no further time. */
   readonly nextMs: number | null
@@ -107,7 +110,7 @@ export interface QueueSchedules extends Live {
 
 export interface StepView extends Omit<JobStep, "at" | "result"> {
   readonly atMs: number | null
-  /** JSON, or the start of it. */
+  /** The result as JSON text, cut off if it is long. */
   readonly result: string | null
 }
 
@@ -142,7 +145,7 @@ export interface NewJob {
   readonly options: Readonly<Record<string, unknown>>
 }
 
-/** The answer to a change of many jobs. */
+/** The answer to a request that changes many jobs at once, such as retrying all failed ones. */
 export interface JobsChanged {
   readonly count: number
   /**

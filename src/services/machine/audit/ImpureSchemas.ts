@@ -9,8 +9,8 @@ export const cure = "Schemas must be pure, because each server decodes a value a
   + "Move the rule into the handler, which gets timeMs with usesTime: true"
 
 /**
- * Returns true if a schema has a transformation, or a check that is not one of Effect's, such as
- * `isInt`.
+ * Returns true if a schema has a transformation or a custom check. Effect's built-in checks, such
+ * as `isInt`, don't count.
  */
 export const hasOwnCode = (schema: Schema.Constraint | undefined): boolean =>
   schema !== undefined && describe(schema).checks.some((check) => !check.startsWith("is"))

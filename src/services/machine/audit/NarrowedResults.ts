@@ -19,7 +19,8 @@ export const isNarrowed = (value: unknown, copy: unknown): boolean => {
   }
   const copies = itemsOf(copy)
   if (copies?.length !== items.length) return false
-  // A key that has lost a field gets another hash, so its entry can be anywhere in the copy.
+  // A key that has lost a field gets another hash, so in a hashed collection its entry can be at
+  // any position of the copy.
   const isHashed = HashMap.isHashMap(value) || HashSet.isHashSet(value)
   return items.every((item, i) =>
     isNarrowed(item, copies[i]) || (isHashed && copies.some((one) => isNarrowed(item, one)))

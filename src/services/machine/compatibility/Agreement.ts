@@ -33,7 +33,10 @@ export const declarable = (own: SchemaLayout, agreed: SchemaLayout = own): Schem
 
 export interface Member {
   readonly id: NodeId
-  /** A member that is away keeps its last announcement, but may return with another program. */
+  /**
+   * The layouts that the member last announced. They are kept while it is disconnected, although it
+   * may return with another program.
+   */
   readonly announcement: AnnouncedLayouts.Announcement | undefined
   readonly isConnected: boolean
 }
@@ -104,10 +107,11 @@ export class Agreement {
       if (announced === undefined) continue
       const other = compared(own, announced.layout)
       this.#knowsLess ||= other.toOwn.lost !== undefined
-      // Once the log declares the leader's whole layout, two kinds of members don't block commands.
-      // One whose types conflict with the declared ones would make the leader refuse every command.
-      // One with a wrapper may convert the commands that it doesn't know. Both check each command
-      // themselves before they apply it (`CommandGuard.ts`).
+      // Once the log declares the leader's whole layout, two kinds of members are ignored when
+      // commands are judged. The first has types that conflict with the declared ones, and would
+      // make the leader refuse every command. The second has a wrapper around `apply`, which may
+      // convert the commands that it doesn't know. Both check each command themselves before they
+      // apply it (`CommandGuard.ts`).
       const isLeftToGuard = other.misread !== undefined || (announced.isWrapped && !covers(own, other.layout))
       if (!other.knowsAll && !(this.#declared.knowsAll && isLeftToGuard)) this.#others.push({ ...other, id })
     }

@@ -85,8 +85,8 @@ export const isWrapped = ({ machine }: Hosted): boolean => machine.format?.check
 export const eventsName = (name: string, version: number): string => `titan/events/${name}/${version}`
 
 /**
- * Returns the name with which a server announces how its program computes idempotency keys.
- * Programs with the same `KeyRecord` announce the same name.
+ * Returns the name with which a server announces how its program computes idempotency keys. It
+ * contains a hash of the `KeyRecord`, so programs that compute them alike announce the same name.
  */
 export const keysName = (name: string, { marks, version }: KeyRecord): string => {
   const hash = process.getBuiltinModule("node:crypto").hash("sha256", JSON.stringify(marks), "base64url")

@@ -77,7 +77,10 @@ export class Reader implements CommandReader {
     return version === 1 ? this.#format : undefined
   }
 
-  /** Returns this program's schemas for the machine version that these writers used. */
+  /**
+   * Returns this program's schemas for the machine version of `Writers`, which are the schemas that
+   * a command may have been written with.
+   */
   #formatFor([writer]: Writers): Format {
     return this.formatOf(writer === undefined ? this.running : writer.version ?? 1) ?? this.#format
   }
@@ -177,7 +180,7 @@ interface Options {
   readonly format: Format
   readonly reader: Reader
   readonly notes: SchemaNotes.Notes
-  /** The encoded notes that the storage already has. */
+  /** The notes on the log's schemas (`SchemaNotes.ts`) that the storage already has, encoded. */
   readonly stored: Uint8Array | undefined
   readonly save: ((notes: Uint8Array) => Effect.Effect<void, StorageError>) | undefined
 }
@@ -192,7 +195,10 @@ export class CommandGuard {
   #hasOtherWriters = false
   /** The version of the machine that the notes were last compared with. */
   #version = 1
-  /** The layout of the latest declaration, or else of the first program that ran here. */
+  /**
+   * The command layout that a leader last declared in the log (`SchemaNotes.ts`), or else that of
+   * the first program that ran here.
+   */
   #declared: SchemaNotes.Writer["form"] | undefined
 
   constructor(options: Options) {
@@ -223,8 +229,8 @@ export class CommandGuard {
   }
 
   /**
-   * True if leaders may have used another schema than this program's. A new leader must then
-   * declare its own before its first command.
+   * True if leaders may have used another schema than this program's. If this server becomes the
+   * leader, it must then declare its schema in the log before its first command.
    */
   get #isUnsure(): boolean {
     if (this.#options.reader.formatOf(this.#version) === undefined) return false

@@ -17,7 +17,10 @@ export type Comparison =
    * wrapper, or has other `levels`.
    */
   | { readonly _tag: "Unknown" }
-  /** `isCertain` is false if an update of Effect may explain it, such as a corrected pattern. */
+  /**
+   * A type or check differs. `isCertain` is false if the cause may be an update of Effect, such as
+   * a corrected pattern in a built-in check, and not an edit of the program.
+   */
   | { readonly _tag: "Changed"; readonly change: string; readonly isCertain: boolean }
 
 type Checks = ReadonlyArray<string>
@@ -56,10 +59,10 @@ const hasStricterBound = (gone: Checks, added: Checks): boolean => {
 }
 
 /**
- * Returns true if the edit adds a check or tightens a bound. A program may loosen a check if it
- * adds an entry to `levels`, which holds back the newly valid commands. That doesn't help with a
- * stricter check. A handler may put a value that was stored earlier into a result, an event or a
- * timer's command, and only this server would then refuse it.
+ * Returns true if an edit adds a check or tightens a bound, which needs a new version of the
+ * machine. For a looser check, a new entry in `levels` is enough, because it holds back the newly
+ * valid commands. A stricter check also affects values that are already stored: if a handler puts
+ * one into a result, an event or a timer's command, only servers with that check would refuse it.
  */
 const isStricter = (gone: Checks, added: Checks): boolean => gone.length === 0 || hasStricterBound(gone, added)
 

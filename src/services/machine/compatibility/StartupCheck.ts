@@ -91,8 +91,8 @@ const begin = ({ initial }: Format, noted: Uint8Array | undefined): Uint8Array |
 }
 
 /**
- * Runs `begin`, and returns the initial state for the notes. `isNeeded` is false once there is a
- * snapshot; an unreadable initial state is then no error.
+ * Runs `begin`, and returns the initial state to store in the schema notes. `isNeeded` is false
+ * once a snapshot replaces the initial state; an unreadable initial state is then no error.
  */
 const beginChecked = Effect.fnUntraced(function*(format: Format, noted: Uint8Array | undefined, isNeeded: boolean) {
   const begun = yield* Effect.result(Effect.try({
@@ -205,8 +205,8 @@ const readNotes = Effect.fnUntraced(function*({ machineNotes }: Storage["Service
       )
   })
   if (noted === undefined || checks.seesClientBytes || noted.coversWrappers === true) return { stored, noted }
-  // An earlier Titan didn't update the notes of a wrapped machine, so the schemas may have changed
-  // since they were written. Ignore them.
+  // An earlier Titan wrote these notes, and it didn't update them for a machine with a wrapper. The
+  // schemas may have changed since, so ignore the ones in the notes.
   const unknown: SchemaNotes.Notes = { writers: [], isUnsure: noted.isUnsure }
   return { stored, noted: unknown }
 })
@@ -302,8 +302,8 @@ export const open = Effect.fnUntraced(function*<A>(
   const lost = yield* lostPartSince(noted, reader)
   const first = reader.formatOf(1)
   const initial = first && (yield* beginChecked(first, noted?.initial, last.index === 0))
-  // Restores before anything is written, because on failure the notes must keep the schema of the
-  // stored state.
+  // Restore before writing the notes. If the restore fails, they must still have the schema with
+  // which the stored state was written.
   const restored = yield* refusing(restoring(machine, format, restore, lost))
   // These checks follow the restore, because only the restored state tells which version of the
   // machine the first commands of the log belong to.

@@ -25,8 +25,8 @@ export const leaveOut = (
   try {
     const value = decode(content)
     const whole = encode(value)
-    // The bytes are shorter if decoding has skipped a field of a later program. Encoding the value
-    // again would silently drop that field.
+    // If the encoded value is shorter than the original, decoding has skipped a field that only a
+    // later program knows. Leave such a request alone, because rewriting it would drop that field.
     if (whole.length < content.length) return undefined
     for (const parts of readers) parts.prune(value)
     const pruned = encode(value)

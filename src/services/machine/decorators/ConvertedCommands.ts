@@ -85,7 +85,10 @@ const valueIn = ({ decode }: Codec<unknown>, bytes: Uint8Array): { readonly valu
   }
 }
 
-/** True if the bytes are certainly no value of `earlier`, or the same value as in `present`. */
+/**
+ * Returns true if it can't matter which layout wrote the bytes: either `earlier` certainly can't
+ * have written them, or both layouts decode them to the same value.
+ */
 export const isUnambiguous = (bytes: Uint8Array, earlier: SchemaLayout, present: SchemaLayout): boolean => {
   const before = codecOf(earlier)
   if (before === undefined) return false

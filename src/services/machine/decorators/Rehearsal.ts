@@ -37,8 +37,8 @@ const problemOf = Effect.fnUntraced(function*(wrapper: Wrapper, reader: CommandR
   if (passed === undefined) return "has an earlier schema, and the wrapper of apply fails at it"
   const problem = passed.map((command) => reader.problem(command, writers)).find((found) => found !== undefined)
   if (problem !== undefined) return problem
-  // Rehearse again to detect a wrapper that remembers commands. One that drops repetitions would
-  // drop this command when it is really applied.
+  // Rehearse again to detect a wrapper that remembers commands. A wrapper that drops duplicates,
+  // for example, would take the real application of this command for a duplicate of the rehearsal.
   const again = yield* wrapper.rehearse(committed)
   const isRepeated = again?.length === passed.length
     && again.every((command, i) => areSame(command, passed[i] ?? command))

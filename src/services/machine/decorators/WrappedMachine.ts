@@ -28,9 +28,9 @@ const admitting = <A>(gate: Gate, admit: Gate["admit"], apply: () => Effect.Effe
   })
 
 /**
- * A client can hide one of Titan's own entries, such as a time entry, in a command that the wrapper
- * unpacks. The leader doesn't see it there, so this replaces it with bytes that the machine
- * refuses. A declaration of a schema may pass, because it changes nothing inside the machine.
+ * Replaces one of Titan's own entries, such as a time entry, with bytes that the machine refuses. A
+ * client could hide such an entry in a command that the wrapper unpacks, where the leader can't see
+ * and refuse it. A declaration of a schema may pass, because it changes nothing inside the machine.
  */
 const withoutOwnEntry = (committed: Committed): Committed =>
   (kindOf(committed.command)?.firstLevel ?? 0) > 0
@@ -93,7 +93,8 @@ class CheckedWrapper implements CommandChecks {
       }
       return Effect.as(verdict, arrived.map(withoutOwnEntry))
     }
-    // The node must stop even if the wrapper catches the defect.
+    // If a check has failed, stop the node here, even if the program's wrapper has caught the
+    // defect.
     return Effect.tap(admitting(this.#gate, admit, () => this.#outer.apply(commands, store)), () => verdict)
   }
 
@@ -130,8 +131,8 @@ const marked = (format: Format): Format => ({
 })
 
 /**
- * Marks the layouts of all versions as being behind a wrapper. It returns the same object for each
- * call, because leaders cache their comparisons by it.
+ * Adds `behindWrapper` to the command layout of every version. `formatOf` returns the same object
+ * each time for a version, because leaders cache their comparisons by that object's identity.
  */
 const markedVersions = (versions: UpgradeHooks): UpgradeHooks => {
   const markedOnce = memoize(marked)

@@ -22,15 +22,16 @@ export const Progress = Schema.Struct({
   /** The consumer has handled all events up to this log index. 0 is before the oldest event. */
   position: Schema.Int,
   /**
-   * True once it has handled an event from after its registration. Until then, a consumer without
-   * `since` begins with the oldest event that the leader keeps after `position`.
+   * True once the consumer has handled an event that was emitted after it was registered. Until
+   * then, a consumer without `since` begins with the oldest event that the leader keeps after
+   * `position`.
    */
   hasBegun: Schema.Boolean,
   /** The failed attempts at the next event, and the error of the last one. */
   failures: Schema.Int,
   error: Schema.String.check(Schema.isMaxLength(errorLengthMax)),
   // The machine stores the remaining fields only from the feature level `eventPositions` on.
-  /** Present while it is in the middle of an entry: it has handled `count` events of `index`. */
+  /** Present if the consumer has handled only the first `count` events of the log entry `index`. */
   within: Schema.optionalKey(Schema.Struct({ index: Schema.Int, count: Schema.Int })),
   /**
    * The log index at which the consumer was registered. Every server keeps the events after it, but

@@ -38,8 +38,9 @@ const filtersIn = (check: SchemaAST.Check<never>): ReadonlyArray<SchemaAST.Check
   check._tag === "FilterGroup" ? check.checks.flatMap(filtersIn) : [check]
 
 /**
- * Returns all filters, including Effect's own, such as `isMaxLength`. Servers compare those at
- * their start, but a server that has joined or has started alone may still have other ones.
+ * Returns all filters, including Effect's built-in ones, such as `isMaxLength`. Servers compare the
+ * built-in ones when they start, but those can still differ on a server that has joined or that has
+ * started alone.
  */
 export const withEffects = (command: Schema.Constraint): InputFilters =>
   new Set(allParts(command.ast).flatMap(({ checks = [] }) => checks.flatMap(filtersIn)))

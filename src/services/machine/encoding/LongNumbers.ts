@@ -55,7 +55,8 @@ const interrupted = (bytes: Uint8Array, step: number): Uint8Array | undefined =>
   for (let at = 0; at < bytes.length; at++) {
     if ((bytes[at] ?? 0) < high) start = at + 1
     else if (at - start > 2 * step) {
-      // Replaces one whole character, which has at most four bytes.
+      // Find the boundaries of a UTF-8 character (at most four bytes), so that a whole one is
+      // replaced and text stays valid.
       const endOf = (from: number): number =>
         [0, 1, 2].map((i) => from + i).find((i) => (bytes[i] ?? 0) >= 0xc0) ?? from + 3
       const first = endOf(start + step)

@@ -59,7 +59,10 @@ export const isOpening = (bytes: Uint8Array): boolean => bytes[0] === openingKin
 const encoder = new TextEncoder()
 const decoder = new TextDecoder()
 
-/** Most requests are for the same machine as the last one, and converting its name is slow. */
+/**
+ * Caches the last name and its bytes. Most requests are for the same machine as the previous one,
+ * and converting a name is slow.
+ */
 let latest = { name: "", encoded: new Uint8Array() }
 
 /** Addresses a request to the machine `name`. */
@@ -91,7 +94,10 @@ export const nameEnd = (bytes: Uint8Array): number => 2 + (bytes[1] ?? 0)
 /** Returns the request without the machine's name. This allocates, so call it only when needed. */
 export const requestIn = (bytes: Uint8Array): Uint8Array => ShortBytes.from(bytes, nameEnd(bytes))
 
-/** Returns a request's machine, or `undefined` for the store, an opening or an unknown name. */
+/**
+ * Returns the machine that a request addresses. Returns `undefined` for a request to the store, for
+ * the command that creates a machine (`Opening`), and for an unknown name.
+ */
 export const find = <M>(machines: ReadonlyMap<string, M>, bytes: Uint8Array): M | undefined =>
   isRequest(bytes) ? machines.get(nameIn(bytes)) : undefined
 

@@ -19,7 +19,7 @@ import type { SchemaLayout } from "./SchemaLayout.ts"
 import { isSame } from "./SchemaNotes.ts"
 import type { Codec } from "./ValueCodec.ts"
 
-/** Something that a machine keeps beside its state. */
+/** Data that a machine keeps beside its state, such as its timers or its events. */
 export interface Part {
   readonly name: string
   /**
@@ -27,7 +27,9 @@ export interface Part {
    * iterated. No piece may be empty.
    */
   capture(): Iterable<Uint8Array>
-  /** Gets no pieces if the snapshot lacks this part. */
+  /**
+   * Restores the part from the pieces that `capture` made. They are empty if the snapshot lacks it.
+   */
   restore(pieces: ReadonlyArray<Uint8Array>): SlicedWork.Steps<void>
 }
 

@@ -92,7 +92,10 @@ export const refusedBySchema: Uint8Array = unreadableBecause(
     + "takes no idempotency keys. Give the client and the servers the same schemas"
 )
 
-/** Explains a reply without a reason. Leaders up to 0.6.0 send it in place of `refusedBySchema`. */
+/**
+ * An "unreadable" reply with a general explanation, which stands in for a reply that gives no
+ * reason. Leaders up to 0.6.0 send these bytes where later ones send `refusedBySchema`.
+ */
 export const withoutReason: Uint8Array = unreadableBecause(
   "the servers cannot read this request. Check the machine's name: one in the option machines needs it, and "
     + "servers with the option stateMachine have no names and no store. Or they run another version of the state machine: "
@@ -141,8 +144,9 @@ export const keyReused: Uint8Array = Uint8Array.of(keyReusedMark)
 export const isKeyReused = (reply: Uint8Array): boolean => reply[0] === keyReusedMark
 
 /**
- * The reply if the key is stored, but the leader can't tell whether the payload is the same.
- * `apply` never gives it, because it depends on which versions the leader's program has.
+ * The reply if a command's idempotency key is already stored, but the leader can't tell whether the
+ * payload is the same. Only a leader gives this reply, never `apply`, because it depends on which
+ * versions the leader's program has.
  */
 export const keyKnown: Uint8Array = Uint8Array.of(keyReusedMark, 1)
 
