@@ -18,8 +18,9 @@ import type * as Turn from "./Turn.ts"
 /** Returns true if the answer says that the follower lacks an entry up to `index`. */
 const denies = ({ result }: AppendEntriesResponse, index: LogIndex): boolean => {
   if (result._tag !== "Rejected") return false
-  // A rejection without a term says where the follower's log ends. Use that too, because a leader
-  // that has compacted its log beyond `index` can't probe the follower at `index`.
+  // A rejection without a conflicting term says where the follower's log ends, so take that as the
+  // first missing index. A leader that has compacted its log beyond `index` can't ask about `index`
+  // itself, and would otherwise never notice the loss.
   const lacked = result.conflict.term === undefined ? result.conflict.index : result.prevIndex
   return lacked <= index
 }

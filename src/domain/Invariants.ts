@@ -103,7 +103,7 @@ export const checkState = (state: NodeState): ReadonlyArray<string> => {
   expect(found, log.prev.index <= commitIndex, "nothing uncommitted is compacted")
   expect(found, state.snapshot.last.index <= commitIndex, "a snapshot stands for committed entries")
   expect(found, Log.lastId(log).term <= state.term, "no entry is of a later term than the server")
-  // Only a new server may have no deadline, while it waits for `Begins`.
+  // Only a new server may have no deadline, until the input `Begins` gives it its first members.
   const isAwaiting = state.deadlineMs === Infinity && log.lastIndex === 0
   expect(found, Number.isFinite(state.deadlineMs) || isAwaiting, "there is always a deadline")
   for (let i = 1; i < log.terms.length; i++) {

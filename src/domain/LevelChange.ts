@@ -14,7 +14,8 @@ import * as Pipeline from "./Pipeline.ts"
 import type * as Turn from "./Turn.ts"
 
 /**
- * Returns true if this leader has committed an entry of its own and is not about to be replaced.
+ * Returns true if this leader may append a level change: it has committed an entry of its term, its
+ * log need not skip ahead first (`Bootstrap.ts`), and it is not transferring leadership.
  */
 const isSettled = (state: LeaderState): boolean =>
   state.commitIndex >= state.role.termStartIndex && !mustMove(state) && state.role.transfer === undefined

@@ -29,13 +29,16 @@ const titanUnit = 2 ** 40
 /** Returns the number that the log has for both levels. */
 export const combined = (machine: number, titan: number): number => machine + titan * titanUnit
 
-/** Returns the level of the node's state machine. For the store, that is also Titan's. */
+/**
+ * Extracts the state machine's level from a combined number. If the state machine is Titan's store,
+ * the result is Titan's level too.
+ */
 export const ofMachine = (logged = 0): number => logged % titanUnit
 
-/** Returns Titan's level for a user's machine that runs alone. */
+/** Extracts Titan's level from a combined number, for a user's machine without the store. */
 export const ofTitan = (logged = 0): number => Math.floor(logged / titanUnit)
 
-/** Example: "2", or "2 (Titan's: 5)". */
+/** Formats a combined level for messages, such as "2" or "2 (Titan's: 5)". */
 export const describe = (logged: number): string =>
   ofTitan(logged) === 0 ? `${logged}` : `${ofMachine(logged)} (Titan's: ${ofTitan(logged)})`
 

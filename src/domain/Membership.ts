@@ -248,8 +248,8 @@ export const onReconfigure = (
 
 /**
  * Writes the new addresses of members into the log, so that clients and servers that join later
- * find them. No caller waits for this. If another change is in progress, the driver asks again
- * later.
+ * find them. No caller waits for this. If another change is in progress, this does nothing, and the
+ * node submits the addresses again later.
  */
 export const onMoved = (
   state: LeaderState,
@@ -264,8 +264,9 @@ export const onMoved = (
 }
 
 /**
- * Returns the configuration to append for a change. If more than one voter moves, that is a joint
- * configuration. A change that is already in force is confirmed by appending it again.
+ * Returns the configuration to append for a change. If the change adds or removes more than one
+ * voter, that is a joint configuration. A change that is already in force is confirmed by appending
+ * it again.
  */
 const nextToAppend = (
   latest: Configuration.Configuration,
@@ -344,8 +345,8 @@ const withCatchUp = (state: LeaderState, from: NodeId, turn: Turn.Turn): LeaderS
 }
 
 /**
- * A learner that still waits for its promotion is reported at this interval, which is a multiple of
- * the longest election timeout.
+ * The interval between reports of a learner that still waits for its promotion, counted in longest
+ * election timeouts.
  */
 const reportTimeouts = 100
 
@@ -442,7 +443,7 @@ const withoutInformed = (state: LeaderState, from: NodeId, turn: Turn.Turn): Lea
 }
 
 /**
- * After this many of the longest election timeouts, a leader gives up on telling a removed server.
+ * How long a leader tries to tell a removed server of its removal, in longest election timeouts.
  */
 const informTimeouts = 10
 

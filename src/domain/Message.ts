@@ -67,9 +67,9 @@ export type AppendEntriesResult =
   /** The follower does not hold `prev`, and has changed nothing. */
   | { readonly _tag: "Rejected"; readonly prevIndex: LogIndex; readonly conflict: Conflict }
   /**
-   * The follower has lost its state up to `prevIndex`, but its log is complete. Only a snapshot
-   * that ends at `prevIndex` or later restores the state. `Rejected` would say that the log is too
-   * short, and so take back acknowledged entries.
+   * The follower's log is complete, but its state machine has lost its state up to `prevIndex`.
+   * Only a snapshot that ends at `prevIndex` or later restores the state. The follower can't answer
+   * `Rejected` instead, because that would deny entries which it has acknowledged.
    */
   | { readonly _tag: "NeedsSnapshot"; readonly prevIndex: LogIndex }
   /**

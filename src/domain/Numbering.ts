@@ -13,8 +13,9 @@
  *          the first index of a later cluster
  * ```
  *
- * Both have room until the year 2060. A clock that shows an earlier time than 2026, or a later one
- * than 2060, is ignored. Terms and indices then count from 1.
+ * Terms and indices that come from the clock stay within their limits until the year 2060. A clock
+ * that shows an earlier time than 2026, or a later one than 2060, is ignored. Terms and indices
+ * then count from 1.
  */
 import type { LogIndex, Term } from "./Entry.ts"
 
@@ -75,15 +76,15 @@ export const hasBegun = ({ clockTermMin, indicesPerTerm }: Numbering, index: Log
 export const countingFromOne: Numbering = { firstTerm: 0, clockTermMin: Infinity, indicesPerTerm }
 
 /**
- * An upper bound for the number of entries that a cluster loses with its data: those written after
- * its backup, or after the last entry that a surviving server has. It is enough for a day at 10,000
- * writes a second.
+ * An upper bound for the number of entries that are missing when a cluster is rebuilt after losing
+ * its data: those written after its backup, or after the last entry that a surviving server has. It
+ * is enough for a day at 10,000 writes a second.
  */
 export const lostIndicesMax = 1_000_000_000
 
 /**
- * Assigns new indices to the last entries of a log after `titan recover`. It applies wherever the
- * state has stored one of their old indices.
+ * Assigns new indices to the last entries of a log after `titan recover`. Wherever the state
+ * machine has stored one of the old indices, it must store the new one instead.
  *
  * @category models
  * @since 0.2.0

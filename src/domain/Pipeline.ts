@@ -74,8 +74,8 @@ const withNewcomers = (
 }
 
 /**
- * Returns the entries to send from `from` on. Entries that were just appended leave as the same
- * array that is written, so that they are encoded only once.
+ * Returns the entries to send from `from` on. For entries that were just appended, it returns the
+ * same array that is written to disk, so that they are encoded only once.
  */
 const outgoing = (state: LeaderState, from: LogIndex, turn: Turn.Turn): ReadonlyArray<Entry> => {
   const { appendBytesMax, appendEntriesMax } = state.settings
@@ -114,8 +114,9 @@ const sendAppendEntries = (
 }
 
 /**
- * Sends `peer` as much as its progress allows: one message to a follower that is probed, a window
- * of messages to one that replicates.
+ * Sends entries to `peer`. While the leader still searches for the point where their logs agree
+ * (`Probe`), it sends one message at a time. Afterwards it sends up to a window of messages without
+ * waiting for answers.
  */
 export const replicateTo = (state: LeaderState, peer: NodeId, turn: Turn.Turn): LeaderState => {
   const progress = state.role.progress.get(peer)

@@ -147,8 +147,9 @@ export const heard = (progress: Progress, round: number, nowMs: number): Progres
 })
 
 /**
- * Records that the follower has proved to hold everything up to `matchIndex`. For a probed
- * follower, the probe is answered when that reaches `nextIndex - 1`.
+ * Records that the follower has proved to hold everything up to `matchIndex`. If that reaches
+ * `nextIndex - 1` in the state `Probe`, the leader has found where the logs agree, and the state
+ * becomes `Replicate`.
  */
 export const advanceMatchIndex = (progress: Progress, matchIndex: LogIndex): Progress => {
   const match = Math.max(progress.matchIndex, matchIndex)

@@ -50,8 +50,8 @@ const refuseAtTheEnd = (state: NodeState, requestIds: ReadonlyArray<RequestId>, 
 }
 
 /**
- * Refuses requests because the log of this cluster has not moved to its first index yet. The
- * driver holds requests back until then.
+ * Refuses requests because the log of a new or recovered cluster has not skipped ahead to its first
+ * index yet (`Bootstrap.ts`). The node normally holds requests back until then.
  */
 const refuseAtTheBeginning = (
   state: NodeState,
@@ -65,8 +65,8 @@ const refuseAtTheBeginning = (
 const fits = ({ bytes }: Proposal): boolean => EntryLimit.fits(bytes)
 
 /**
- * Refuses commands that no message can carry, and returns the others. A single server does so too,
- * because it may get members later.
+ * Refuses commands that are too large for a message between servers, and returns the others. A
+ * cluster of one server refuses them too, because it may get more members later.
  */
 const refuseTooLarge = (proposals: ReadonlyArray<Proposal>, turn: Turn.Turn): ReadonlyArray<Proposal> => {
   for (const { bytes, requestId } of proposals.filter((proposal) => !fits(proposal))) {

@@ -31,19 +31,23 @@ export const sendRound = (state: LeaderState, turn: Turn.Turn): LeaderState => {
   return withTargets(state, { _tag: "AskedSome", followers, lateMs })
 }
 
-/** Returns the targets after a majority has confirmed the latest round. */
+/**
+ * Returns the followers to ask in the next round, once a majority has confirmed the latest one.
+ * `undefined` means all followers.
+ */
 export const onConfirmed = (state: LeaderState, nowMs: number): ReadTargets | undefined => {
   const { progress, readTargets, round } = state.role
   if (readTargets?._tag === "AskedSome") return { _tag: "Chosen", followers: readTargets.followers }
   if (readTargets?._tag !== "AskedAll") return undefined
   const tookMs = nowMs - readTargets.sentMs
   // Keep asking all followers if the round was slow, or if the clock stands still, as in a test.
-  // Without a running clock, the leader would wait for a silent chosen follower for ever.
+  // The leader turns to the other followers only after a delay. Without a running clock, that delay
+  // never ends, so one silent follower would block the reads for ever.
   if (tookMs === 0 || tookMs >= Pipeline.announcementDelayMs(state.settings)) return undefined
   const followers = Pipeline.followerIds(state).filter((id) => progress.get(id)?.ackedRound === round)
   return { _tag: "Chosen", followers }
 }
 
-/** Returns when to ask all followers. */
+/** Returns the time at which a round that went to only some followers is late, and goes to all. */
 export const deadlineMs = ({ role: { readTargets } }: LeaderState): number =>
   readTargets?._tag === "AskedSome" ? readTargets.lateMs : Infinity

@@ -37,7 +37,10 @@ const overdue = ({ role: { silences }, settings }: LeaderState, ids: ReadonlyArr
   return ids.filter((id) => silentMs(id) >= settings.replaceAfterMs).toSorted((a, b) => silentMs(b) - silentMs(a))
 }
 
-/** Returns true if learners that have joined to become voters wait as spares. */
+/**
+ * Returns true if the cluster has the number of voters that `keepVoters` asks for. Learners then
+ * wait as spares instead of being promoted.
+ */
 export const hasAllVoters = ({ configuration, settings: { keepVoters } }: NodeState): boolean =>
   keepVoters > 0 && configuration.latest.voters.length >= keepVoters
 

@@ -61,7 +61,7 @@ export interface DiskWait {
   readonly index: LogIndex
   /** `undefined` while the server has stored all entries. */
   readonly sinceMs: number | undefined
-  /** The wait of the previous timed entry. */
+  /** How long the previous timed entry waited until the server had stored it. */
   readonly tookMs: number
   /** True if more entries were already waiting when the server stored the previous timed entry. */
   readonly hasBacklog: boolean
@@ -77,7 +77,10 @@ export interface SlowSpell {
   readonly slowWrites: number
   /** True if the leader has worked on a snapshot in this time. */
   readonly hasSnapshot: boolean
-  /** True if the period is too long to be a brief delay, and the latest write was slow. */
+  /**
+   * True if the period has lasted too long to be a passing delay, and the leader's latest write was
+   * slow too.
+   */
   readonly hasLasted: boolean
 }
 
@@ -95,7 +98,7 @@ export interface PendingRead {
   readonly readIndex: LogIndex
 }
 
-/** The followers that rounds of reads ask (`ReadTargets.ts`). */
+/** Tracks which followers get the rounds of heartbeats that confirm reads (`ReadTargets.ts`). */
 export type ReadTargets =
   | { readonly _tag: "AskedAll"; readonly sentMs: number }
   | { readonly _tag: "Chosen"; readonly followers: ReadonlyArray<NodeId> }
@@ -151,7 +154,10 @@ export interface Leader {
   readonly reconfiguring: ReadonlyArray<RequestId>
   /** The catch-up rounds of the learners. */
   readonly catchUps: ReadonlyMap<NodeId, CatchUp>
-  /** The latest request of each joiner, and the no-op that was appended for it (`Joining.ts`). */
+  /**
+   * The latest request of each empty server that waits to be added, and the index of the no-op that
+   * the leader appended for it (`Joining.ts`).
+   */
   readonly joinAsks?: ReadonlyMap<NodeId, { readonly ask: number; readonly index: LogIndex }> | undefined
   /**
    * For how many milliseconds each member has been silent. Measured only with `Settings.keepVoters`
@@ -162,8 +168,8 @@ export interface Leader {
   readonly slowSpell?: SlowSpell | undefined
   readonly transfer: Transfer | undefined
   /**
-   * A successor was told to stand for election and may do so at any later time, so no lease is
-   * valid in this leadership any more (rule M7).
+   * True once this leader has told a successor to stand for election. The successor may do so at
+   * any later time, so no lease is valid for the rest of this leadership (rule M7).
    */
   readonly hasHandedOver: boolean
 }

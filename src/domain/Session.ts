@@ -78,7 +78,7 @@ export const tableBytesMax = 64 << 20
  */
 const activeMsMax = 2000
 
-/** Maximum number of sessions that `hasRoom` examines. */
+/** Maximum number of sessions that `hasRoom` examines, which bounds the time of one call. */
 const examinedMax = 1024
 
 /**
@@ -93,7 +93,8 @@ export const trimEvery = 256
 const answerOverheadBytes = 64
 
 /**
- * The highest id of a session, and the highest number of a command. An entry has no room for more.
+ * The highest id of a session, and the highest sequence number of a command. The encoding of a log
+ * entry has only 48 bits for each.
  */
 export const sequenceMax = 2 ** 48 - 1
 
@@ -212,8 +213,8 @@ export class Sessions {
   }
 
   /**
-   * Returns true if `owner` can open `count` more sessions at `nowMs`, and its active ones then
-   * take at most half of the table.
+   * Returns true if `owner` can open `count` more sessions at `nowMs` without exceeding its share.
+   * The active sessions of one owner may take at most half of `sessionsMax`.
    */
   hasRoomFor(owner: string, count: number, { nowMs, sessionsMax, timeoutMs }: Limits): boolean {
     let left = Math.ceil(sessionsMax / 2) - count
@@ -265,8 +266,9 @@ export class Sessions {
   }
 
   /**
-   * Returns the answer to the command at `position` of the batch that is now applied. If that is
-   * `position` itself, the command is new: execute it, and pass its result to `keep`.
+   * Checks whether the command at `position` of the current batch is a retry. For a retry, it
+   * returns the kept answer. For a new command, it returns `position` itself: the caller must then
+   * execute the command, and pass its result to `keep`.
    */
   admit({ firstUnanswered, sequence, session: id }: Sequenced, timeMs: number, position: number): Answer | "Expired" {
     this.#passTime(timeMs)

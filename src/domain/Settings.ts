@@ -30,16 +30,16 @@ export interface Settings {
    */
   readonly electionGraceMsMax?: number
   /**
-   * Leadership moves to the healthy voter with the highest priority, once that has stayed up for 30
-   * of the longest election timeouts. Elections ignore it. Default 0, the lowest.
+   * Leadership moves to the healthy voter with the highest priority, once that voter has been up
+   * for 30 times `electionTimeoutMsMax`. Elections ignore priorities. Default 0, the lowest.
    */
   readonly leaderPriority?: number
   /** The interval between heartbeats of an idle leader, in milliseconds. */
   readonly heartbeatIntervalMs: number
   /**
    * Pre-vote, check-quorum and leader stickiness (thesis §9.6, §6.2, §4.2.3). Use them together,
-   * because each alone leaves a gap (rule V8). Without them, stop a server as soon as its removal
-   * begins, or it can depose every leader.
+   * because each alone leaves a gap (rule V8). If you turn them off, stop a server as soon as its
+   * removal begins. Otherwise it can keep starting elections and depose every leader.
    */
   readonly preVote: boolean
   readonly checkQuorum: boolean
@@ -141,8 +141,8 @@ export interface Settings {
  *
  * **Details**
  *
- * The limit is twice the longest election timeout. A change of leader costs about one election
- * timeout, which is less than the pause that it ends.
+ * The limit is twice the longest election timeout. A change of leader takes about one election
+ * timeout, so it costs less than such a stall.
  *
  * **Example** (With the defaults)
  *
@@ -241,7 +241,7 @@ const notNegative: ReadonlyArray<keyof Settings> = [
   "keepVoters"
 ]
 
-/** A member must be silent for so many of the longest election timeouts before it is replaced. */
+/** The lowest allowed `replaceAfterMs`, as a multiple of `electionTimeoutMsMax`. */
 const silentTimeoutsMin = 5
 
 const replacementProblems = (s: Required<Settings>, nameOf: (name: keyof Settings) => string): Array<string> => {
@@ -294,7 +294,7 @@ export const problems = (
   settings: Settings,
   nameOf: (setting: keyof Settings) => string = (setting) => setting
 ): ReadonlyArray<string> => {
-  // A program may have listed all settings at a time when some of these did not exist yet.
+  // Fill in the defaults, because a program written for an older version lacks the newer settings.
   const s: Required<Settings> = { ...defaults, ...settings }
   const valued = (name: keyof Settings): string => `${nameOf(name)} (${s[name]})`
   const found = positive
@@ -336,7 +336,8 @@ export const problems = (
       `${valued("snapshotChunkBytes")} must be at most half of the largest message (${messageBytesMax})`
     )
   }
-  // Skip this check for the default `logEntriesMax`, because `make` raises that to fit the tail.
+  // Skip this check for the default `logEntriesMax`, because `make` raises that to fit
+  // `logTailEntriesMax`.
   const isLimited = s.logEntriesMax !== defaults.logEntriesMax && s.logEntriesMax < Number.MAX_SAFE_INTEGER
   if (isLimited && 2 * s.logTailEntriesMax > s.logEntriesMax) {
     found.push(
@@ -393,8 +394,9 @@ export const make = (
 ): { readonly settings: Required<Settings> } | { readonly problems: ReadonlyArray<string> } => {
   const given: Required<Settings> = { ...defaults, ...overrides }
   const { logBytesMax, logEntriesMax, logTailEntriesMax, snapshotBytes, snapshotEntries } = given
-  // Less frequent snapshots, or a longer tail, need a longer log. A limit that equals its default
-  // counts as not given, because programs copy all defaults and change a few.
+  // Raise the limits of the log to fit large values of the snapshot thresholds and of
+  // `logTailEntriesMax`, unless the caller has set the limits. A limit that equals its default
+  // counts as not set, because programs copy all defaults and change a few.
   const settings: Required<Settings> = {
     ...given,
     logEntriesMax: logEntriesMax === defaults.logEntriesMax

@@ -26,5 +26,5 @@ export interface Snapshot {
   readonly level?: Raised
 }
 
-/** The snapshot before the first one, which includes no entries. */
+/** Stands in for the snapshot of a server that has none yet. It includes no entries. */
 export const none = (configuration: Configuration): Snapshot => ({ last: origin, configuration, sizeBytes: 0 })

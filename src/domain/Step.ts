@@ -64,7 +64,8 @@ export interface Stepped {
 
 /**
  * Returns the entries `from`..`to` (inclusive) of a server's log. Throws a `RangeError` if the log
- * lacks one of them. Only those that an `Apply` has named are committed.
+ * lacks one of them. The log also has uncommitted entries, so treat an entry as committed only once
+ * an `Apply` command has covered its index.
  *
  * **Example** (List the entries that a step has committed)
  *
@@ -288,9 +289,9 @@ const onTicked = (state: NodeState, turn: Turn.Turn): NodeState => {
 }
 
 /**
- * Returns true for a response from a server to which this server sends no such requests, because it
- * isn't a member. Never returns true for a request, because requests from unknown servers are
- * answered (rule V4).
+ * Returns true for a response that must be ignored because it comes from a non-member, to which
+ * this server sends no such requests. Never returns true for a request, because requests from
+ * unknown servers are answered (rule V4).
  */
 const isForeignAnswer = (state: NodeState, from: NodeId, message: Message): boolean => {
   switch (message._tag) {

@@ -25,8 +25,8 @@ import { becomeFollower } from "./RoleChange.ts"
 import * as Turn from "./Turn.ts"
 
 /**
- * Returns true if this server could lead, as far as the leader knows: it votes, has its state,
- * stores entries, and was heard recently.
+ * Returns true if this server could lead, as far as the leader knows: it is a voter, its state is
+ * neither lost nor different from the majority's, it stores entries, and it was heard recently.
  */
 const isFit = (state: LeaderState, id: NodeId, nowMs: number): boolean => {
   if (hasDiverged(state, id)) return false
@@ -71,7 +71,9 @@ const checkTransfer = (state: NodeState, to: NodeId | undefined, nowMs: number):
   return isFit(state, to, nowMs) ? undefined : { _tag: "Impossible", reason: "NotCaughtUp", message }
 }
 
-/** Returns true if a transfer to this server, or else to the best one, could begin now. */
+/**
+ * Returns true if a transfer to `to` could begin now. Without `to`, it checks the best successor.
+ */
 export const isPossible = (state: NodeState, to: NodeId | undefined, nowMs: number): boolean =>
   isLeader(state) && checkTransfer(state, to ?? best(state, nowMs), nowMs) === undefined
 

@@ -21,7 +21,10 @@ const snapshotsMax = 3
 
 const isWaiting = ({ commitIndex, skipping }: NodeState): boolean => (skipping?.wantedIndex ?? 0) > commitIndex
 
-/** Returns true if this server still avoids entries that it can't read. */
+/**
+ * Returns true if this server may still skip an unreadable entry: it is waiting for a snapshot, or
+ * has requested fewer than `snapshotsMax`.
+ */
 export const maySkip = (state: NodeState): boolean => isWaiting(state) || state.skipping?.snapshots !== snapshotsMax
 
 /** Handles a message whose entry at `index` is unreadable, and stores none of its entries. */
@@ -35,8 +38,9 @@ export const skip = (
   // Only a committed entry can be in a snapshot, so wait. The leader sends the entry again, until
   // the others commit it or a new leader replaces it.
   if (index > leaderCommit) return state
-  // A snapshot has covered the entry since the driver checked the message, so no other snapshot is
-  // needed for it. Still store nothing, because later entries may be unreadable too.
+  // Since the driver checked the message, this server has installed a snapshot that includes the
+  // entry, so it needs no other one. Still store nothing, because later entries may be unreadable
+  // too.
   if (index <= state.commitIndex) return state
   const skipping = state.skipping !== undefined && isWaiting(state)
     ? state.skipping

@@ -93,8 +93,9 @@ export interface Limits {
 }
 
 /**
- * Chooses the words for a named machine in error messages, so that a database is called a database.
- * Released clients search these messages for the `kind` (see `phrases.noDatabase`).
+ * Chooses how error messages refer to a named state machine. If the machine holds an SQL database,
+ * they say "database" instead of "machine". Keep the word in `kind` stable, because released
+ * clients search the messages for it (see `phrases.noDatabase`).
  */
 const wordsFor: WordsFor = (machine) => {
   const name = databaseOf(machine)

@@ -38,7 +38,7 @@ ErrorIdentity.share({ ArchiveError })
  * @since 0.3.0
  */
 export interface Listed {
-  /** The whole name. */
+  /** The object's full name, including its folders. */
   readonly name: string
   readonly sizeBytes: number
 }
@@ -68,12 +68,12 @@ export interface Listed {
 export class Archive extends Context.Service<Archive, {
   /** The directory or URL for messages, without credentials and without a final `/`. */
   readonly location: string
-  /** Returns the place of an object for messages. The default is `LOCATION/NAME`. */
+  /** Returns the path or URL by which messages name an object. The default is `LOCATION/NAME`. */
   readonly locate?: (name: string) => string
   /**
-   * Stores the `sizeBytes` of `bytes`, and returns once they are durable. Readers see all of the
-   * object or none of it. If `bytes` fails, even after its last byte, nothing is stored. After any
-   * other failure, the object may exist.
+   * Stores the stream `bytes`, whose total length is `sizeBytes`, and returns once the object is
+   * durable. Readers see all of the object or none of it. If `bytes` fails, even after its last
+   * byte, nothing is stored. After any other failure, the object may exist.
    */
   readonly put: <E>(
     name: string,
@@ -84,7 +84,8 @@ export class Archive extends Context.Service<Archive, {
   readonly get: (name: string) => Stream.Stream<Uint8Array, ArchiveError>
   /**
    * Lists the objects directly in a folder such as `a/b`, in the order of their names. With
-   * `after`, it lists only whole names that sort after that text. A missing folder is empty.
+   * `after`, it lists only objects whose full names, including the folder, sort after that text. A
+   * missing folder is empty.
    */
   readonly list: (folder: string, after?: string) => Stream.Stream<Listed, ArchiveError>
   /** Returns the names of the top folders, in order. */

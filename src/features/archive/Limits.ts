@@ -18,7 +18,10 @@ export const followerEveryMs = 60_000
  */
 export const earlyLists = 8
 
-/** A follower waits longer for a missing base, because the leader may still be uploading it. */
+/**
+ * How long a follower waits before it uploads a base that the archive needs. The wait is long,
+ * because the leader may still be uploading that base.
+ */
 export const followerBaseMs = 3_600_000
 
 /**
@@ -27,7 +30,7 @@ export const followerBaseMs = 3_600_000
  */
 export const releaseEveryMs = 5000
 
-/** A server that uploads deletes what has expired this often, and looks for gaps. */
+/** The interval at which an uploading server deletes expired objects and looks for gaps. */
 export const expireEveryMs = 3_600_000
 
 /**
@@ -57,7 +60,10 @@ export const keptBytesMax = 128 << 20
  */
 export const timeSearchMax = 1 << 18
 
-/** The most commit times that `CommittedLog.ts` remembers. At this number, it keeps only half. */
+/**
+ * The most commit times that `CommittedLog.ts` remembers. When it has this many, it thins them out
+ * to about half.
+ */
 export const marksMax = 1 << 16
 
 /**
@@ -87,13 +93,14 @@ export const baseEveryMsMin = 600_000
 export const logsPerBaseMax = 10_000
 
 /**
- * A server lists this many of the latest bases. Of the older ones, it remembers `samplesPerKeep`
- * for each retention period (`KnownBases.ts`).
+ * Limits on the bases that a server keeps in its list of the archive (`KnownBases.ts`). It keeps
+ * all of the `latestBases` newest. Of the older ones it keeps only a sample, with `samplesPerKeep`
+ * bases for each retention period.
  */
 export const latestBases = 100
 export const samplesPerKeep = 100
 
-/** A search for gaps lists so many logs at a time. A busy cluster adds 4,500 in an hour. */
+/** The most logs that a search for gaps lists at a time. A busy cluster adds 4,500 in an hour. */
 export const searchedLogsMax = 20_000
 
 /**

@@ -78,6 +78,6 @@ export const inParts = <E>(
         yield full
       }
     }
-    // One part at a time, so that a large piece is not copied at once.
+    // Emit one part at a time, so that a large input chunk isn't copied into many parts at once.
     return Stream.flatMap(bytes, (piece) => Stream.fromIteratorSucceed(add(piece), 1))
   })

@@ -102,7 +102,10 @@ const readHit = (stored: Uint8Array, nowMs: number, ageMsMax = Infinity): Hit | 
   return expiresMs <= nowMs ? undefined : { _tag: "Hit", value, expiresMs }
 }
 
-/** Returns `undefined` for a damaged entry too, as Effect's own stores do for several keys. */
+/**
+ * Returns the value of an entry, or `undefined` if the entry has expired or is damaged. Effect's
+ * own stores also treat a damaged entry as missing when they read several keys.
+ */
 const readValidValue = (stored: Uint8Array, nowMs: number): object | undefined => {
   try {
     return readHit(stored, nowMs)?.value
@@ -184,7 +187,7 @@ export class CacheEntries implements EffectPersistence.BackingPersistenceStore {
   readonly set = (...entry: Entry): Effect.Effect<void, PersistenceError> =>
     this.#writeAll([entry], noClaims, "set", entry[0])
 
-  /** Leaves out the entries whose claim no longer holds. */
+  /** Writes the entries. Skips an entry if its key is in `claims` and has lost its placeholder. */
   readonly setMany = (entries: ReadonlyArray<Entry>, claims = noClaims): Effect.Effect<void, PersistenceError> =>
     this.#writeAll(entries, claims, "setMany")
 
@@ -258,7 +261,10 @@ export class CacheEntries implements EffectPersistence.BackingPersistenceStore {
     return Txn.value(this.#prefix + key).is(placeholder)
   }
 
-  /** Returns the write of a placeholder, which requires the key to be as it was `found`. */
+  /**
+   * Returns the write that stores a claim's placeholder. It takes effect only if the key hasn't
+   * changed since it was read as `found`.
+   */
   #claiming(claim: Claim, found: Stored | undefined): Write & { readonly condition: Txn.Condition } {
     const key = this.#prefix + claim.key
     const condition = claim.version === undefined ? this.#holds(claim) : Txn.revision(key).is(found?.revision ?? 0)

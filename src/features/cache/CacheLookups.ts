@@ -113,8 +113,9 @@ export class CacheLookups {
   }
 
   /**
-   * `earlier` is the number of lookups that had begun when the caller called `get`. Those may
-   * return a value that was invalidated before that call.
+   * Gets a value, from memory or from a lookup. `earlier` is the number of lookups that had begun
+   * when the caller called `get`. Those lookups may return a value that was invalidated before that
+   * call.
    */
   #get(key: string, earlier: number): Effect.Effect<string, PersistenceError> {
     return Effect.withFiber(({ context }) => {
@@ -187,7 +188,7 @@ export class CacheLookups {
     const release = Effect.forkDetach(Effect.suspend(() => this.#entries.release([claim])))
     const text = yield* Effect.onError(lookup(key), () => release)
     const expiresMs = this.#clock.currentTimeMillisUnsafe() + ttlMs
-    // A value that can't be stored, for example because it is too large, is still the answer.
+    // If the value can't be stored, for example because it is too large, callers still get it.
     const isCurrent = yield* Effect.catch(
       this.#entries.fill(claim, Stored.make({ value: text }), Duration.millis(ttlMs)),
       (error) =>

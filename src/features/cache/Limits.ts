@@ -9,8 +9,11 @@ export const readsMax = 1000
 /** The most characters that one transaction writes. */
 export const textMax = 1 << 18
 
-/** The time for which a placeholder lasts. The value of a longer lookup may not be stored. */
+/**
+ * How long a placeholder reserves a key for a running lookup (`CacheEntries.ts`). If the lookup
+ * takes longer, its value may not be stored.
+ */
 export const placeholderMs = 3_600_000
 
-/** The number of attempts to write a placeholder while others change the key. */
+/** The most attempts to reserve a key for a lookup, if other programs keep changing the key. */
 export const claimsMax = 3

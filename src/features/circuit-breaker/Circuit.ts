@@ -35,7 +35,8 @@ interface Closed extends Common {
 interface HalfOpen extends Common {
   readonly is: "HalfOpen"
   /**
-   * The probe keeps other calls out until this time. Its program extends the time while it runs.
+   * Other calls are refused until this time, because a probe is running. The probing program keeps
+   * extending the time while the probe runs.
    */
   readonly probeUntilMs: number
   /** The time at which the latest probe began. Earlier versions don't write it. */
@@ -67,7 +68,10 @@ export type Admitted =
   | { readonly _tag: "Open"; readonly remainingMs: number }
   | { readonly _tag: "Probing" }
 
-/** A closed circuit is written again after this share of `idleMs`, so that it does not expire. */
+/**
+ * A closed circuit is stored with this fraction of `idleMs` as extra lifetime. So while it is in
+ * use, one write in each such period keeps it from expiring.
+ */
 const refreshShare = 1 / 8
 
 const newCircuit: Omit<Closed, "generation"> = {
@@ -127,9 +131,9 @@ export const admit = (times: Times) => (present: Present<Circuit>): Step<Circuit
   const remainingMs = refusingMs(state, nowMs, times)
   if (remainingMs > 0) {
     if (state.is === "Open") return { result: { _tag: "Open", remainingMs } }
-    // Set `probeSinceMs` if it is missing. An earlier version of Titan doesn't write it, and renews
-    // its probe without a limit. Its renewals preserve the field, so that probe then has a limit
-    // too.
+    // An earlier version of Titan doesn't write `probeSinceMs`, and renews its probe without a time
+    // limit. So add the field here. That version's renewals preserve it, which lets this version
+    // tell when another call may probe.
     const next = { state: { ...state, probeSinceMs: nowMs }, expiresMs }
     return { result: { _tag: "Probing" }, ...(state.probeSinceMs === undefined ? { next } : {}) }
   }
@@ -236,7 +240,10 @@ export const record = (given: Recorded, times: Times) => (present: Present<Circu
     : keepClosed(circuit, undefined, present, times)
 }
 
-/** Extends the time of a probe. Returns false if the circuit no longer belongs to it. */
+/**
+ * Extends the time for which a running probe keeps other calls out. Returns false if the circuit
+ * has moved on since it admitted that probe.
+ */
 export const renew =
   (generation: number, times: Times) => ({ nowMs, state }: Present<Circuit>): Step<Circuit, boolean> => {
     if (state?.is !== "HalfOpen" || state.generation !== generation) return { result: false }

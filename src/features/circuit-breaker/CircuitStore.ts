@@ -72,7 +72,10 @@ export const make = (
       reason: new CircuitBreaker.CircuitBreakerStoreError({ message: describe(operation, cause, prefix, key), cause })
     })
 
-  /** Renews the time of a probe until the circuit no longer belongs to it. */
+  /**
+   * Keeps extending the time for which a trial call (a probe) keeps other calls out, until the
+   * circuit changes its state or admits another probe.
+   */
   const keepProbing = (key: string, generation: number): Effect.Effect<void> => {
     const renewed = circuits.change(keyOf(key), renew(generation, times)).pipe(
       Effect.catch((error) => Effect.as(report("a probe of a circuit was not renewed, and will be again", error), true))

@@ -41,7 +41,10 @@ export interface Taken {
   readonly place: Place
   readonly shared: SharedLease
   readonly lease: Lease
-  /** The queue when the place was taken. Without a token, the place was refused. */
+  /**
+   * The state of the queue when the place was taken. If it has no `token`, the place was refused
+   * and its key was not written.
+   */
   readonly view: View
 }
 

@@ -48,7 +48,7 @@ const others = (all: string, size: number) =>
 
 export const sizeConditions = (all: string, size: number) => others(all, size).map(areMissing)
 
-/** Returns the first key of another size. */
+/** Returns the key of a user that has given a different size, if there is one. */
 const otherKey = Effect.fnUntraced(function*(store: Service, all: string, size: number) {
   for (const range of others(all, size)) {
     const { items: [found] } = yield* store.range(range, { limit: 1, keysOnly: true })

@@ -122,8 +122,9 @@ export const wait = Effect.fnUntraced(function*(
     }
     const taken = yield* take(request, patience, join, Effect.succeed)
     const { place, shared, view: { token } } = taken
-    // If another program opens the gate first, this program's key below `opening/` can stay behind.
-    // Ending the lease deletes it.
+    // To open the barrier, a program first writes a key below `opening/` (`BarrierGate.ts`). If
+    // another program opens the barrier first, that key can stay behind. Ending the lease deletes
+    // it.
     shared.endWithUsers()
     if (token === undefined) {
       arrivals = before

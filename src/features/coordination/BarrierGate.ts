@@ -62,7 +62,9 @@ const withOpening = (openings: ReadonlyArray<Opening>, opening: Opening): Readon
 export interface Arrival {
   readonly key: string
   readonly token: number | undefined
-  /** The latest revision and boot time at which the program saw that the gate was closed. */
+  /**
+   * When the program last saw the gate closed: the revision, and the time since the machine booted.
+   */
   closed?: { readonly revision: number; readonly atMs: number }
 }
 
@@ -91,7 +93,10 @@ interface Return {
   readonly operations: ReadonlyArray<Txn.Operation<unknown>>
 }
 
-/** The result of a wait whose arrival was lost: `"Unknown"` if the history can't tell. */
+/**
+ * The result of a wait during which the program lost its arrival's key. It is `"Unknown"` if the
+ * key history can't tell whether the gate opened for the program.
+ */
 export type End = "Passed" | "Unknown"
 
 /** The barrier as it was at `revision`. */
@@ -201,8 +206,8 @@ export class Gate {
   }
 
   /**
-   * Waits until the gate is open for an arrival. Returns `"Late"` if the program has given up
-   * before, and `"Lost"` if its key is gone, perhaps after the gate has opened.
+   * Waits until the gate is open for an arrival. Returns `"Late"` if the program gave up before the
+   * gate opened, and `"Lost"` if its key is gone, perhaps after the gate has opened.
    */
   readonly pass = Effect.fnUntraced({ self: this }, function*(this: Gate, { lease, place }: Taken, arrival: Confirmed) {
     const patience = this.#patience

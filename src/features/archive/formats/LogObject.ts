@@ -131,7 +131,7 @@ export const put = Effect.fnUntraced(function*(
   return { ...description, name, sizeBytes }
 })
 
-/** Returns the content, or the reason why the bytes have none. */
+/** Decodes a log object. Returns a description of the problem if the bytes are invalid. */
 const decode = (bytes: Buffer, proof: Proof.Proof | undefined): Content | string => {
   const end = bytes.length - crcBytes
   if (end < headBytes || bytes.toString("latin1", 0, 8) !== magic) return "it does not begin like a log"

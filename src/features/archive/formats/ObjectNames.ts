@@ -12,8 +12,8 @@
  * its own. Times are milliseconds since 1970. Logs may overlap, because several servers upload.
  *
  * From the feature `archiveProofs` on, a base's name ends with `-CHAIN-HASH`, and a log's name with
- * `-CHAIN-BEFORE-AFTER` (`Proof.ts`). Servers that must leave their folder then move to
- * `HISTORY-fork-ID`, and write no `moved/next`.
+ * `-CHAIN-BEFORE-AFTER` (`Proof.ts`). With that feature, servers that find another cluster's
+ * entries in their folder move to `HISTORY-fork-ID`, and write no `moved/next`.
  */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
@@ -41,7 +41,10 @@ export interface LogDescription extends Range {
   readonly latestMs: number
   /** How often its entries were merged into a larger object. */
   readonly merges: number
-  /** The CRC of its last entry, with which a server recognizes the log as its own. */
+  /**
+   * The CRC of its last entry. A server compares it with its own entry at that index, to tell
+   * whether its own cluster has uploaded this object.
+   */
   readonly lastCrc: number
   readonly proof?: Proof.Proof | undefined
 }
@@ -53,7 +56,10 @@ export const startOf = (object: Base | LogPart): LogIndex => "index" in object ?
 
 export const endOf = (object: Base | LogPart): LogIndex => "index" in object ? object.index : object.last
 
-/** Returns the folder of a cluster. A cluster with another state machine may have no timeline. */
+/**
+ * Returns the name of a cluster's folder. `timeline` may be `undefined` if the cluster's state
+ * machine is not Titan's store.
+ */
 export const history = (clusterId: string, timeline: string | undefined): string => {
   const id = clusterId.replaceAll(/[^\w-]/g, "_")
   return timeline === undefined ? id : `${id}.${timeline}`
@@ -75,7 +81,7 @@ export const ofLog = (history: string, log: LogDescription): string => {
   return `${folder(history, "log")}/${fields.join("-")}${suffix(hashes)}.log`
 }
 
-/** Returns the first folder of a history that has forked, or `undefined` for another name. */
+/** For a folder named `HISTORY-fork-ID`, returns `HISTORY`. Otherwise returns `undefined`. */
 export const forkedFrom = (history: string): string | undefined => /^(.+)-fork-[0-9a-f]{12}$/.exec(history)?.[1]
 
 export const ofFork = (history: string, id: number): string => `${history}-fork-${Proof.toText(id)}`

@@ -73,7 +73,10 @@ export const sum = (batches: Iterable<ReadonlyArray<Entry>>, after = 0, last = I
   return total
 }
 
-/** Returns true for a snapshot that starts a new chain. Its hash covers only its last entry. */
+/**
+ * Returns true if this is the proof of a snapshot that starts a new chain. The hash of such a
+ * snapshot covers only the snapshot's last entry.
+ */
 export const beginsChain = ({ after, chain }: Proof): boolean => chain !== 0 && after === chain
 
 /** Returns true if `next` has the chain of `previous`, and begins with its hash. */

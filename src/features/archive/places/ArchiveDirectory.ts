@@ -25,7 +25,10 @@ import * as DirectoryCalls from "./DirectoryCalls.ts"
 import * as Subfolders from "./Subfolders.ts"
 
 export interface Options {
-  /** If the archive is on the disk of this directory, it leaves room for the server's data. */
+  /**
+   * The server's data directory. If the archive is on the same disk, uploads leave enough free
+   * space for the server's next snapshot.
+   */
   readonly dataDirectory?: string | undefined
   /** The most names that a listing keeps in memory from one pass over a folder. */
   readonly namesPerPass?: number
@@ -51,7 +54,7 @@ const namesPerCall = 4096
  */
 const namesPerPassDefault = 200_000
 
-/** A list repeats a pass while files vanish, up to this number of rounds. */
+/** The most attempts to list one page. A page is read again if one of its files has vanished. */
 const listRoundsMax = 3
 
 const moveAttemptsMax = 3
@@ -114,7 +117,10 @@ const sizeOf = async (folder: string, skipped: string): Promise<number> => {
 interface Place {
   readonly location: string
   readonly calls: DirectoryCalls.DirectoryCalls
-  /** Runs system calls one after another. `doing` completes "could not …". */
+  /**
+   * Runs system calls one after another. `doing` is the verb for the error message, as in "could
+   * not list".
+   */
   readonly call: <A>(doing: string, path: string, run: () => Promise<A>) => Effect.Effect<A, ArchiveError>
 }
 
@@ -246,7 +252,10 @@ const get = (place: Place, name: string): Stream.Stream<Uint8Array, ArchiveError
 const namesIn = ({ call }: Place, path: string): Effect.Effect<ReadonlyArray<string>, ArchiveError> =>
   Effect.map(call("list", path, () => unlessMissing(readdir(path))), (names = []) => names.filter(Objects.isName))
 
-/** Returns the first `count` whole names after `after`, in order. */
+/**
+ * Returns the first `count` object names in `folder` that sort after `after`, in order. The names
+ * include the folder.
+ */
 const firstNames = Effect.fnUntraced(function*(place: Place, folder: string, after: string, count: number) {
   let names: Array<string> = []
   let highest: string | undefined
@@ -297,7 +306,10 @@ const list = Effect.fnUntraced(function*(place: Place, folder: string, start: st
   return Stream.paginate(start, nextPage)
 })
 
-/** Lists the files that are `depth` levels below `folder`, and enters no folder before `after`. */
+/**
+ * Lists the files that are `depth` levels below `folder` and sort after `after`. It skips
+ * subfolders that can have only earlier names.
+ */
 const walk = (place: Place, folder: string, after: string, depth: number): Stream.Stream<Listed, ArchiveError> => {
   if (depth === 0) return Stream.unwrap(list(place, folder, after, namesPerPassDefault))
   // Read the folder again after its last subfolder, because a merge may have moved entries to a new

@@ -22,7 +22,10 @@ interface Page {
   readonly next: string | undefined
 }
 
-/** Refuses a page that can't be continued, because a shortened list would look like a gap. */
+/**
+ * Parses one page of a listing. Rejects a truncated page without a usable token for the next one,
+ * because the objects that were left out would look like a gap in the archive.
+ */
 const readPage = (token: string | undefined): Requests.Read<Page> => (answer) => {
   const [xml] = Xml.all(answer, "ListBucketResult")
   if (xml === undefined) return undefined
@@ -35,7 +38,7 @@ const failureIn = (location: string) => (doing: string, name: string) => ({ prob
   Objects.failed(`could not ${doing} ${location}/${name}: ${problem}`)
 
 interface Lists extends Pick<Archive["Service"], "folders"> {
-  /** A deep list includes the objects in subfolders. */
+  /** Lists a folder. With `isDeep`, the list includes the objects in subfolders. */
   readonly list: (folder: string, after: string, isDeep: boolean) => Stream.Stream<Listed, ArchiveError>
 }
 

@@ -15,16 +15,20 @@ import * as Objects from "../Objects.ts"
 
 export interface DirectoryCalls {
   /**
-   * Runs `call` after earlier calls. If the caller is interrupted before, the call never starts.
+   * Runs `call` once earlier calls have ended. If the caller is interrupted while it waits for
+   * them, `call` never starts.
    */
   readonly run: <A>(call: Effect.Effect<A, StorageError>) => Effect.Effect<A, ArchiveError>
-  /** Runs `call` after the current call, however long that takes, but waits only briefly for it. */
+  /**
+   * Runs `call` once the current call has ended, however long that takes. The caller waits for at
+   * most `cleanUpMsMax`, and `call` then stays pending in the background.
+   */
   readonly cleanUp: (call: Effect.Effect<void, StorageError>) => Effect.Effect<void>
 }
 
 const answerMsMax = 60_000
 
-/** The time that a server which stops waits for the directory. */
+/** The longest time that a stopping server waits for a cleanup in the directory. */
 const cleanUpMsMax = 2000
 
 /**

@@ -1,6 +1,6 @@
 /**
- * Spreads bases and logs over subfolders, because a directory can't be read from a given name on.
- * The object `log/004131446161416-…` is the file `log/by-index/00413/144/616/004131446161416-…`.
+ * Spreads bases (snapshots) and logs over subfolders. A file system can't start a listing at a
+ * given name, so with one large folder, every listing would have to read all names.
  *
  * Only objects with hashes in their names go into subfolders, because release 0.3.0 must still find
  * the others. Buckets need no subfolders. Directories and buckets both read both layouts, because

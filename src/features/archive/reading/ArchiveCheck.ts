@@ -18,7 +18,7 @@ export interface Report {
   readonly location: string
   /** The periods that can be restored without any damaged object. */
   readonly periods: ReadonlyArray<Periods.Period>
-  /** The indices after the first period that can't be restored. */
+  /** The ranges of indices that can't be restored: between the periods, and after the last one. */
   readonly gaps: ReadonlyArray<Range>
   readonly damaged: ReadonlyArray<{ readonly name: string; readonly problem: string }>
   /**

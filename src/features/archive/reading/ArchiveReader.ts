@@ -32,7 +32,10 @@ import * as Runs from "./Runs.ts"
 export type Moment = RestorePlan.Moment
 
 export interface Opened extends Restore.Source {
-  /** Present even without entries, so that a restore behaves the same whichever base was chosen. */
+  /**
+   * The entries to replay after the base. The field is set even if there are none, so that a
+   * restore behaves the same whichever base was chosen.
+   */
   readonly log: NonNullable<Restore.Source["log"]>
   readonly history: string
   /**
@@ -46,7 +49,10 @@ export interface Opened extends Restore.Source {
   readonly damage: () => ReadonlyArray<string>
 }
 
-/** Logs are downloaded ahead, up to about so many bytes and so many objects. */
+/**
+ * Limits on the logs that are downloaded ahead of the replay: their approximate total size, and
+ * their number.
+ */
 const aheadBytesMax = 32 << 20
 const aheadMax = 16
 
@@ -68,8 +74,9 @@ interface State {
   /** The message for each damaged object. */
   readonly damage: Map<string, string>
   /**
-   * The logs that could not be read. A run (`Runs.ts`) that contains one must be unfolded, so that
-   * the plan can avoid that log.
+   * The logs that could not be read. The listing may summarize many logs as one run (`Runs.ts`). A
+   * run that contains an unreadable log must be replaced by its single logs, so that the plan can
+   * avoid that log.
    */
   readonly unread: Array<Range>
   /**
@@ -93,7 +100,10 @@ const note = (state: State, name: string) => ({ message, reason }: ArchiveError)
     state.isStale = true
   })
 
-/** Updates the listing, and unfolds the runs around `moment` and around unreadable logs. */
+/**
+ * Lists the history again if it has changed. Then replaces the summaries of logs (`Runs.ts`) by the
+ * single logs, where they cover `moment` or an unreadable log.
+ */
 const refresh = Effect.fnUntraced(function*(state: State, moment: Moment = {}): Effect.fn.Return<void, ArchiveError> {
   const { archive, isStale, listing: { history }, unread } = state
   const { index = -1 } = moment
@@ -271,7 +281,10 @@ const plan = (state: State, moment: Moment): Effect.Effect<Opened, ArchiveError>
     return Effect.catchIf(attempt(state, moment), () => ruledOut(state) > before, () => plan(state, moment))
   })
 
-/** Returns true for an error that other bytes wouldn't change, such as a full disk. */
+/**
+ * Returns true for a local storage error, such as a full disk. Restoring from another base would
+ * not avoid it.
+ */
 const isFromDisk = (error: unknown): boolean => error instanceof StorageError && error.reason !== "Corrupt"
 
 const verifyRest = ({ unverified }: State): Effect.Effect<void, ArchiveError> =>

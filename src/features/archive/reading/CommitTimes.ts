@@ -1,5 +1,6 @@
 /**
- * Finds the index of a time from the marks of logs.
+ * Finds the log index that corresponds to a time of day. It uses the marks in the archived logs,
+ * each of which pairs an index with a time (`formats/LogObject.ts`).
  *
  * A mark says that entries were committed by its time. So if several logs have an entry, its
  * earliest time is the most exact. Times need not rise with the index, because they come from the
@@ -12,10 +13,16 @@ import type { LogPart, Range } from "../formats/ObjectNames.ts"
 /** A range of entries that were all committed between `earliestMs` and `latestMs`. */
 export type Span = Pick<LogPart, "first" | "last" | "earliestMs" | "latestMs">
 
-/** Clocks may differ by so much before a time counts as ambiguous. */
+/**
+ * The largest difference between clocks that is tolerated. If the recorded times go back by more,
+ * one time of day can match several indices.
+ */
 export const skewMsMax = 5000
 
-/** Returns true if the name of a log doesn't tell on which side of `timeMs` its entries are. */
+/**
+ * Returns true if the span may have entries from both before and after `timeMs`. The name of a log
+ * then isn't enough to find the index for that time, and its marks must be read.
+ */
 export const isOpen = ({ earliestMs, latestMs }: Span, timeMs: number): boolean =>
   earliestMs <= timeMs && timeMs < latestMs
 

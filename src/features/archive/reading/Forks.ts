@@ -28,7 +28,7 @@ const outside = (side: Sides.Side, all: ReadonlyArray<Sides.Side>): ReadonlyArra
 export interface Fork {
   /** All sides have the same objects up to here. */
   readonly commonIndex: LogIndex
-  /** Says what to choose. */
+  /** A message for the operator that lists the sides to choose from. */
   readonly message: string
 }
 

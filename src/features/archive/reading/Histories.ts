@@ -1,4 +1,4 @@
-/** Lists the histories of a location. */
+/** Lists the histories in an archive. A history is the folder with one cluster's objects. */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import type { Archive, ArchiveError } from "../Archive.ts"
@@ -17,11 +17,14 @@ export const list = Effect.fnUntraced(function*(
 
 const hasObjects = ({ bases, logs }: Listing): boolean => bases.length + logs.length > 0
 
-/** Returns the folders whose names a history can have. */
+/** Returns the top folders of the archive whose names are valid for a history. */
 export const foldersIn = (archive: Archive["Service"]): Effect.Effect<ReadonlyArray<string>, ArchiveError> =>
   Effect.map(archive.folders, (names) => names.filter((name) => /^[\w-][\w.-]*$/.test(name)))
 
-/** Lists all histories with objects. If the location is the folder of a history, that one is "". */
+/**
+ * Lists all histories that have objects. If the archive's location is itself the folder of a
+ * history, that history has the empty string as its name.
+ */
 export const listAll = Effect.fnUntraced(function*(
   archive: Archive["Service"]
 ): Effect.fn.Return<ReadonlyArray<Listing>, ArchiveError> {

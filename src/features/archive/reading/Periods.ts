@@ -51,7 +51,7 @@ export const of = ({ bases, logs }: Listing): ReadonlyArray<Period> => {
 export const lastIndex = ({ bases, logs }: Listing): LogIndex =>
   logs.reduce((highest, { last }) => Math.max(highest, last), bases.at(-1)?.index ?? 0)
 
-/** Returns the times of the first and the last object of a history that has some. */
+/** Returns the earliest and the latest time of a history's objects. It must have at least one. */
 export const timesOf = ({ bases, logs }: Listing): { readonly fromMs: number; readonly toMs: number } => {
   const times = [...bases.map(({ timeMs }) => timeMs), ...logs.flatMap((log) => [log.earliestMs, log.latestMs])]
   return { fromMs: times.reduce((a, b) => Math.min(a, b)), toMs: times.reduce((a, b) => Math.max(a, b)) }

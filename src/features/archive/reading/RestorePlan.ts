@@ -31,7 +31,7 @@ const describeMoment = ({ index, timeMs }: Moment): string =>
 const covers = ({ first, fromMs, last, toMs }: Period, { index, timeMs }: Moment): boolean =>
   timeMs !== undefined ? fromMs <= timeMs && timeMs <= toMs : index !== undefined && first <= index && index <= last
 
-/** A message lists so many periods of a history, or so many revisions. */
+/** The most periods of a history, or revisions, that one message lists. */
 const listedMax = 10
 
 /** Returns a line for each of the latest periods. */
@@ -68,8 +68,9 @@ const outside = (location: string, listing: Listing, moment: Moment, why: string
   ].join("\n  ")
 
 /**
- * Returns the periods that contain the moment, without the objects in `damage`, which has a message
- * for each name. There are several only for a time at which clocks differed.
+ * Returns the periods from which the moment can be restored without the damaged objects. `damage`
+ * maps the name of each such object to its error message. Several periods can match only if the
+ * moment is a time, and the servers' clocks differed then.
  */
 export const choosePeriods = (
   location: string,
@@ -112,7 +113,10 @@ export const ambiguous = (location: string, moment: Moment, indices: ReadonlyArr
   )
 }
 
-/** The error for a time that may lie within entries whose times are lost. */
+/**
+ * Returns the error for a requested time that may fall among entries whose exact commit times were
+ * not recorded.
+ */
 export const undated = (location: string, moment: Moment, { first, last }: Range): ArchiveError =>
   notRestorable(
     `${location} can't tell which of the revisions ${first} to ${last} were committed by ${describeMoment(moment)}, ` +

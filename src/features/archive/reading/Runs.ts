@@ -97,7 +97,9 @@ export const logsOf = (
 ): Stream.Stream<LogPart, ArchiveError> =>
   Stream.takeWhile(ObjectNames.logs(archive, history, range.first), ({ last }) => last <= range.last)
 
-/** Replaces the needed runs by the logs that the archive has in their place now. */
+/**
+ * Replaces each run for which `isNeeded` is true by its single logs, listed anew from the archive.
+ */
 export const unfold = <A extends { readonly logs: ReadonlyArray<LogPart> }>(
   archive: Archive["Service"],
   history: string,

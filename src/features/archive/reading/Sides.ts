@@ -17,7 +17,10 @@ export type Proven = (Base | LogPart) & { readonly proof: Proof.Proof }
 export interface Side {
   readonly tip: Proven
   readonly objects: ReadonlySet<Proven>
-  /** A log of another side that has the only copy of this side's entries up to `last`. */
+  /**
+   * Set if some of this side's entries, up to `last`, exist only in a log of another side. That
+   * happens if the other side has merged the entries before the fork with its own later ones.
+   */
   readonly shared: { readonly log: LogPart; readonly last: LogIndex } | undefined
 }
 

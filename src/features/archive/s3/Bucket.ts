@@ -24,7 +24,7 @@ export interface Bucket {
   readonly region: string
   /** The headers that ask S3 to encrypt a new object. */
   readonly encryption?: Readonly<Record<string, string>>
-  /** The keys in the variables, if there are any. */
+  /** The access keys from the environment variables, if they are set. */
   readonly credentials: Redacted.Redacted<Credentials> | undefined
 }
 
@@ -33,7 +33,10 @@ const prefixBytesMax = 700
 
 const required = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"] as const
 
-/** Returns the first variable that is set. A value from a file often ends with a line break. */
+/**
+ * Returns the first of these variables that is set. Trims the value, because one that was read from
+ * a file often ends with a line break.
+ */
 const first = (env: Environment, ...names: ReadonlyArray<string>): { name: string; value: string } | undefined =>
   names.map((name) => ({ name, value: env[name]?.trim() ?? "" })).find(({ value }) => value !== "")
 
@@ -94,7 +97,10 @@ const parseEncryption = (env: Environment): Pick<Bucket, "encryption"> | string 
   return { encryption: { [header]: method, ...key !== undefined && { [`${header}-aws-kms-key-id`]: key } } }
 }
 
-/** AWS's certificates cover one label before `s3`, so other names go into the path. */
+/**
+ * Returns the URL of a bucket at AWS. The bucket's name goes into the host name only if it is a
+ * single DNS label, because AWS's certificates cover no more. Other names go into the path.
+ */
 const urlAtAws = (name: string, region: string): string => {
   const host = `s3.${region}.amazonaws.com${region.startsWith("cn-") ? ".cn" : ""}`
   return /^[a-z0-9-]{1,63}$/.test(name) ? `https://${name}.${host}` : `https://${host}/${name}`

@@ -7,7 +7,10 @@ import * as Stream from "effect/Stream"
 import * as Failure from "./Failure.ts"
 import type * as Requests from "./Requests.ts"
 
-/** A broken download of a larger object is retried for minutes, because it costs much to repeat. */
+/**
+ * For an object above this size, a broken download is retried for minutes instead of seconds,
+ * because starting over would cost much.
+ */
 const smallBytesMax = 8 << 20
 
 export const stream = (requests: Requests.Requests, name: string): Stream.Stream<Uint8Array, Failure.Failure> =>
@@ -39,7 +42,10 @@ export const stream = (requests: Requests.Requests, name: string): Stream.Stream
       return pieces
     })
 
-    /** The attempts count from the last progress, so a long download survives many breaks. */
+    /**
+     * Retries a failed read. The count of attempts restarts whenever bytes arrive, so that a long
+     * download survives many broken connections.
+     */
     const next = (attempts: number): typeof attempt =>
       Effect.catch(
         attempt,

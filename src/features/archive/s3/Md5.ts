@@ -13,7 +13,10 @@ const begin = (): Crypto.Hash | undefined => {
   }
 }
 
-/** Returns no header where Node has no MD5, as in FIPS mode. Other buckets don't need it. */
+/**
+ * Returns the header for `body`, or no header if Node has no MD5, as in FIPS mode. Uploads to
+ * buckets without Object Lock still work then.
+ */
 export const headerOf = async (body: Uint8Array): Promise<Readonly<Record<string, string>>> => {
   const hash = begin()
   if (hash === undefined) return {}

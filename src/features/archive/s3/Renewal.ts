@@ -11,7 +11,10 @@ export interface Issued extends Credentials {
 
 export interface Keys {
   readonly current: Effect.Effect<Credentials, Failure>
-  /** Drops credentials that S3 has refused. Absent if there can be no others. */
+  /**
+   * Drops credentials that S3 has refused, so that the next request gets new ones. Absent if the
+   * credentials are fixed and can't be renewed.
+   */
   readonly forget?: (refused: Credentials) => void
 }
 

@@ -25,7 +25,7 @@ export interface Request {
   readonly isPatient?: boolean
 }
 
-/** Returns the value that an answer must have, or `undefined` if it lacks it. */
+/** Extracts the result from an answer. Returns `undefined` if the answer doesn't contain it. */
 export type Read<A> = (xml: string, headers: IncomingHttpHeaders) => A | undefined
 
 export interface Requests {
@@ -52,12 +52,18 @@ export interface Options {
 
 export const attemptsMax = 5
 
-/** The pauses between these attempts add up to between two and five minutes. */
+/**
+ * The most attempts for a request that is retried for minutes (`isPatient`). The pauses between
+ * them add up to between two and five minutes.
+ */
 const patientAttemptsMax = 24
 
 const pauses: Backoff.Growth = { firstMs: 250, longestMs: 15_000 }
 
-/** A page of a list has at most 1000 keys of 1 KiB, which escapes can make six times as long. */
+/**
+ * The largest answer that is read into memory. A page of a list has at most 1000 keys of 1 KiB, and
+ * XML escapes can make a key six times as long.
+ */
 const answerBytesMax = 8 << 20
 
 /** Waits before a retry. The pause has jitter, so that servers don't all retry at once. */

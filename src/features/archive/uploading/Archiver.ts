@@ -81,7 +81,10 @@ class Archiver {
   #uploadedMs = -Infinity
   #ledMs = -Infinity
   #earlyLists = Limits.earlyLists
-  /** True until the first list, if the log shows that this cluster has had an archive. */
+  /**
+   * True if this server's log shows that the cluster has used an archive before, so that the first
+   * listing should find a base. False after that listing.
+   */
   #expectsBase: boolean
   /**
    * Entries up to this index may have been applied by an earlier version of the user's program,
@@ -95,7 +98,8 @@ class Archiver {
     const { clocks, watching } = parts
     const state = watching.state()
     this.#parts = parts
-    // The log's limit follows the size of the heap, so it also limits the entries kept here.
+    // `logBytesMax` is scaled to the heap, so use it to bound the memory for entries that wait for
+    // their upload too.
     this.#committed = new CommittedLog(state, clocks, Math.min(Limits.keptBytesMax, state.settings.logBytesMax / 2))
     this.#expectsBase = !mustMove(state) && this.#committed.endsWithTime
     this.#startIndex = isUnknown(state.configuration.latest) ? undefined : this.#committed.recovered
@@ -130,7 +134,10 @@ class Archiver {
     return leads(watching.state()) || clocks.now() - this.#uploadedMs < 2 * Limits.followerEveryMs
   }
 
-  /** Returns `undefined` until the cluster has begun its log and its timeline. */
+  /**
+   * Returns the uploader for this cluster's folder. Returns `undefined` while a new cluster is
+   * still setting up its log, or has no timeline yet, which is part of the folder's name.
+   */
   readonly #open = Effect.fnUntraced({ self: this }, function*() {
     const { archive, node, watching: { hasTimelines: hasTimeline, state } } = this.#parts
     if (this.#uploads !== undefined) return this.#uploads
@@ -365,8 +372,9 @@ class Archiver {
     // never learn that it has closed.
     const found = this.#isInCharge ? this.#gap : undefined
     const loss = this.#uploads?.loss
-    // Report the deleted objects (`loss`) or the gap, whichever is more recent. An alert ends when
-    // the reported age is high enough, and it must last until that is true of both.
+    // Two things can be wrong: archived objects were deleted (`loss`), or the log has a gap. Report
+    // the more recent one. An alert on the reported age ends once that age is high enough, and it
+    // must not end before both problems are that old.
     const known = loss !== undefined && loss.timeMs > (found?.timeMs ?? -Infinity) ? loss : found
     const gap = known && { afterIndex: known.afterIndex, ageMs: Math.max(0, clocks.timeMs() - known.timeMs) }
     return {

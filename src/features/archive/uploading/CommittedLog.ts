@@ -30,7 +30,7 @@ interface Source extends Range {
 export class CommittedLog {
   readonly #clocks: Clocks
   readonly #bytesMax: number
-  /** The entries up to here were in the log at the start. */
+  /** The entries up to this index were already in the log when the server started. */
   readonly recovered: LogIndex
   #state: Observed
   #kept: Array<Source & { readonly bytes: number }> = []
@@ -101,7 +101,10 @@ export class CommittedLog {
     return commitIndex < first ? this.#kept : [...this.#kept, { log, first, last: commitIndex }]
   }
 
-  /** The indices that `read` can return. A snapshot from the leader leaves a hole. */
+  /**
+   * The ranges of indices that `read` can return. There can be several, because a server that
+   * installs a leader's snapshot never gets the entries that the snapshot replaces.
+   */
   get ranges(): ReadonlyArray<Range> {
     return covered(this.#sources())
   }
@@ -126,7 +129,7 @@ export class CommittedLog {
     return Log.entriesFrom(source.log, from, { ...batchLimits, entriesMax })
   }
 
-  /** Returns the entries of a part of `ranges`. */
+  /** Yields the entries of a range in batches. The range must lie within one of `ranges`. */
   *batches({ first, last }: Range): Iterable<ReadonlyArray<Entry>> {
     for (let from = first; from <= last;) {
       const batch = this.#batchFrom(from, last)
@@ -154,7 +157,10 @@ export class CommittedLog {
     return undefined
   }
 
-  /** Returns the first entries of a part of `ranges`, as many as one upload takes. */
+  /**
+   * Returns the first entries of a range, as many as fit into one upload. The range must lie within
+   * one of `ranges`.
+   */
   read({ first, last }: Range): Content {
     const batches: Array<ReadonlyArray<Entry>> = []
     let end = first - 1
@@ -186,7 +192,8 @@ export class CommittedLog {
   release(index: LogIndex, markIndex = index): void {
     while (this.#kept[0] !== undefined && this.#kept[0].last <= index) this.#dropOldest()
     const dropped = this.#marks.findLastIndex((mark) => mark.index <= markIndex)
-    // Keep the latest of these marks, so that the entries have an age if the archive loses them.
+    // Keep the latest of the released marks. If the archive later loses these entries, the lag can
+    // still be computed from that mark.
     if (dropped > 0) this.#marks.splice(0, dropped)
   }
 }

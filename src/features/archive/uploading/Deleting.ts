@@ -14,7 +14,10 @@ export class Deleting {
   #refusals = 0
   #retryMs = -Infinity
 
-  /** `now` returns monotonic milliseconds. `subject` completes "the archive keeps …". */
+  /**
+   * `now` returns monotonic milliseconds. `subject` names the objects in the log message about a
+   * refused deletion, which begins "the archive keeps …".
+   */
   constructor(archive: Archive["Service"], now: () => number, subject: string) {
     this.#archive = archive
     this.#now = now
@@ -25,7 +28,7 @@ export class Deleting {
     return this.#now() < this.#retryMs
   }
 
-  /** Stops at the first object that stays, and then returns false. */
+  /** Deletes the objects. If a deletion fails, it stops, sets `isPaused` and returns false. */
   readonly removeAll = (objects: ReadonlyArray<Listed>): Effect.Effect<boolean> =>
     Effect.matchEffect(Effect.forEach(objects, ({ name }) => this.#archive.remove(name), { concurrency: 4 }), {
       onFailure: ({ message }) => Effect.as(this.#pause(message), false),

@@ -1,4 +1,7 @@
-/** Looks for gaps in a history. It remembers what it has seen, so that it need not list it all. */
+/**
+ * Looks for missing entries in a cluster's archived log. It remembers the results of earlier
+ * searches, so that each search needs to list only a part of the logs.
+ */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import type { LogIndex } from "../../../domain/Entry.ts"
@@ -18,7 +21,7 @@ const outside = (ranges: ReadonlyArray<Range>, part: Range): ReadonlyArray<Range
 
 export class GapSearch {
   readonly #list: List
-  /** All indices except those that were found missing. */
+  /** The ranges that count as archived. Indices count as archived until a search misses them. */
   #stored: ReadonlyArray<Range> = [{ first: 0, last: Infinity }]
   /** The index at which the next search goes on. */
   #next: LogIndex = 0
@@ -59,7 +62,8 @@ export class GapSearch {
       if (first === 0 && reached === latest.index) return known()
       yield* this.#examine(previous.index + 1, latest.index)
       const gap = known()
-      // A follower may have filled it, or a merged log beyond the examined part may cover it.
+      // Check the gap again before reporting it. A follower may have filled it since, or a merged
+      // log that ends beyond the examined part may cover it.
       if (gap !== undefined) yield* this.#examine(gap.afterIndex + 1, latest.index)
       return known()
     })

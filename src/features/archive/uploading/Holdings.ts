@@ -5,9 +5,15 @@ import { baseEveryMsMin, logBytesPerBase, logsPerBaseMax } from "../Limits.ts"
 import * as Runs from "../reading/Runs.ts"
 
 export interface Holdings {
-  /** The first base, samples and the latest ones (`KnownBases.ts`), ordered by index. */
+  /**
+   * The known snapshots, ordered by index: the first one, the latest ones, and a sample of those in
+   * between (`KnownBases.ts`).
+   */
   readonly bases: ReadonlyArray<Base>
-  /** At least the logs after the latest base, and those whose entries the server has. */
+  /**
+   * The known objects with entries. They include all that follow the latest base, and all that
+   * cover entries which this server still has.
+   */
   readonly logs: ReadonlyArray<LogPart>
 }
 
@@ -32,10 +38,10 @@ export const findMissing = (
   return undefined
 }
 
-/** Entries that a restore can't cross. */
+/** Entries that are missing from the archive, so that a restore can't replay past them. */
 export interface Gap {
   readonly afterIndex: LogIndex
-  /** The time from which the archive goes on, in milliseconds since 1970. */
+  /** The first time after the gap that can be restored, in milliseconds since 1970. */
   readonly timeMs: number
 }
 
@@ -58,9 +64,9 @@ export interface Present {
 }
 
 /**
- * Returns why the archive needs a base:
+ * Returns why the archive needs a new base (a snapshot), or `undefined` if it needs none:
  *
- * - `First`: it has none.
+ * - `First`: the archive has no base yet.
  * - `Gap`: it lacks entries that the server no longer has.
  * - `Due`: a restore would replay too long, or with two versions of a program, or old data could
  *   not expire.

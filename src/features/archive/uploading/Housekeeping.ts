@@ -122,7 +122,10 @@ export const findOldestNeeded = (bases: ReadonlyArray<Base>, { keepMs, knownMs, 
 
 export interface Expiring extends Pick<Deleting, "removeAll"> {
   readonly history: string
-  /** Returns the index before which objects may be those of another cluster. */
+  /**
+   * Returns the first index that certainly belongs to this cluster. Earlier objects may be another
+   * cluster's, and are never deleted.
+   */
   readonly beginning: Effect.Effect<LogIndex, ArchiveError>
 }
 

@@ -14,7 +14,10 @@ export class Job {
   failures = 0
   problem = ""
 
-  /** `name` completes "could not …". `now` returns monotonic milliseconds. */
+  /**
+   * `name` describes the work in failure messages, after the words "could not". `now` returns
+   * monotonic milliseconds.
+   */
   constructor(name: string, now: () => number, retryMsMax: number) {
     this.#name = name
     this.#now = now
@@ -26,7 +29,10 @@ export class Job {
     return !this.#isRunning && this.#now() >= this.#retryMs
   }
 
-  /** Counts as running from this call on, so that a forked job can't start twice. */
+  /**
+   * Returns an effect that runs `work`. The job counts as running as soon as this method is called,
+   * so that it can't be started again before a forked fiber begins to run the effect.
+   */
   run(work: Effect.Effect<unknown, unknown>): Effect.Effect<void> {
     this.#isRunning = true
     return Effect.matchCauseEffect(work, {

@@ -1,6 +1,7 @@
 /**
- * Bounds the bases that a server lists and remembers. Uploads need only the first and the latest
- * ones. Expiry and the search for gaps work with samples of the others.
+ * Limits how many of the archive's snapshots (bases) a server lists and remembers. Uploads need
+ * only the first and the latest ones. Expiry and the search for gaps work with samples of the
+ * others.
  */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
@@ -26,7 +27,10 @@ const thin = (bases: ReadonlyArray<ObjectNames.Base>, keepMs: number): ReadonlyA
   return structuredClone([first, ...samples.slice(-2 * samplesPerKeep), ...bases.slice(-latestBases)])
 }
 
-/** Brings `known` up to date. It lists a long history in full only if its known end is gone. */
+/**
+ * Returns `known`, brought up to date. If many bases are known, it lists only the latest ones
+ * again. It lists the whole history only if all of those have disappeared.
+ */
 export const list = Effect.fnUntraced(function*(
   { archive, history, keepMs }: Folder,
   known: ReadonlyArray<ObjectNames.Base>

@@ -1,5 +1,6 @@
 /**
- * Takes the marks of an upload from the times in the log (`BatchTimes.ts`).
+ * Computes the marks of an upload, which say by what time of day each entry was written. The times
+ * come from the timestamps that leaders write into the log (`BatchTimes.ts`).
  *
  * A command gets the latest time that the leader of its own term wrote. Every other entry gets the
  * next time in the log, by which it certainly existed. So does a command whose leader wrote no

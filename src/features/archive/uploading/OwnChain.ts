@@ -43,14 +43,20 @@ export class OwnChain {
     return to < from ? -this.#change(to, from) : Proof.sum(this.#committed.batches({ first: from + 1, last: to }))
   }
 
-  /** Computes the hash at `index` from the nearest point that this server's entries reach. */
+  /**
+   * Computes the running hash at `index` from the nearest known hash in `points`. A point is usable
+   * only if this server has all entries between it and `index`.
+   */
   #derive(points: ReadonlyArray<Proof.Point>, index: LogIndex): Proof.Point | undefined {
     const nearest = points.toSorted((a, b) => Math.abs(a.index - index) - Math.abs(b.index - index))
       .find((point) => this.#has(Math.min(point.index, index), Math.max(point.index, index)))
     return nearest && { chain: nearest.chain, index, hash: Proof.add(nearest.hash, this.#change(nearest.index, index)) }
   }
 
-  /** Returns the hash at `index`. Begins a new chain if the entries reach no object. */
+  /**
+   * Returns the running hash at `index` (`formats/Proof.ts`). If this server's entries don't
+   * connect `index` to a known hash, it begins a new chain of hashes there.
+   */
   pointAt(objects: ReadonlyArray<Stored>, index: LogIndex): Proof.Point {
     const previous = objects.findLast((one) => endOf(one) === index && one.proof !== undefined)
     const points = previous === undefined ? objects.flatMap(pointsOf) : pointsOf(previous)

@@ -26,7 +26,10 @@ interface Parts extends Omit<UploadParts, "history" | "hasTimeline" | "hasProofs
   readonly leads: (state: NodeState) => boolean
 }
 
-/** Fails if `history` would begin inside of another one, where a list of the archive misses it. */
+/**
+ * Fails if the folder `history` would be created inside the folder of another history, because a
+ * listing of the archive would not find it there.
+ */
 export const refuseNested = Effect.fnUntraced(function*(
   archive: Archive["Service"],
   history: string
@@ -40,7 +43,7 @@ export const refuseNested = Effect.fnUntraced(function*(
 
 export class OwnFolder {
   readonly #parts: Parts
-  /** The folder that this server has left to a copy of its cluster. */
+  /** The folder that this server stopped using because a copy of its cluster writes to it. */
   #left: string | undefined
   /**
    * Set while this leader suspects that the folder belongs to a copy of its cluster: the term, and

@@ -24,7 +24,7 @@ export interface Parts {
   readonly archive: Archive["Service"]
   readonly history: string
   readonly hasTimeline: boolean
-  /** Returns true once all members read names with hashes. */
+  /** Returns true once all members of the cluster understand object names that contain hashes. */
   readonly hasProofs: () => boolean
   readonly keepMs: number
   readonly committed: CommittedLog
@@ -67,7 +67,7 @@ export class Uploads implements Holdings.Holdings {
   #latestBase = { name: "", sinceMs: 0 }
   bases: ReadonlyArray<ObjectNames.Base> = []
   logs: ReadonlyArray<ObjectNames.LogPart> = []
-  /** True if the latest list has found only bases that this server's log does not continue. */
+  /** True if the latest listing found only snapshots of another cluster (see `#areForeign`). */
   isReplaced = false
   /** The gap that is left if something other than a server has deleted objects from the archive. */
   loss: Holdings.Gap | undefined
@@ -150,7 +150,10 @@ export class Uploads implements Holdings.Holdings {
     )
   }
 
-  /** The facts by which `ArchiveProgress.ts` finds servers that don't share their archive. */
+  /**
+   * When this server last listed the archive, and the latest snapshot that it knows there.
+   * `ArchiveProgress.ts` compares these to detect servers that use different archives.
+   */
   get view(): Pick<Archiving, "listAgeMs" | "snapshot"> {
     if (this.#listedMs === undefined) return {}
     const ageOf = (ms: number): number => Math.round(this.#parts.clocks.now() - ms)
@@ -169,7 +172,10 @@ export class Uploads implements Holdings.Holdings {
     return this.isReplaced || (end > 0 && this.chain.provenIndex === 0 && end + 1 < this.#parts.committed.unbrokenFrom)
   }
 
-  /** True if the latest base has no hash, but this server's log continues it. */
+  /**
+   * True if the folder may be this cluster's although no hash proves it: the latest base has no
+   * hash, and this server's log continues from that base.
+   */
   get mayBeOwn(): boolean {
     const base = this.bases.at(-1)
     const { committed, hasTimeline } = this.#parts
