@@ -1,6 +1,6 @@
 /**
- * Compares two versions of a schema to find out whether the new one can read bytes that the old one
- * wrote.
+ * Compares two versions of a schema to find out whether the new one (the *reader*) can read bytes
+ * that the old one (the *writer*) wrote.
  */
 import { behindWrapper, describeType, type Node, type SchemaLayout } from "./SchemaLayout.ts"
 
@@ -189,7 +189,10 @@ export const obstacle = (from: SchemaLayout, to: SchemaLayout, name: string): st
   return comparison.misread ?? comparison.missing
 }
 
-/** Returns a place of a state where only one of the schemas has a `SortedMap`. */
+/**
+ * Describes a part of the state that is a `SortedMap` in one schema and another collection in the
+ * other, if there is such a part. Handlers would see its entries in different orders.
+ */
 export const reordering = (from: SchemaLayout, to: SchemaLayout): string | undefined => {
   const comparison = new Comparison(from, to)
   comparison.compare(0, 0, "state", false)
@@ -211,7 +214,10 @@ export const unknownProcedures = (from: SchemaLayout, to: SchemaLayout): Readonl
   return new Set([...resultsIn(from).keys()].filter((tag) => read.size > 0 && !read.has(tag)))
 }
 
-/** Returns the procedures whose results lack a field that the reader requires, with that field. */
+/**
+ * Finds the procedures whose results lack a field that the reader requires. Maps the name of each
+ * to a description of the missing field.
+ */
 export const obstaclesByProcedure = (from: SchemaLayout, to: SchemaLayout): ReadonlyMap<string, string> => {
   const read = resultsIn(to)
   return new Map([...resultsIn(from)].flatMap(([tag, node]) => {

@@ -336,9 +336,10 @@ export const hasTagsOf = (
   })
 
 /**
- * Returns the part of a layout that an encoded value uses. A union at the top keeps only the
- * members whose tags match the value. With `isComplete`, a struct there keeps only the fields that
- * the value has. `root` is the index of the narrowed top node.
+ * Narrows a layout to the part that one encoded value uses, so that a comparison can ignore changes
+ * in the other parts. If the layout is a union, only the members whose tags match the value remain.
+ * With `isComplete`, a struct at the top level, or in that union, also loses the fields that the
+ * value lacks. The returned `root` is the index of the narrowed top node.
  */
 export const partFor = (
   whole: SchemaLayout,

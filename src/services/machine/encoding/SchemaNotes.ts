@@ -3,9 +3,9 @@
  * beside its log and in declarations that leaders write into the log.
  *
  * If the command schema has changed since the log began, a new leader writes a *declaration* before
- * its first command: its own schema, as far as all members know it. This command starts with
- * the byte 0. No value in SchemaBinary does, so servers that don't know declarations can't decode
- * it, and it changes nothing there.
+ * its first command. It states the leader's schema, limited to the parts that all members know. A
+ * declaration is a command that starts with the byte 0, which no value in SchemaBinary does. So a
+ * server that doesn't know declarations fails to decode one, and its state stays the same.
  */
 import * as Schema from "effect/Schema"
 import type { LogIndex } from "../../../domain/Entry.ts"
@@ -51,11 +51,14 @@ const Notes = Schema.Struct({
    */
   isUnsure: Schema.Boolean,
   /**
-   * Up to this index, the schema with which a wrapped machine's commands were written is unknown,
-   * and only assumed to be the noted one.
+   * Up to this log index, nobody has noted which schema wrote the commands, so the schema in
+   * `writers` is only assumed. This happens only if the program wraps the machine's `apply`.
    */
   assumedIndex: Schema.optionalKey(Schema.Int),
-  /** Versions of Titan without this field did not update the notes for a wrapped machine. */
+  /**
+   * True if these notes were kept up to date even if the program wraps the machine's `apply`.
+   * Earlier versions of Titan didn't do that, so their notes on a wrapped machine are ignored.
+   */
   coversWrappers: Schema.optionalKey(Schema.Boolean)
 })
 
@@ -95,7 +98,7 @@ export const writersAt = (writers: ReadonlyArray<Writer>, index: LogIndex, runni
 export const isSame = (a: SchemaLayout.SchemaLayout, b: SchemaLayout.SchemaLayout): boolean =>
   JSON.stringify(a) === JSON.stringify(b)
 
-/** Adds a writer, unless it changes nothing. */
+/** Adds a writer, unless the list already says the same about the entries from `writer.from` on. */
 export const withWriter = (writers: ReadonlyArray<Writer>, writer: Writer): ReadonlyArray<Writer> => {
   const present = writersAt(writers, writer.from, writer.version)
   const isKnown = present.some(({ form }) => isSame(form, writer.form)) && (!writer.isAlone || present.length === 1)

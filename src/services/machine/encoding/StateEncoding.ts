@@ -34,8 +34,9 @@ export interface Encoding {
 }
 
 /**
- * The encodings for a switch of versions. `old` makes the copy that the program's function `state`
- * gets. `next` writes the result of that function, and `hash` writes it for the comparison.
+ * The encodings for converting a state to the machine's next version. `old` makes the copy that is
+ * passed to the program's conversion function, `state`. `next` writes the converted state, and
+ * `hash` writes the bytes by which servers compare their converted states.
  */
 export type ConversionEncodings = Readonly<Record<"old" | "next" | "hash", Encoding>>
 

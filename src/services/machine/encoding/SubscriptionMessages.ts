@@ -43,7 +43,7 @@ export type Request = typeof Request.Type
 
 export const requests: Codec<Request> = lazy(Request)
 
-/** Returns `undefined` for other bytes. */
+/** Decodes the request for a subscription. Returns `undefined` if the bytes aren't one. */
 export const requestIn = (bytes: Uint8Array): Request | undefined =>
   isFramed(bytes) ? Result.getOrUndefined(Result.try(() => requests.decode(bytes))) : undefined
 
@@ -58,7 +58,8 @@ export type Message = typeof Message.Type
 export const messages: Codec<Message> = lazy(Message)
 
 /**
- * Asks for the index of the machine's last entry. The answer is 0 below `firstLevel.ownMachines`.
+ * The query for the log index of the last entry that the machine has applied. The answer is 0 while
+ * the cluster's feature level is below `firstLevel.ownMachines`.
  */
 export const positionQuery: Uint8Array = new TextEncoder().encode("\0titan position")
 

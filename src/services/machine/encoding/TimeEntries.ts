@@ -45,7 +45,8 @@ export interface MachineClock {
   /** Returns the time of the earliest timer, or `Infinity`. */
   readonly dueMs: () => number
   /**
-   * Returns the commands of a few timers that are due. Repeated calls cycle through all due timers.
+   * Returns the commands of a few timers that are due, so that the leader can check whether they
+   * have room in memory. Repeated calls cycle through all due timers.
    */
   readonly sampleDue: (timeMs: number) => ReadonlyArray<Uint8Array>
 }

@@ -150,11 +150,11 @@ export interface Applied<S, C, R, E = unknown> {
   readonly state: S
   readonly result: R
   /**
-   * Needs the option `usesTime`. Use a `Map` if the order matters and names are numbers, because an
-   * object would sort those.
+   * The timers to set or cancel. The machine needs the option `usesTime` for this. Use a `Map` if
+   * the order of the timers matters and their names are numbers, because an object sorts such keys.
    */
   readonly timers?: TimerChanges<C> | ReadonlyMap<string, TimerChanges<C>[string]> | undefined
-  /** Needs the option `event`. */
+  /** The events that the command emits. The machine needs the option `event` for this. */
   readonly events?: ReadonlyArray<E> | undefined
 }
 

@@ -45,7 +45,7 @@ const natives: ReadonlyArray<readonly [type: string, is: (value: unknown) => boo
   ["Option", Option.isOption]
 ]
 
-/** Returns false only if the value is certainly of another member of the union. */
+/** Returns true if `value` may belong to this member of a union. If in doubt, it returns true. */
 const mayBe = ({ nodes }: SchemaLayout, member: Node, value: unknown): boolean => {
   const type = describeType(member)
   if (type === "JSON") return true

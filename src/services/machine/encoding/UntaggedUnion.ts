@@ -19,7 +19,10 @@ const findStructs = (root: SchemaAST.AST): string | undefined => {
   return undefined
 }
 
-/** Returns a clearer error for such a union in `ast`, and any other error as it is. */
+/**
+ * If `cause` is SchemaBinary's error for a union whose members it can't tell apart, returns a
+ * clearer error. Returns any other error as it is.
+ */
 export const explained = (cause: unknown, ast: SchemaAST.AST): unknown => {
   if (!(cause instanceof Error) || !cause.message.includes("not uniquely identifiable")) return cause
   const reason = findStructs(ast) ?? "two of them are encoded alike, such as two arrays or two kinds of string"

@@ -12,8 +12,8 @@ import { startsWith } from "../../../support/Bytes.ts"
 export interface VersionEntry {
   readonly version: number
   /**
-   * Present if the machine has had no command, and begins at this version: its encoded first state.
-   * If the array is empty, each server uses the `initial` of its own program.
+   * Present if the machine has had no command yet, and so starts directly at this version. Holds
+   * the encoded initial state. If it is empty, each server uses the `initial` of its own program.
    */
   readonly beginning?: Uint8Array
 }
@@ -34,7 +34,7 @@ export const encode = (version: number, beginning?: Uint8Array): Uint8Array => {
 
 export const isMarked = (command: Uint8Array): boolean => startsWith(command, mark)
 
-/** Returns `undefined` for any other command. */
+/** Decodes an entry that switches versions. Returns `undefined` for any other command. */
 export const decode = (command: Uint8Array): VersionEntry | undefined => {
   if (command.length < headBytes || !isMarked(command)) return undefined
   const version = new DataView(command.buffer, command.byteOffset).getUint32(mark.length)

@@ -19,7 +19,10 @@ export interface Gate {
   admit: ((commands: ReadonlyArray<Committed>) => Effect.Effect<ReadonlyArray<Committed>>) | undefined
 }
 
-/** Reads commands that the leader has accepted but this program refuses (`LeaderTrust.ts`). */
+/**
+ * Lets a machine read a command that the leader has checked and accepted, but that fails the checks
+ * of this program's schema (`LeaderTrust.ts`).
+ */
 export interface LenientReading {
   /** Returns true if the machine would apply such a command now. */
   readonly isInForce: () => boolean
@@ -53,7 +56,10 @@ export type Check = (commands: ReadonlyArray<Committed>) => void
 export interface CommandChecks {
   /** True if the machine decodes the bytes that the client has sent, so a leader can check them. */
   readonly seesClientBytes: boolean
-  /** True if a leader may append a declaration of its schema without harming any server. */
+  /**
+   * True if a leader may append a *declaration*, an entry that states its command schema
+   * (`SchemaNotes.ts`). False while some server might pass that entry to the program's wrapper.
+   */
   readonly takesDeclarations: boolean
   /** Returns the reason why this program must not apply the commands, if there is one. */
   checkStored(reader: CommandReader, commands: Iterable<Stored>): Effect.Effect<string | undefined>
@@ -63,8 +69,8 @@ export interface CommandChecks {
    */
   guard(check: Check): Check
   /**
-   * Returns true if a wrapper has provably converted `value` from the earlier layout to the present
-   * one. Is absent for a machine without a wrapper.
+   * Returns true if the program's wrapper has provably converted the command `value` from the
+   * earlier layout to the present one. This member is absent for a machine without a wrapper.
    */
   readonly isConverted?: (value: Uint8Array, earlier: SchemaLayout, present: SchemaLayout) => boolean
 }

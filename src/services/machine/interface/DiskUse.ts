@@ -22,9 +22,9 @@ export interface Footprint {
   readonly isRebuilding?: boolean
   /** The free space that the machine needs in order to delete its data. */
   readonly reserveBytes: number
-  /** The space that `DiskUser.release` would free. */
+  /** The space that `DiskUser.release` would free, by shortening the history and working files. */
   readonly looseBytes: number
-  /** True during a large transaction, whose parts a snapshot would have to copy too. */
+  /** True while a large transaction is partly applied. A snapshot would have to copy its parts. */
   readonly isChanging: boolean
 }
 
@@ -50,8 +50,8 @@ export interface DiskUser {
    */
   readonly vacate?: (until: Effect.Effect<void>) => Effect.Effect<void>
   /**
-   * Returns an effect to wait for if the snapshot that is due would be cheaper afterwards. The node
-   * may stop waiting early.
+   * Lets the machine postpone a snapshot that is due. If the snapshot would be cheaper later, this
+   * returns an effect that waits until then. The node may stop waiting early.
    */
   readonly delaySnapshot?: (log: () => LogUse) => Effect.Effect<void> | undefined
 }
@@ -68,11 +68,11 @@ export interface Budget {
   readonly reserveBytes: number
   /** True if no growth is allowed. */
   readonly isFull: boolean
-  /** True if a part of `heldBytes` is in use, even after the node has tried to make room. */
+  /** True if less than `heldBytes` is free, even after the node has tried to make room. */
   readonly isOverdrawn: boolean
 }
 
-/** The node's side, for a machine that checks the room of its own writes. */
+/** The functions that the node offers to a machine which checks itself whether its writes fit. */
 export interface DiskAccess {
   /** Returns `undefined` if the storage doesn't know its free space. */
   readonly budget: () => Budget | undefined
@@ -80,7 +80,10 @@ export interface DiskAccess {
   readonly reclaim: Effect.Effect<void>
   /** Returns true if snapshots take room only for the pages that have changed. */
   readonly sharesPages: () => boolean
-  /** Frees what shared pages can spare. Unlike `reclaim`, it needs no snapshot. */
+  /**
+   * Frees unused space in the store of database pages that snapshots share. Unlike `reclaim`, it
+   * needs no snapshot.
+   */
   readonly shrinkPages: () => Effect.Effect<void>
   /** Reports a write that did not fit even after `reclaim`. */
   readonly onRefused: () => void

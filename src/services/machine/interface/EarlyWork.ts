@@ -15,9 +15,15 @@ export type Ending = Exit.Exit<Uint8Array, ProposeError | SessionExpired>
 /** A client's command. The machine ends it by one call of `append` or `answer`. */
 export interface EarlyCommand {
   readonly command: Uint8Array
-  /** Tells the node that the client understands `Reply.running`. */
+  /**
+   * Tells the node that the client can poll for the result. If the command takes long, the node may
+   * then answer `Reply.running`, and the client sends the command again.
+   */
   readonly allowPolling: () => void
-  /** Returns false if the client has not asked for so long that it has probably given up. */
+  /**
+   * Returns false if the client's last request for this command is so long ago that the client has
+   * probably given up.
+   */
   readonly isAwaited: () => boolean
   /**
    * Appends `entry` in the place of the command, with its session. The result of the entry is the
@@ -42,20 +48,29 @@ export interface EarlyWork {
    * machine, but no version of the machine can read it.
    */
   readonly voided: (command: Uint8Array) => Uint8Array
-  /** Rewords the reply to a command whose level is not in force, for clients that misread it. */
+  /**
+   * Rewrites the reply that refuses a command because the cluster's feature level is too low for
+   * it. This is for old clients, which would misread the usual reply.
+   */
   readonly tooNew?: (command: Uint8Array, reply: Uint8Array) => Uint8Array
   /**
    * Returns the size of the command's part that goes into the log unchanged (`loggedBytes`), and
    * the size limit for the rest (`bytesMax`).
    */
   readonly sizesOf?: (command: Uint8Array) => { readonly bytesMax: number; readonly loggedBytes: number } | undefined
-  /** Returns true if a command continues work for which other commands may be waiting. */
+  /**
+   * Returns true if a command continues work for which other commands may be waiting, such as an
+   * open transaction. The node doesn't count such a command as large (see `smallBytesMax`).
+   */
   readonly isContinuation?: (command: Uint8Array) => boolean
   /**
    * Runs a command. The node doesn't call this for a repetition whose answer a session has kept.
    */
   readonly run: (command: EarlyCommand) => void
-  /** Returns the work that prepares the followers for a planned transfer, if they need any. */
+  /**
+   * Returns an effect that prepares the followers for a planned transfer of leadership, or
+   * `undefined` if they need no preparation.
+   */
   readonly beforeTransfer: () => Effect.Effect<unknown> | undefined
   /**
    * Stops new transactions until `resume`. Returns an effect that waits for the open transactions
@@ -84,7 +99,7 @@ export interface NodeAccess {
   readonly term: () => Term
   /** Returns true while this server must answer no reads, because its state differs. */
   readonly hasDiverged: () => boolean
-  /** Returns the reply that names the members without this feature level, if there are any. */
+  /** Returns a refusal that names the members which don't support this feature level, if any. */
   readonly tooNew: (level: number) => Uint8Array | undefined
   /** Appends a command of the machine itself. It waits while the log is nearly full. */
   readonly append: (entry: Uint8Array) => Effect.Effect<Uint8Array, ProposeError | SessionExpired>

@@ -68,8 +68,8 @@ export interface Admission {
    */
   readonly isFullFor?: (command: Uint8Array) => boolean
   /**
-   * Returns true for a command that makes the state no larger. The leader accepts it even when the
-   * memory is full.
+   * Returns true for a command that doesn't make the state larger. The leader accepts such a
+   * command even when the memory is full.
    */
   readonly shrinks?: (command: Uint8Array) => boolean
 }
@@ -84,8 +84,8 @@ export interface OwnFiles {
   /**
    * Opens the files of a machine that keeps its state on disk. The node calls it once, before
    * anything else. It returns the index of the last entry that the files contain, and the node
-   * takes no snapshot before that entry. If `isInLog` is false for that entry, the files may belong
-   * to another cluster, so it returns 0.
+   * takes no snapshot before that entry. If `isInLog` returns false for that entry, the files may
+   * belong to another cluster, and `reopen` must return 0.
    */
   readonly reopen?: (isInLog: (entry: EntryId) => boolean) => Effect.Effect<LogIndex>
   /** Runs after a snapshot has failed. The snapshot's stream may never have started. */
@@ -93,8 +93,8 @@ export interface OwnFiles {
   /** Dies with a `StorageError` once the machine can't trust its files. The node then stops. */
   readonly halted?: Effect.Effect<never>
   /**
-   * Returns the time that the present work may take before it counts as stalled, which costs a
-   * leader its leadership. The default is two election timeouts.
+   * Returns how long the machine's current work may take before the node treats it as stalled. A
+   * leader whose machine has stalled gives up its leadership. The default is two election timeouts.
    */
   readonly patienceMs?: () => number
 }
@@ -254,9 +254,9 @@ export interface NamedMachines {
   /** Returns the reply to a command that a leader must not append for a client. */
   readonly refusalOf: (command: Uint8Array) => Uint8Array | undefined
   /**
-   * Returns a command that opens a machine, raises its level or declares its schema, if this is
-   * due. `members` returns what each member supports. `demanded` has the levels that commands
-   * have needed, by machine.
+   * Returns a command that opens a machine, raises its feature level or declares its schema, if one
+   * of these is due. `members` returns the `supported` of each member. `demanded` maps the name of
+   * a machine to the level that its commands have asked for.
    */
   readonly opening: (
     members: () => ReadonlyArray<Readonly<Record<string, number>>>,
@@ -280,7 +280,9 @@ export interface NamedMachines {
   readonly rehearse?: (commands: ReadonlyArray<Committed>) => Effect.Effect<string | undefined>
   /** @internal */
   readonly wordsFor?: WordsFor
-  /** True if a machine could misread commands from before the present state. */
+  /**
+   * Returns true if a machine could misread commands that were applied before the present state.
+   */
   readonly mayMisread: () => boolean
   /** Returns the status of each machine that reports one. */
   readonly statuses?: () => ReadonlyArray<MachineStatus>
@@ -355,7 +357,8 @@ export interface Format {
   /** `undefined` if the machine writes snapshots in its own format. */
   readonly state?: SchemaLayout
   /**
-   * The state before the first command. The node replaces it with the one that the log began with.
+   * The state before the first command. The node calls `replace` with the initial state that the
+   * log began with, because this program's `initial` may differ from it.
    */
   readonly initial?: {
     /** Returns `undefined` if the schema refuses the state. */
@@ -365,8 +368,8 @@ export interface Format {
 }
 
 /**
- * Gives each creation, restore and recovery of a cluster an id of its own, in the state of the
- * machine.
+ * Gives a cluster a new *timeline* each time that it is created, restored or recovered. A timeline
+ * has an id of its own, which is kept in the state of the machine.
  *
  * **Details**
  *
@@ -391,7 +394,7 @@ export interface Timelines {
    * cluster has begun, because several leaders may write it.
    */
   readonly begin: (timeline: { readonly id: string; readonly clusterId: string; readonly timeMs: number }) => Uint8Array
-  /** Returns true for such a command. Nodes refuse it from clients. */
+  /** Returns true for a command that `begin` has made. Nodes refuse such commands from clients. */
   readonly isBeginning: (command: Uint8Array) => boolean
   /**
    * Returns true if the state at entry `index` comes from an earlier version of the program in the

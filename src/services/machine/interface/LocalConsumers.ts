@@ -16,8 +16,8 @@ export interface LocalConsumer {
   /** True while this server, as the leader, delivers events to the consumer. A drop ends that. */
   isRunning: boolean
   /**
-   * True if it was dropped while it ran here. Other drops don't count, because a server that
-   * replays its log may meet one from long ago.
+   * True if an entry dropped the consumer while this server was running it. A drop at any other
+   * time doesn't set this, because a server that replays its log may apply a drop from long ago.
    */
   wasDropped: boolean
   /** The reason why the leader doesn't run it, for the status. */

@@ -7,7 +7,7 @@ import type { Demand } from "./DiskUse.ts"
 export interface MemoryUser {
   /** Returns the size of the store, or of a machine's latest snapshot. */
   readonly bytes: () => number
-  /** Returns true if the machine has had commands since that snapshot. */
+  /** Returns true if the machine has applied commands since its latest snapshot. */
   readonly hasChanged?: () => boolean
   /** Estimates from the state alone how much extra heap writing or reading a snapshot takes. */
   readonly copyBytes: () => number
@@ -20,9 +20,14 @@ export interface MemoryUser {
   readonly pairBytes?: () => number
   /** Returns a running count of new entries in sorted maps, which may include temporary ones. */
   readonly addedEntries?: () => number
-  /** Returns the buffers that reading a snapshot holds outside of the heap, until it has ended. */
+  /**
+   * Returns the bytes of the buffers, outside of the heap, that are held while a snapshot is read.
+   */
   readonly bufferBytes?: () => number
-  /** Frees the state. No read begins until its next `restore` has ended. */
+  /**
+   * Frees the state, to make room for the one from a snapshot that is about to be restored. No
+   * query begins until that `restore` has ended.
+   */
   readonly drop?: () => void
   /**
    * Returns the room that a command needs. Called only when room is short. `bytesMax` is the limit

@@ -27,7 +27,7 @@ export type ReceivedQuery = (
 
 type Query = StateMachine["Service"]["query"]
 
-/** Returns the function `query` of a machine that answers as `ask` does. */
+/** Returns an ordinary `query` function for a machine, with `ask` attached as its prompt query. */
 export const make = (ask: PromptQuery): Query => {
   const query: Query = (bytes) => Effect.flatMap(CurrentRead, (read) => ask(bytes, read))
   Marks.promptForm.set(query, ask)
@@ -44,7 +44,9 @@ export const of = (machine: Pick<StateMachine["Service"], "query">): PromptQuery
 
 export const isPrompt = (query: Query): boolean => Marks.promptForm.has(query)
 
-/** Returns true if nothing is left to do. */
+/**
+ * Returns true if a prompt query has returned its outcome, and not an effect that must still run.
+ */
 export const isComplete = (begun: Effect.Effect<Uint8Array>): begun is Exit.Exit<Uint8Array> => Exit.isExit(begun)
 
 /** Asks a machine. If it throws, the result is a defect. */

@@ -29,7 +29,7 @@ export const roleFor = (machine: Machine): RoleFor => (kind, request) =>
   higher(namedRole(machine, kind, request), usual[kind])
 
 /**
- * Returns the members of a node with which front ends decide about a token's requests.
+ * Returns the functions of a node that front ends call to check whether a token may make a request.
  *
  * @internal
  */

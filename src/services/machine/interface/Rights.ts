@@ -129,7 +129,10 @@ export const parsePart = (text: string): Part | Problem => {
   return { kind, name, isPrefix: hasStar || kind === "prefix" }
 }
 
-/** Parses a right of a token with the role `highest`, which is also the default. */
+/**
+ * Parses one right of a token. `highest` is the token's role. The right can't have a higher role,
+ * and gets this one if the text names none.
+ */
 export const parse = (text: string, highest: Role): Right | Problem => {
   const role = roles.find((one) => text.startsWith(`${one}:`))
   if (role !== undefined && !includes(highest, role)) {

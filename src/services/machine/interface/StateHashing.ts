@@ -22,7 +22,7 @@ export interface ReplayHashing {
   /** A checksum of the results of successful commands. The texts of errors don't affect it. */
   readonly results: { readonly value: number }
   readonly resultLayout: string
-  /** Copies the state as a snapshot keeps it, without order and timers. */
+  /** Copies the state as a snapshot keeps it, but with sorted keys and without the timers. */
   readonly capture: Effect.Effect<Stream.Stream<Uint8Array>>
   readonly stateLayout: string
   /** A reason why the same program may compute other checksums in another process. */

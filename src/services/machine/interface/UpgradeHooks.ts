@@ -20,9 +20,9 @@ export interface UpgradeHooks {
   /** The first version that doesn't state its number. */
   readonly unnumbered?: number | undefined
   /**
-   * The latest version that needs `isKnown` but lacks it. It needs it if the previous version's
-   * schema accepts any command, because nothing else then tells which new commands the previous
-   * version may apply.
+   * The latest version that needs the option `isKnown` but lacks it. A version needs that option if
+   * the schema of the version before it accepts any command. That schema then can't tell which
+   * commands the earlier version really knows.
    */
   readonly withoutIsKnown?: number | undefined
   /** Returns the version of the applied state. A log begins at 1, even if the program lacks it. */
@@ -37,7 +37,10 @@ export interface UpgradeHooks {
   readonly tryNext: Effect.Effect<Trial>
   /** Estimates the memory that `tryNext` takes until the program's function has returned. */
   readonly trialBytes: () => number
-  /** Returns true if this process has applied a command. The machine then refuses `beginning`. */
+  /**
+   * Returns true if this process has applied a command. The machine then refuses the entry that
+   * `beginning` returns.
+   */
   readonly hasCommands: () => boolean
   /**
    * Counts the consumers that were dropped while this process ran. A consumer's backlog can make

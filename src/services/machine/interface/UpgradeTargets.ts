@@ -14,7 +14,10 @@ export const versionedIn = (machine: Service): ReadonlyArray<Versioned> =>
     return versions === undefined ? [] : [{ ...one, versions }]
   })
 
-/** Servers announce a machine's newest version among their machines, under this name. */
+/**
+ * Servers tell each other which machines they have, each with a number. Returns the name of the
+ * extra item in that list whose number is the newest version of the machine `name`.
+ */
 export const announcedName = (name: string): string => `titan/version/${name}`
 
 export const announcedVersions = (machine: Service): Readonly<Record<string, number>> =>

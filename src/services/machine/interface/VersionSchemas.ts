@@ -49,7 +49,7 @@ export interface ServedSchemas extends VersionSchemas {
   readonly matchKey?: ((command: Uint8Array, isOfLaterVersion: boolean) => Matched | undefined) | undefined
 }
 
-/** The members of a machine that decide how its requests are checked. */
+/** The members of the machine to which a request is addressed that decide how it is checked. */
 export interface Addressee {
   readonly nodeHooks?: { readonly versionSchemas?: ServedSchemas }
   readonly format?: { readonly command: unknown; readonly checks?: { readonly seesClientBytes: boolean } } | undefined

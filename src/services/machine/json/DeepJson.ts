@@ -5,7 +5,7 @@
 import { isLocal } from "../encoding/Reply.ts"
 import { isPlain, NoJson, settled } from "./JsonDraft.ts"
 
-/** An array or an object whose text has begun. */
+/** An array or an object that is partly written: its closing bracket is still missing. */
 interface Open {
   readonly value: object
   readonly parts: Iterator<readonly [key: string | number, part: unknown]>

@@ -158,8 +158,8 @@ class Changes {
   readonly #isLegacy: boolean
   #isCopied = false
   /**
-   * True after `Object.defineProperty`, which can make read-only properties. `finish` must then
-   * build a new object instead of updating `own`.
+   * True after the draft was passed to `Object.defineProperty`, which can make properties
+   * read-only. `finish` must then build a new object instead of updating `own`.
    */
   #mayBeFixed = false
   /** The drafts of parts that were read. */
@@ -173,7 +173,7 @@ class Changes {
     this.own = Array.isArray(base) ? [] : {}
   }
 
-  /** The object that has the present properties. */
+  /** The object that holds the current properties: `own` once it is filled, and `#base` before. */
   get holder(): object {
     return this.#isCopied ? this.own : this.#base
   }

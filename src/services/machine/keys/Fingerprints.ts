@@ -27,8 +27,8 @@ export const hashOf = (data: string | Uint8Array): string =>
   (hashing ??= process.getBuiltinModule("node:crypto")).hash("sha256", data, "binary")
 
 /**
- * `possible` tries every subset of at most this many fields. Each further field would double its
- * work.
+ * The most fields that `possible` tries to leave out. It tries every subset of them, so each
+ * further field would double its work.
  */
 const namesMax = 4
 
@@ -37,7 +37,10 @@ type Fields = Readonly<Record<PropertyKey, unknown>>
 const isPlain = (value: unknown): value is Fields =>
   Predicate.isObject(value) && Object.getPrototypeOf(value) === Object.prototype
 
-/** A command with only such fields needs no `normalized`, since the schema orders its fields. */
+/**
+ * A command whose fields are all scalar needn't be `normalized`, because its schema fixes the order
+ * of the fields.
+ */
 const isScalar = (value: unknown): boolean => value !== undefined && typeof value !== "object"
 
 /** True if a command may have a default to leave out, or a `Map` or `Set` to sort. */
@@ -153,8 +156,9 @@ export class Fingerprints<C> {
   }
 
   /**
-   * Yields the fingerprints that an earlier call may have stored for the same command. Its caller
-   * may have left out a field whose value is the default, or may not have had the field yet.
+   * Yields the fingerprints that an earlier call may have stored for the same command. There are
+   * several, because that call may have left out a field that now has its default value, or its
+   * schema may not have had the field yet.
    */
   *possible(command: C, bytes: Uint8Array): Generator<string> {
     yield this.whole(command, bytes)

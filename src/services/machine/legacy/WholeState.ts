@@ -11,8 +11,8 @@
  * in UTF-8, so SchemaBinary would replace it, and servers that start from a snapshot would have
  * another state than the others. JSON escapes it.
  *
- * SchemaBinary also writes deeper values than it reads. Such a snapshot would replace the log, and
- * no server could start from it.
+ * SchemaBinary can also write values that are nested too deeply for it to read. Such a snapshot
+ * would replace the log, and no server could start from it.
  */
 import * as Schema from "effect/Schema"
 import { concat, startsWith } from "../../../support/Bytes.ts"
@@ -38,7 +38,10 @@ const tooDeep = (cause?: unknown): Error =>
     { cause }
   )
 
-/** SchemaBinary and JSON both tolerate added optional fields. */
+/**
+ * Returns the codec for a state. In both of its forms, SchemaBinary and JSON, a later schema may
+ * add optional fields.
+ */
 export const make = <S>(schema: Schema.Codec<S, unknown>): Codec<S> => {
   const binary = codec(schema)
   const mayBeDeep = isRecursive(schema)
@@ -57,7 +60,7 @@ export const make = <S>(schema: Schema.Codec<S, unknown>): Codec<S> => {
   const toJson = (state: S): string => {
     let value: unknown
     try {
-      // Made only now, because most states never need it.
+      // Create the JSON codec only here, because most states never need it.
       value = Schema.encodeSync(Schema.toCodecJson(schema))(state)
     } catch (error) {
       throw mayBeDeep && !Schema.isSchemaError(error) ? tooDeep(error) : error

@@ -136,8 +136,8 @@ const additionCheck = ({ from, maker, schema, to }: Direction): Check | undefine
   const { decode } = maker.encodedCodec(schema)
   const parts = new UnknownParts(from, to)
   return (bytes) => {
-    // Let a command with a feature level pass. The leader judges it by that level, and its refusal
-    // names the members to upgrade.
+    // Let a command pass if it is marked with the feature level that it needs. The leader refuses
+    // it if that level isn't in force, with an error that names the members to upgrade.
     const { content, level } = CommandLevels.read(bytes)
     const part = level > 0 ? undefined : parts.find(decode(content))
     return part && `the leader does not know ${part}`
@@ -152,8 +152,9 @@ const additionCheck = ({ from, maker, schema, to }: Direction): Check | undefine
 export const unknownFieldCheck = ({ maker, schemas }: Layouts.VersionSchema): Check | undefined => {
   if (!describe(schemas.command).nodes.some(({ _tag }) => _tag === "Struct")) return undefined
   const isSkipping = maker.skipsField(schemas.command)
-  // A command that begins with 0 has a feature level, by which the leader judges it, or an
-  // idempotency key, which only clients with their own check send.
+  // Skip a command that begins with the byte 0. It is marked with either a feature level or an
+  // idempotency key. The leader checks the level instead, and clients that send keys are new enough
+  // to run `additionCheck` themselves.
   return (bytes) =>
     bytes[0] !== 0 && isSkipping(bytes)
       ? "the leader does not know a field of this command. Give the client and the servers the same schemas"

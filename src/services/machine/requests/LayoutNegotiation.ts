@@ -175,8 +175,9 @@ export class LayoutNegotiation {
   ): Effect.Effect<A, E | Reply.Malformed> {
     const { own } = this.#comparisons("command")
     const { command: latest = own } = this.#latest
-    // If the command doesn't match the layouts heard last, send it anyway, under the client's own.
-    // The server may have changed since, so only its reply justifies a refusal.
+    // If the command doesn't fit the layouts that the server last reported, send it anyway, and
+    // name the client's own layouts in its envelope. The server may have been upgraded since, so
+    // only a new reply from it justifies a refusal.
     const fitting = latest.fitting(command)
     const expected = fitting === undefined ? own : latest
     return Effect.flatMap(
@@ -218,7 +219,7 @@ export class LayoutNegotiation {
     )
   }
 
-  /** Checks the reply to a query that was sent with the head of `expected`. */
+  /** Checks the reply to a query whose envelope named the layouts `expected`. */
   open<A>(
     expected: Known,
     query: Uint8Array,

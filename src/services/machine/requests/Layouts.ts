@@ -36,8 +36,9 @@ export type Layouts = typeof Layouts.Type
 export const json: Codec<Layouts> = jsonBytes(Layouts)
 
 /**
- * Returns the layouts of the version `running`. For the commands of an older client, pass that
- * client's version as `reader`, which then supplies the layout of requests.
+ * Returns the layouts for a kind of request while the version `running` is in force. For the
+ * commands of an older client, pass that client's version as `reader`. The layout of requests is
+ * then taken from that version.
  */
 export const of = (kind: Kind, running: VersionSchema, reader: VersionSchema = running): Layouts => ({
   version: running.version,

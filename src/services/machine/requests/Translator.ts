@@ -176,8 +176,9 @@ export class Translator {
       ? undefined
       : reader.limits?.command?.ofBytes(CommandLevels.read(sent).content)
     if (isUnchecked && tooLong === undefined) return { command: sent }
-    // If the command has too long a number, replace it with unreadable bytes. The check of roles
-    // decodes even a refused command, and would stall on that number.
+    // If the command contains a number with too many digits, replace the command with unreadable
+    // bytes. The check of the client's role decodes even a refused command, and decoding that
+    // number would stall the server.
     const command = tooLong === undefined ? sent : voided
     const offer = this.#offer("command", running, reader)
     if (client !== undefined && !Envelope.hasFingerprint(head, offer.fingerprint)) {
@@ -188,7 +189,7 @@ export class Translator {
       const wasRight = this.#expectsEarlier(head, client, running)
       return { command, refusal: Reply.unreadable, finish: wasRight ? offer.tellIfUnreadable : offer.tell }
     }
-    // An old client without envelopes shows the text of a "failure" reply, but of no other kind.
+    // An old client without envelopes shows the user the reason only if the reply is a "failure".
     const refuse = client === undefined ? Reply.failure : Reply.unreadableBecause
     if (tooLong !== undefined) return { command, refusal: refuse(`the command ${tooLong}`) }
     const problem = client === undefined ? offer.withOldest.request(command) : undefined

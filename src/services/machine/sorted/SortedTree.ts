@@ -105,7 +105,10 @@ export interface Builder<K, V> {
   readonly end: () => SortedMap<K, V>
 }
 
-/** `replaced` is the size of the map that the new one is derived from, and usually replaces. */
+/**
+ * Returns a builder for a map. If the new map is derived from another, pass that map's size as
+ * `replaced`. The new map usually replaces it, so `tally` then counts only the difference.
+ */
 export const builder = <K, V>(replaced = 0): Builder<K, V> => {
   const tree = new BTree<K, V>(undefined, compare)
   return {

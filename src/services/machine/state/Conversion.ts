@@ -61,9 +61,15 @@ interface Findings {
    * a class instance or a hidden field in a struct, or a key stored under a wrong hash.
    */
   isIrregular?: boolean
-  /** True once a time needs format 4 (`Times.ts`). */
+  /**
+   * True once the run has met a time or an offset that SchemaBinary can't restore (`Times.ts`). The
+   * snapshot then needs format 4.
+   */
   hasIrregularTimes?: boolean
-  /** True once the tree is known to have format 5 (`PreciseValues.ts`). */
+  /**
+   * True once the tree is known to store exact values beside rounded ones (`PreciseValues.ts`).
+   * Such a snapshot has format 5.
+   */
   hasPreciseValues?: boolean
   /** Describes the values that a restore would change. It stays empty without `notesLosses`. */
   inexact: ReadonlyArray<string>
@@ -147,14 +153,20 @@ export interface Compiler {
   readonly isSorted: boolean
   /** True if a record refuses a key that does not fit. Effect's parser drops such an entry. */
   readonly refusesKeys: boolean
-  /** True if the encoded side is a tree, and false if a transformation uses it. */
+  /**
+   * True if the encoded values go into the stored tree. False if they only pass between a schema
+   * and one of its transformations.
+   */
   readonly isStored: boolean
   readonly of: (ast: SchemaAST.AST) => Convert
   /** Returns the compiler for values that a transformation uses. */
   readonly inner: () => Compiler
 }
 
-/** Joins conversions, which are given in the order of writing. */
+/**
+ * Returns a conversion that runs `stages` one after another: in the given order when writing, and
+ * in reverse when reading.
+ */
 export const chain = ({ isWriting }: Compiler, stages: ReadonlyArray<Convert>): Convert => {
   const ordered = isWriting ? stages : stages.toReversed()
   return inSlices(function*(given, run) {

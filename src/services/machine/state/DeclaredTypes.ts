@@ -36,7 +36,8 @@ import * as TreeWriter from "./TreeWriter.ts"
 import * as UnstableKeys from "./UnstableKeys.ts"
 
 /**
- * Builds a collection. If it gets the items of another one in order, it must iterate in that order.
+ * Builds a collection. If it is given the items of another collection in that one's order, the
+ * result must iterate in the same order.
  */
 interface Builder {
   /** Returns a `Refusal` for an item that the collection can't hold. */
@@ -47,7 +48,9 @@ interface Builder {
 interface Collection {
   readonly is: (value: unknown) => boolean
   readonly begin: () => Builder
-  /** Only for collections whose order follows the hashes of their keys. */
+  /**
+   * Returns the key of an item. Only collections that are ordered by their keys' hashes have it.
+   */
   readonly keyOf?: (item: unknown) => unknown
   /** True for a map that has no object for each entry, and so is smaller than its list of pairs. */
   readonly isCompact?: boolean
@@ -143,9 +146,12 @@ function* sortCollisions(
   return items
 }
 
-/** Follows the hashes of a collection's keys, in the order of its items. */
+/**
+ * Gets the hashes of a collection's keys in the order of its items. It finds the stretches of equal
+ * hashes, which must be sorted, and notices hashes that are out of order.
+ */
 class HashOrder {
-  /** Maps the first place of each repeated hash to its last one. */
+  /** For each stretch of items with the same hash, maps its first index to its last index. */
   readonly collisions = new Map<number, number>()
   #hash = 0
   #first = 0
@@ -285,7 +291,7 @@ export const isCollection = (value: unknown): boolean =>
 export const isContainer = (ast: SchemaAST.AST): boolean =>
   (collections[typeOf(ast)] ?? choices[typeOf(ast)]) !== undefined
 
-/** Returns `undefined` for a type that this module does not know. */
+/** Returns the conversion for a declared type, or `undefined` if this module doesn't know it. */
 export const builtIn = (compiler: Compiler, ast: SchemaAST.Declaration, type: string): Convert | undefined => {
   if (collections[type] !== undefined) return collection(compiler, ast, type, collections[type])
   if (choices[type] !== undefined) return choice(compiler, ast, type, choices[type])

@@ -48,7 +48,7 @@ const defaultOf = (writer: Compiler, type: SchemaAST.AST, run: Run): unknown => 
 
 export type Test = (value: unknown, tree: unknown, run: Run) => boolean
 
-/** Returns a function that tells whether a field of this type gets the mark. */
+/** Returns a function that tells whether a field of this type is to be marked as a default. */
 export const test = (writer: Compiler, type: SchemaAST.AST): Test => {
   if (!SchemaAST.isOptional(SchemaAST.toEncoded(type))) return () => false
   // An optional field that is `undefined` normally needs no mark. But `optionalKey` refuses

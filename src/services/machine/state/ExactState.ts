@@ -74,7 +74,10 @@ const refusalFor = (cause: unknown): Refusal => {
 const mayBeUnreadable = (ast: SchemaAST.AST): boolean =>
   (ast.encoding !== undefined && !RawValues.isClass(ast)) || ast._tag === "ObjectKeyword" || typeOf(ast) === "TimeZone"
 
-/** Converts a value as a whole. */
+/**
+ * Returns a conversion that refuses the whole value if any part of it is unfit. It also refuses a
+ * value that the schema can write, but can't read back.
+ */
 const whole = (writing: Compiler, ast: SchemaAST.AST, reading: Compiler = strict.Reading): Convert => {
   const write = writing.of(ast)
   const readsBack = !writing.isSorted && allParts(ast).some(mayBeUnreadable)
@@ -102,8 +105,9 @@ const whole = (writing: Compiler, ast: SchemaAST.AST, reading: Compiler = strict
 }
 
 /**
- * Passes the values that `convert` refuses to `otherwise`. A missing field stays refused, so that
- * the struct around it is handled instead.
+ * Returns a conversion that tries `convert`, and passes a refused value to `otherwise`. A missing
+ * field has no value to pass, so it stays refused. The struct around it is then refused, and goes
+ * to its own `otherwise`.
  */
 const orElse = (convert: Convert, otherwise: Convert): Convert => {
   const slowly = inSlices(function*(value, run) {
@@ -132,7 +136,7 @@ const checking = (writing: Compiler, reading?: Compiler): SchemaCompiler.Around 
     : checked
 }
 
-/** Refuses the first unfit part of a state. */
+/** A compiler whose conversions refuse a state at its first unfit part, instead of storing it. */
 export const checker: Compiler = SchemaCompiler.make("Exact", checking(strict.Exact))
 
 /**

@@ -70,7 +70,7 @@ const lossy = (): Readonly<Record<string, Schema.Constraint | undefined>> => ({
 
 const isUntyped = ({ _tag }: SchemaAST.AST): boolean => _tag === "Unknown" || _tag === "Any" || _tag === "ObjectKeyword"
 
-/** True for a link that only decodes, such as a default. */
+/** True for a transformation that changes values only when decoding, such as a default. */
 const writesUnchanged = ({ transformation }: SchemaAST.Link): boolean =>
   transformation._tag !== "Middleware" && transformation.encode === SchemaGetter.passthrough()
 
@@ -230,8 +230,9 @@ const leaf = (name: string, ast: SchemaAST.AST, encode: Convert): Convert => {
 }
 
 /**
- * Converts an untyped value, and puts each class instance within it into a box. If there is any, it
- * also boxes the whole value, so that a union knows that it belongs to the untyped member.
+ * Converts a value whose schema is untyped, such as `Schema.Unknown`. Each class instance within
+ * the value gets a box. If there is such an instance, the whole value gets a box too. The untyped
+ * schema may be one member of a union, and that outer box tells the reader which member to use.
  */
 const untypedLeaf = (encode: Convert): Convert => {
   const boxInstances = replacing(leaf("Unknown", SchemaAST.unknown, (value) => value))
@@ -246,8 +247,9 @@ const untypedLeaf = (encode: Convert): Convert => {
 const nameOf = (ast: SchemaAST.AST): string => String(ast.annotations?.["identifier"] ?? (typeOf(ast) || ast._tag))
 
 /**
- * Notes a loss if a transformation reads back another value. The raw value is not stored, because
- * a program's transformation may encrypt or omit a part on purpose.
+ * Wraps a conversion so that it notes a loss if the schema's transformation doesn't restore the
+ * value that was written. It doesn't store the exact value, because a program's transformation may
+ * encrypt or omit a part on purpose.
  */
 const watched = (ast: SchemaAST.AST, convert: Convert): Convert => {
   const isLinked = ast._tag === "Declaration" && ["", "Redacted"].includes(typeOf(ast))
@@ -279,7 +281,10 @@ const watched = (ast: SchemaAST.AST, convert: Convert): Convert => {
   return (value, run) => run.notesLosses ? readingBack(value, run) : convert(value, run)
 }
 
-/** Refuses the same values as the strict compiler of that purpose. */
+/**
+ * Returns a compiler for writing that keeps the exact values of leaves. It refuses the same values
+ * as `strict[purpose]` does.
+ */
 export const writer = (purpose: "Ordered" | "Exact"): Compiler =>
   SchemaCompiler.make(purpose, (ast, convert) => {
     const name = leafOf(ast)

@@ -49,7 +49,10 @@ const namesOf = (ast: SchemaAST.AST): ReadonlyArray<string> => {
   return fields?._tag === "Objects" ? fields.propertySignatures.map(({ name }) => String(name)) : []
 }
 
-/** Keeps the fields of a class, as a snapshot of a valid instance does. */
+/**
+ * Converts an instance of a class to its declared fields and back. These are the same fields that a
+ * snapshot keeps of a valid instance.
+ */
 const instance = (compiler: Compiler, ast: SchemaAST.AST): Convert => {
   const { changed, strict } = SchemaCompiler
   const encoding = ast.encoding?.map(({ transformation }) => new SchemaAST.Link(SchemaAST.unknown, transformation))
@@ -79,7 +82,10 @@ interface PreciseKind {
   close(parts: unknown): unknown
 }
 
-/** These kinds keep details that Effect doesn't encode. Format 5 stores their names. */
+/**
+ * The kinds that keep details which Effect's encoding loses. Snapshots of format 5 store these
+ * names.
+ */
 const preciseKinds: Readonly<Record<string, PreciseKind>> = {
   Time: { open: (value) => Times.isRounded(value) && Times.toIrregular(value), close: Times.fromIrregular },
   RegExp: {

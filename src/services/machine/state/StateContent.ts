@@ -165,7 +165,10 @@ export interface Survey {
   readonly size: TreeSize
 }
 
-/** The returned function throws if a state can't be written. */
+/**
+ * Returns a function that writes a state as a test, and reports its size and the values that a
+ * restore would change. That function throws if the state can't be written.
+ */
 export const surveying = (schema: Schema.Constraint, encoding: Encoding): (state: unknown) => Survey => {
   const writing = writingOf(schema)
   return (state) => {
@@ -250,8 +253,8 @@ const inPieces = (bytes: Uint8Array): ReadonlyArray<Uint8Array> =>
 const readInPart = (lost: string): Error => new Error(`it would be read only in part: ${lost}`)
 
 /**
- * Implements `writeSortedCopy`. It skips the copy if that would equal the state, because copying
- * takes most of the time and the memory.
+ * Implements `writeSortedCopy`. Copying the state takes most of the time and the memory, so this
+ * skips the copy if it would equal the state.
  */
 function* sortedCopy<S>(
   schema: Schema.Constraint,

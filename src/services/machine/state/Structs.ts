@@ -108,7 +108,8 @@ class Shape {
     if (this.fields.length === 0) return undefined
     const known = this.#byKey.get(key)
     if (known !== undefined || this.#compiler.isWriting || !this.#compiler.isStored) return known
-    // Another version of the schema may have written the key.
+    // The key is unknown, but another version of the schema may have stored one of these fields
+    // under it. So search for the field by its name or its id.
     if (!isId(key) && this.#rest.length > 0) return this.fields.find(({ to }) => to === key)
     const id = isId(key) ? Number(key.slice(1)) : idOfName(key)
     return this.fields.find((field) => field.id === id)
@@ -164,8 +165,8 @@ const dropStored = (tree: unknown, run: Run): void => {
 export const struct = (compiler: Compiler, ast: SchemaAST.Objects): Convert => {
   const { isSorted, isStored, isWriting } = compiler
   const shape = new Shape(compiler, ast)
-  // For a hash, put the fields into the schema's order before a transformation gets them. It may
-  // turn their order into something that can't be sorted later.
+  // For a hash, put the fields into the schema's order before a transformation gets them. The
+  // transformation may turn them into text or an array, whose order can't be sorted later.
   const reorders = isSorted && !isStored
   const keepsPlaces = isWriting && isStored && !isSorted
   const name = `the struct {${shape.fields.slice(0, 5).map(({ from }) => from).join(", ")}}`

@@ -37,7 +37,10 @@ export const fromIrregular = ([ms, zone]: Irregular): DateTime.DateTime => {
   return typeof zone === "string" ? DateTime.setZoneNamedUnsafe(utc, zone) : DateTime.setZoneOffset(utc, zone)
 }
 
-/** True for a time that `dateTime` may change: `-0`, or an offset that is no 32-bit integer. */
+/**
+ * True for a time that the conversion `dateTime` may not restore exactly: its milliseconds are
+ * `-0`, or its zone's offset is not a 32-bit integer.
+ */
 export const isRounded = (value: unknown): value is DateTime.DateTime => {
   if (!DateTime.isDateTime(value)) return false
   const [ms, zone] = toIrregular(value)

@@ -3,11 +3,11 @@ import { unreadable } from "../../snapshot-content/ContentFrames.ts"
 import { Code, type Token } from "./Tokens.ts"
 import { Box, KeyLists, type Properties, put } from "./Tree.ts"
 
-/** A value whose end has not come yet. */
+/** A value that is partly read: its token `End` is still to come. */
 interface Open {
   readonly code: number
   readonly object: Properties | undefined
-  /** For an object, these are the keys. */
+  /** The parts that were read so far. For an object, it has only the keys. */
   readonly items: Array<unknown>
   key: string | undefined
 }

@@ -15,7 +15,7 @@ const pieceSize = 64 << 10
  */
 const fieldsMax = 64
 
-/** A value whose tokens have begun. */
+/** A value that is partly written. */
 interface Open {
   value: object | string
   length: number
@@ -184,7 +184,8 @@ class Writer {
   }
 
   /**
-   * Sorts keys, with a cache by the first key, because most objects of a state have the same keys.
+   * Sorts an object's keys. The result is cached under the first key, because most objects of a
+   * state have the same keys.
    */
   #sorted(keys: ReadonlyArray<string>): ReadonlyArray<string> {
     const known = this.#orders.get(keys[0])

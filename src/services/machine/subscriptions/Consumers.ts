@@ -70,7 +70,10 @@ export class Consumers {
     this.#history.holdAfter(Math.min(...Array.from(this.#all.values(), ({ position }) => position)))
   }
 
-  /** The reply must not depend on the kept events, because those may differ between servers. */
+  /**
+   * Applies an entry that registers or drops a consumer, or reports its progress. The reply must
+   * not depend on which events the history keeps, because that may differ between servers.
+   */
   apply(entry: ConsumerEntries.ConsumerEntry, hasEventPositions: boolean): Uint8Array {
     const { name } = entry
     const { index } = this.#history

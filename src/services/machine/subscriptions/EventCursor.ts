@@ -29,7 +29,10 @@ export class EventCursor {
     this.#unreadBytes = 0
   }
 
-  /** Keeps an entry that the history is about to drop. Cursors share its memory. */
+  /**
+   * Keeps an entry that the history is about to drop, unless this subscriber has already read it.
+   * The entry isn't copied, so all cursors that keep it share its memory.
+   */
   readonly keep = (oldest: Emitted): void => {
     this.#dropOutdated()
     const kept = this.#unread.at(-1)?.index ?? this.position
@@ -41,7 +44,7 @@ export class EventCursor {
     this.#unreadBytes = 0
   }
 
-  /** Returns `undefined` if the subscriber has all events. */
+  /** Returns the subscriber's next message, or `undefined` if it has already got all events. */
   readonly next = (): Message | undefined => {
     this.#dropOutdated()
     const unread = this.#unread.splice(0, firstMessage(this.#unread, 0).length)

@@ -20,7 +20,10 @@ type Span = typeof Span.Type
 
 export const Stored = Schema.Struct({ format: Schema.Literal(1), spans: Schema.Array(Span) })
 
-/** Snapshots of earlier feature levels store no terms, so all servers use 0 for their events. */
+/**
+ * Applies to events from before their ids were recorded. Snapshots of those feature levels store no
+ * terms, so all servers use the term 0 for them.
+ */
 const beforeIds: Span = { from: 0, term: 0, shift: 0 }
 
 export class EventIds {

@@ -15,7 +15,10 @@ export interface Run {
 }
 
 export interface Share {
-  /** Returns a run at the index `least` or later. The machine must have reached that index. */
+  /**
+   * Returns a run of the query on a state at the index `least` or later. The machine must have
+   * reached that index.
+   */
   readonly ask: (least: LogIndex) => Run
   readonly leave: () => void
 }
@@ -25,7 +28,7 @@ interface Shared {
   latest: Run & { readonly generation: number } | undefined
 }
 
-/** Returns `undefined` if the query has failed or needs a fiber. */
+/** Returns the reply, or `undefined` if the query has failed or must still finish in a fiber. */
 export const replyOf = (begun: Run["begun"]): Uint8Array | undefined =>
   isComplete(begun) && Exit.isSuccess(begun) ? begun.value : undefined
 
@@ -58,7 +61,8 @@ export class SharedAnswers {
         const reply = replyOf(begun)
         // An answer that isn't complete yet can't be shared, because one watch's fiber finishes it.
         if (reply === undefined) return { index, begun }
-        // An unchanged reply keeps its identity, so that the watches need not compare its bytes.
+        // If the reply is unchanged, keep the earlier array. The watches then see that it is the
+        // same object, and need not compare its bytes.
         const earlier = latest && replyOf(latest.begun)
         const kept = earlier !== undefined && areSame(earlier, reply) ? earlier : reply
         shared.latest = { index, generation, begun: Exit.succeed(kept) }

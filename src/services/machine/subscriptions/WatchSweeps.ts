@@ -52,7 +52,7 @@ interface Waiting {
   readonly wake: (begun: Begun) => void
 }
 
-/** Returns `undefined` if the answer is the one that was sent. */
+/** Asks a watch's query again. Returns `undefined` if the answer is the one that was last sent. */
 const findChange = (watch: Watch, least: LogIndex): Begun | undefined => {
   try {
     const begun = watch.ask(least)
@@ -141,7 +141,7 @@ class Sweeps {
   }
 }
 
-/** Waits until the query has another answer, has failed, or needs a fiber. */
+/** Waits until a watch's query gives a new answer, fails, or must finish in a fiber. */
 export type Changed = (watch: Watch) => Effect.Effect<Begun>
 
 /** Each scheduler has its own sweeps, because a test can pause the process of one subscriber. */

@@ -86,7 +86,7 @@ const warnings = {
     + "give every client and server this definition. Commands from before that release are harmless"
 }
 
-/** One run of a handler, for replays. */
+/** The record of one execution of a handler, which a replay collects (see `runs`). */
 export interface Run {
   readonly version: number
   readonly isTimer: boolean
@@ -145,7 +145,10 @@ export class CommandRunner<S, C, R> {
     this.state = parts.initial
   }
 
-  /** Returns an encoding for hashes, whose bytes stay the same if a program edits a filter. */
+  /**
+   * Returns the encoding for hashing the state. While commands are trusted to the leader's checks
+   * (`LeaderTrust.ts`), it ignores input filters, so that editing a filter changes no hash.
+   */
   hashed(purpose: "comparison" | "hashedCopy"): Encoding {
     const { lenient: { filters }, trust } = this.#parts
     const encoding = this.rules.encodings[purpose]

@@ -38,7 +38,10 @@ export const integer = ({ readField, write }: Part): Coder => ({
   read: (reader, end) => readField(reader, Parts.forms.integer, end)
 })
 
-/** Puts `factor` times the length in front of a value. */
+/**
+ * Returns a coder that writes a value's length, multiplied by `factor`, before the value. A factor
+ * of 2 leaves the lowest bit free, which `repeatedText` uses to mark a back reference.
+ */
 export const withLength = ({ read, write }: Coder, factor: 1 | 2): Coder => ({
   write: (writer, value) => {
     const place = writer.beginSized()
@@ -101,8 +104,9 @@ export const numbers = (itemPasses: Check, passes: Check): Part => {
 }
 
 /**
- * A coder that remembers earlier rows of an array, so call `reset` before each array. One instance
- * is enough, because no plain schema is recursive, and so its arrays never nest in themselves.
+ * A coder for *rows*, the structs in an array. It remembers the earlier rows of the array, so call
+ * `reset` before each array. One instance can serve all arrays of its schema: no plain schema is
+ * recursive, so none of these arrays contains another.
  */
 export interface RowCoder extends Coder {
   readonly reset: () => void
@@ -145,8 +149,8 @@ export const repeatedText = (text: Part): RowCoder => {
 }
 
 /**
- * The most fields of a row, which has one bit for each to say whether it is present. Effect has
- * another format for wider rows.
+ * The most fields that a row (a struct in an array) may have. A row has one bit for each field, to
+ * say whether it is present. Effect uses another format for structs with more fields.
  */
 export const fieldsMax = 30
 

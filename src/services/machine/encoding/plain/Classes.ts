@@ -14,7 +14,10 @@ export interface Class {
   readonly make: (fields: unknown) => unknown
 }
 
-/** Returns `undefined` unless the schema's only transformation is the constructor of a class. */
+/**
+ * Describes the class that a schema stands for. Returns `undefined` if the schema is not a class,
+ * or has any transformation besides the constructor.
+ */
 export const classOf = (ast: SchemaAST.AST): Class | undefined => {
   const describe = ast.annotations?.["~constructor"]
   if (ast._tag !== "Declaration" || ast.encoding?.length !== 1 || typeof describe !== "function") return undefined

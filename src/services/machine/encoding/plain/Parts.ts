@@ -23,7 +23,7 @@ export const declined: unique symbol = Symbol("declined")
 
 export const forms = { sized: 0, integer: 1, float: 2, false: 3, true: 4, decimal: 5 } as const
 
-/** A `kind` tells the members of a union apart. */
+/** The numbers that identify the types of values, so that a union can tell its members apart. */
 export const kinds = {
   none: -1,
   boolean: 1,
@@ -41,7 +41,7 @@ export const kinds = {
 export interface Coder {
   /** Returns false if this codec doesn't handle the value (see `declined`). */
   readonly write: (writer: Writer, value: unknown) => boolean
-  /** The caller checks that it has read exactly up to `end`. */
+  /** Reads a value that must not extend past `end`. The caller checks where the value ended. */
   readonly read: (reader: Reader, end: number) => unknown
 }
 
@@ -196,7 +196,7 @@ export const option = (part: Part): Part =>
 
 export interface Field<P = Part> {
   readonly name: string
-  /** The first bytes of the field, with the form 0. */
+  /** The bytes that begin the field. The bits that say which of `forms` it uses are left at 0. */
   readonly head: Uint8Array
   readonly isOptional: boolean
   readonly part: P
@@ -269,7 +269,10 @@ export interface Variant {
   readonly part: Part
 }
 
-/** The tags of all variants have the same name, and the other members have different kinds. */
+/**
+ * Returns the part for a union of tagged structs (`variants`) and other members (`others`). All
+ * variants must use the same field as their tag, and no two of `others` may have the same `kind`.
+ */
 export const union = (variants: ReadonlyArray<Variant>, others: ReadonlyArray<Part>): Part => {
   const key = variants[0]?.tag.name
   const byLiteral = new Map<unknown, Variant>(variants.map((variant) => [variant.tag.literal, variant]))

@@ -22,7 +22,7 @@ const withLength = (text: string): ReadonlyArray<number> => {
   return [...[0, 8, 16, 24].map((shift) => bytes.length >> shift & 0xff), ...bytes]
 }
 
-/** The hash of a tag includes the type of its literal, as its position in this list plus 1. */
+/** The hash of a tag includes a number for the literal's type: its index in this list plus 1. */
 const literalTypes = ["string", "number", "boolean"] as const
 
 const hashOfTag = ({ literal, name }: Parts.Tag): number => {
@@ -70,7 +70,7 @@ const tagsOf = (ast: AST): ReadonlyArray<Parts.Tag> =>
 const flattened = (checks: ReadonlyArray<SchemaAST.Check<unknown>> = []): ReadonlyArray<SchemaAST.Check<unknown>> =>
   checks.flatMap((check) => check._tag === "Filter" ? [check] : [check, ...flattened(check.checks)])
 
-/** True for explicit ids of fields, fixed widths of numbers, and options of the parser. */
+/** True if a schema sets a field's id, a fixed width for a number, or options for the parser. */
 const hasOptions = (ast: AST): boolean =>
   [ast, ast.context, ...flattened(ast.checks)]
     .flatMap((one) => Object.keys(one?.annotations ?? {}))
