@@ -46,9 +46,9 @@ const openingProblem = (
   const advice = "Start this server with the program that the other servers run"
   const { builtIn, kind, name: known } = parts.wordsFor(name)
   if (part === undefined && builtIn !== undefined) {
-    // Leave out the field `problem`. If it were set, the replay of a restored log would show it
-    // with the replay's own advice in place of this message, whose advice is correct for a replay
-    // too.
+    // Return only `message`, without the `problem` that the cases below have. When the log of a
+    // restored cluster is replayed, an error with `problem` is reworded with other advice
+    // (`ReplayErrors.ts`). This message needs no rewording, because its advice suits a replay too.
     const message =
       `the cluster has the ${kind} ${known} since entry ${index}, and this server does not have it. Start it with `
       + `${builtIn.setting}. A ${kind} can't be removed or renamed, because its ${builtIn.commands} are in the log`
@@ -167,7 +167,7 @@ const restore = <E>(store: Machine, parts: Parts, content: Stream.Stream<Uint8Ar
     machine: (head, content) => parts.get(head.name)?.restore(head, content) ?? Effect.void
   })
 
-/** Describes the machines to the node. */
+/** Builds the interface through which the node opens and inspects the named machines. */
 const describe = (parts: Parts): NamedMachines => ({
   supported: Object.fromEntries([...parts].map(([name, { supported }]) => [name, supported])),
   neededFor: (command) => {
@@ -295,7 +295,10 @@ const diskUseOf = (store: Machine, parts: Parts, all: ReadonlyArray<Machine>): D
 const requestIn = (bytes: Uint8Array): Uint8Array =>
   NamedRequests.isNamed(bytes) ? NamedRequests.requestIn(bytes) : bytes
 
-/** A command needs room in its machine, and in the store if it changes that too. */
+/**
+ * Returns true if a command's own machine is too full for it. If the command contains a store
+ * command, it also returns true if the store is too full for that one.
+ */
 const isFullFor = (store: Machine, machine: Machine | undefined, command: Uint8Array): boolean => {
   if (machine === undefined) return false
   const request = requestIn(command)

@@ -29,7 +29,7 @@ const Head = Schema.Struct({
   level: Schema.Int,
   /** The entry that has opened the machine or raised its level. */
   index: Schema.Int,
-  /** The running version, to which both schemas belong. */
+  /** The machine's running version. `command` and `state` below describe this version. */
   version: Version,
   /** The schema of its latest commands. */
   command: Schema.optionalKey(SchemaLayout),
@@ -37,7 +37,7 @@ const Head = Schema.Struct({
   state: Schema.optionalKey(SchemaLayout)
 })
 
-/** An open machine, as all servers know it. */
+/** A snapshot's description of an open machine. It is the same on all servers. */
 export type Head = typeof Head.Type
 
 const heads = jsonBytes(Schema.Array(Head))

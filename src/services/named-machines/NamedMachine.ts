@@ -172,8 +172,9 @@ export class NamedMachine implements Hosted {
   }
 
   /**
-   * Returns the layout that this program would declare. Without schemas, the leader can't tell
-   * which fields a command uses, so it always declares its whole layout.
+   * Returns the layout of commands that this program would declare in the log. Normally that is
+   * limited to the parts in `declared`. But if the machine has no `versionSchemas`, the leader
+   * can't tell which fields a command uses, so it declares all of `own`.
    */
   #declarable(own: SchemaLayout, declared: SchemaLayout | undefined): SchemaLayout {
     return this.machine.nodeHooks?.versionSchemas === undefined ? own : declarable(own, declared)
@@ -313,7 +314,10 @@ export class NamedMachine implements Hosted {
     return this.#reader.checkStored(storedFor(this.name, this.#opened, commands))
   }
 
-  /** True if this program could misread a command that was written with the present schema. */
+  /**
+   * True if this program could misread a command that was written with the schema that the log
+   * currently declares.
+   */
   get mayMisread(): boolean {
     return this.#reader?.mayMisread(this.#opened?.writers ?? []) ?? false
   }
@@ -403,7 +407,8 @@ export class NamedMachine implements Hosted {
     given: Stream.Stream<Uint8Array, E>
   ): Effect.Effect<void, E> {
     const content = this.#counted(given)
-    // The machine itself refuses a version that it lacks.
+    // If this program lacks the snapshot's version, `format` is `undefined`. That needs no check
+    // here, because the machine's own `restore` refuses such a snapshot.
     const format = this.#reader?.formatOf(version)
     const restored = format === undefined
       ? this.machine.restore(content)

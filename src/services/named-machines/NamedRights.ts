@@ -1,4 +1,4 @@
-/** Decides about requests of limited tokens to the store and the state machines beside it. */
+/** Checks whether a limited token may send a request to the store or to a named machine. */
 import { Forbidden } from "../errors/RaftErrors.ts"
 import * as NamedRequests from "../machine/encoding/NamedRequests.ts"
 import type { StateMachine } from "../machine/interface/MachineService.ts"

@@ -21,7 +21,10 @@ export interface CommandContext<C = unknown, E = unknown> {
   emit(event: E): void
 }
 
-/** Keeps a value that contains itself from overflowing the stack, which would stop the server. */
+/**
+ * The deepest nesting that `copied` follows. Without a limit, a value that contains itself would
+ * overflow the stack, which would stop the server.
+ */
 const depthMax = 200
 
 /** Copies a value that may contain parts of the state, because `apply` may still change these. */
@@ -41,7 +44,7 @@ const missingTime: PropertyDescriptor = {
 
 type Collected = Pick<Applied<never, unknown, never>, "events" | "timers">
 
-/** `timeMs` is `undefined` without `usesTime`. */
+/** Builds the context of one command. `timeMs` is `undefined` if the machine lacks `usesTime`. */
 export const make = (
   index: number,
   timeMs: number | undefined,

@@ -78,7 +78,7 @@ export interface PlainMachine<
 > {
   /** The state before the first command: an object or an array. */
   readonly initial: S
-  /** The number of this version. State it from version 2 on. */
+  /** The number of this version of the machine. Set it in version 2 and later. */
   readonly version?: number
   /** Gives `apply` the leader's time, and lets it set timers. */
   readonly usesTime?: boolean
@@ -120,7 +120,7 @@ const schemas = { command: Json, result: Json, query: Json, answer: Json, event:
 
 const protocol = StateMachine.protocol(schemas)
 
-/** Returns the reason why an object is no machine, if there is one. */
+/** Returns an error message if `given` is not a valid plain machine. */
 export const problem = (given: object): string | undefined => {
   const { apply, initial, isFullFor, query, shrinks, usesEvents = false, usesTime = false, version, ...others }: {
     readonly [name: string]: unknown
@@ -190,7 +190,10 @@ const oneVersionOf = (given: PlainMachine, version: number | undefined, mode: Mo
     }
   })
 
-/** The symbol is in the global registry, because a program may load two copies of this module. */
+/**
+ * The property under which a result of `upgrade` remembers how it was made. The symbol is in the
+ * global registry, because a program may load two copies of this module.
+ */
 const origin = Symbol.for("titan/PlainUpgrade")
 
 interface Origin {
@@ -323,7 +326,8 @@ const checked = <A, E>(value: unknown, name: string, ask: Effect.Effect<A, E>) =
 
 /** Returns access to the machine `name` of the servers. Refuses values that JSON would change. */
 export const on = <M extends PlainMachine, E1, E2>(target: StateMachine.Target<E1, E2>, name: string, machine?: M) => {
-  // The servers return what the functions of `M` do.
+  // The protocol carries untyped JSON. The cast assumes that the servers run `M`, so that results,
+  // answers and events have its types.
   const typed = (machine === undefined ? protocol : protocolOf(machine)) as StateMachine.LiveProtocol<
     unknown,
     Result<M>,

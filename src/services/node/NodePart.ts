@@ -1,4 +1,7 @@
-/** The hooks of a part of the node, and the base that every part may use. */
+/**
+ * Defines the hooks through which a node calls its parts, and `NodeBase`, which holds the services
+ * that every part may use.
+ */
 import type * as Clock from "effect/Clock"
 import type * as Effect from "effect/Effect"
 import type { Event } from "../../domain/Event.ts"
@@ -44,7 +47,7 @@ export interface NodeBase {
   /** Runs work in the background. */
   readonly run: (work: Effect.Effect<void>) => void
   readonly storage: NodeStorage.NodeStorage
-  /** Returns whether the disk has room for more. */
+  /** Returns false while the disk is known to be nearly full. */
   readonly hasRoom: () => boolean
   readonly transport: LevelExchange.Announcing
   readonly machine: NodeMachine.NodeMachine

@@ -1,6 +1,7 @@
 /**
- * The list of a node's parts. Each is built from the base and from earlier parts, and reaches later
- * ones only through the hooks of `NodePart`. A new part needs one line in `list`.
+ * Builds and lists the parts of a node. Each part is built from `NodeBase` and from the parts
+ * before it. It reaches later parts only through the hooks of `NodePart`. To add a part, build it
+ * here and add one line to `list`.
  */
 import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
@@ -103,13 +104,19 @@ export interface NodeParts extends MainLoops, Pick<SnapshotWork.SnapshotWork, "c
   readonly pacedWrites: PacedWrites
   /** Keeps the commands that the leader runs before they are in the log, such as SQL writes. */
   readonly earlyCommands: EarlyCommands
-  /** Callbacks from outside the node. They run after the parts have observed a turn. */
+  /**
+   * Callbacks from outside the node. They run after each turn of the main loop, once every part's
+   * `observe` has run.
+   */
   readonly watchers: Set<Observers.Watcher>
 }
 
 type Earlier = Pick<NodeParts, "levels" | "memory" | "timelines" | "upgrades"> & Pick<Recovered, "schemas">
 
-/** Lists the sources of the leader's own entries, in the order in which they precede a batch. */
+/**
+ * Builds the parts that supply the entries which a leader writes without a client, such as the
+ * time. They are listed in the order in which their entries precede the commands of a batch.
+ */
 const sourcesOf = (base: MainLoops, { levels, memory, schemas, timelines, upgrades }: Earlier) => {
   const { machine, transport } = base
   const { hold } = levels
@@ -173,7 +180,7 @@ export const make = Effect.fnUntraced(function*(
     outage: () => findOutage(state(), leaderless, transport, diskMonitor.hungMs(state(), now()) !== undefined)
   })
 
-  // The parts that copy the state, and the memory for that.
+  // First build the parts that copy the state, and the one that keeps memory free for the copies.
   const snapshots = yield* SnapshotWork.make(base)
   const { compactor, disk } = snapshots
   const copyWork = new CopyWork(options.ignoreMemory ? undefined : heap)

@@ -27,7 +27,10 @@ export interface Watching {
   readonly watch: (watcher: Watcher) => Effect.Effect<void, never, Scope.Scope>
 }
 
-/** The node calls `watchers` after each turn. */
+/**
+ * Lets outside work add callbacks to `watchers`, which the node calls after each turn of its main
+ * loop.
+ */
 export const make = (
   machine: StateMachine["Service"],
   state: Watching["state"],

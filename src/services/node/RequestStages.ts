@@ -53,7 +53,10 @@ const fillTheirMemory = (proposals: ReadonlyArray<Proposal>): boolean => {
   return 2 * bytes >= memoryBytes
 }
 
-/** Runs the stages from 2 on, in the fiber of the caller. */
+/**
+ * Returns the function that takes a batch of commands through stages 2 to 5 of this file's header.
+ * It runs in the fiber of the caller.
+ */
 const entering = (parts: NodeParts): CommandRequests.Enter => {
   const { earlyCommands, machine, now, pacedWrites, turns } = parts
   const register = CommandRegistration.make(parts, earlyCommands, CommandAdmission.make(parts))
@@ -106,7 +109,10 @@ const forPrograms = (inner: InnerRequests, { machine }: Parts): NodeRequests => 
 
 export interface RequestStages {
   readonly ofPrograms: NodeRequests
-  /** The state machine's own requests don't wait for the timeline. */
+  /**
+   * The request methods for the state machine itself. Unlike those for programs, they don't wait
+   * until the id of the timeline is in the log.
+   */
   readonly ofMachine: NodeRequests
   readonly ownedBy: ReturnType<typeof SessionOwners.make>
 }

@@ -38,15 +38,18 @@ export interface Definition<S = unknown, C = unknown, R = unknown, Q = unknown, 
 /** Consecutive versions, the oldest first. */
 export type Chain = Arr.NonEmptyReadonlyArray<Definition>
 
-/** The symbol is in the global registry, because a program may load two copies of this module. */
+/**
+ * The property under which a machine carries its versions. The symbol is in the global registry,
+ * because a program may load two copies of this module.
+ */
 const key = Symbol.for("titan/Definitions")
 
 export const withDefinitions = <M extends object>(machine: M, chain: Chain): M => ({ ...machine, [key]: chain })
 
-/** Returns the versions of a result of `make`, `reducer` or `upgrade`. */
+/** Returns the versions of a machine that `make`, `reducer` or `upgrade` has built. */
 export const definitionsOf = (machine: unknown): Chain | undefined => propertiesOf(machine)[key] as Chain | undefined
 
-/** Returns the versions of one side of an upgrade, or throws a `TypeError`. */
+/** Returns the versions of a machine that was passed to `upgrade`, or throws a `TypeError`. */
 export const chainOf = (machine: object): Chain => {
   const chain = definitionsOf(machine)
   if (chain !== undefined) return chain
@@ -63,7 +66,8 @@ export const joined = (first: object, second: object, conversions: Conversions):
   if (later.length > 1) throw new TypeError("the next version is an upgrade itself; write upgrade(upgrade(v1, v2), v3)")
   const previous = Arr.lastNonEmpty(earlier)
   const next = following(previous, later[0], conversions)
-  // Check at run time, because the compiler accepts a new state type that lacks an old field.
+  // If the new state schema lacks a field of the old one, the upgrade needs a conversion. Check
+  // that at run time, because the compiler accepts such an upgrade without one.
   const { lost } = SchemaChanges.between(describe(previous.schemas.state), describe(next.schemas.state), "state")
   if (lost !== undefined && conversions.state === undefined) {
     throw new TypeError(

@@ -16,7 +16,10 @@ import { type Codec, codec, lenientCodec } from "../encoding/ValueCodec.ts"
 import type { NodeHooks } from "../interface/NodeHooks.ts"
 import { commandCodec, type Contract } from "./Contract.ts"
 
-/** The codecs of a server for one version. */
+/**
+ * The codecs with which a server runs one version of a machine. Unlike a client's, they let some
+ * values pass although a check of their schema refuses them.
+ */
 export interface Lenient<C = unknown, R = unknown, A = unknown> {
   /** The codec for commands that the leader has accepted. It ignores the schema's checks. */
   readonly trusted: Codec<C>

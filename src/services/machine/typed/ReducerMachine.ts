@@ -61,8 +61,8 @@ const initialOf = <S, C, R>(
       const precise = initial.isPrecise && content.encode(held.state, initial)
       if (precise && hasPreciseValues(precise) && precise.length <= initialBytesMax) return precise
       const tree = content.encode(held.state, ordered)
-      // Leave the initial state out of the log, because servers before 0.5.0 can't read these
-      // times.
+      // Leave the initial state out of the log if it has irregular times (`Times.ts`), because
+      // servers before 0.5.0 can't read their encoding.
       if (hasIrregularTimes(tree)) return undefined
       // The tree may exceed the limit, because the start has checked only the size of the state
       // when it is encoded in one piece. Fall back to that encoding then.
@@ -101,8 +101,8 @@ const hashFormat = ({ command, state }: Readonly<Record<"command" | "state", Sch
   isJsonText(state) ? 3 : hasOptionalParts(state) || hasOptionalParts(command) ? 2 : 1
 
 /**
- * Fails the hash of a state that doesn't fit its schema. Another program's checks may accept the
- * same value and write other bytes for it, which would raise a false alarm.
+ * Makes hashing fail if the state doesn't fit its schema. Another server's program may accept the
+ * same value and write other bytes for it, and equal states would then be reported as different.
  */
 const refuseUnfit: Observer = (found) => found === undefined ? Effect.void : Effect.die(found.problem)
 

@@ -7,7 +7,7 @@ import type { LogIndex } from "../../../domain/Entry.ts"
  */
 const crc32 = (bytes: Uint8Array): number => process.getBuiltinModule("node:zlib").crc32(bytes)
 
-/** Below this length, a call of native code costs more than a loop. */
+/** A reply shorter than this is hashed in a loop, which is faster than calling `crc32`. */
 const shortBytes = 256
 
 const mix = (hash: number, value: number): number => {
@@ -16,7 +16,10 @@ const mix = (hash: number, value: number): number => {
 }
 
 export class ResultSum {
-  /** A sum modulo 2³², so that the difference of two readings covers the entries between them. */
+  /**
+   * The sum of the results' hashes, modulo 2³². Subtracting an earlier value from a later one gives
+   * the checksum of the entries that were applied in between.
+   */
   value = 0
 
   add(index: LogIndex, reply: Uint8Array): void {

@@ -10,12 +10,15 @@ import type { Applied, TimerChanges } from "../encoding/TypedForms.ts"
 import { type Codec, codec, textProblem } from "../encoding/ValueCodec.ts"
 import { firedTimersMax, timerBytesMax, timersMax } from "../Limits.ts"
 
-/** `atMs` has no check such as `Int`, with which Effect's parser would copy every stored timer. */
+/**
+ * A stored timer. Don't give `atMs` a check such as `Int`: Effect's parser would then copy every
+ * stored timer.
+ */
 const Timer = Schema.Struct({ name: Schema.String, atMs: Schema.Number, command: Schema.Uint8Array })
 export type Timer = typeof Timer.Type
 
 interface Waiting extends Timer {
-  /** Timers of the same time fire in the order in which they were set. */
+  /** Numbers the timers as they are set. Timers with the same time fire in this order. */
   readonly serial: number
   place: number
 }
@@ -52,7 +55,7 @@ export class Timers<C> implements Part {
   readonly name = "timers"
   readonly #codec: Codec<C>
   readonly #layout: SchemaLayout
-  /** In the order of their serials, which a snapshot keeps. */
+  /** The timers by name, in the order in which they were set. A snapshot keeps that order. */
   readonly #byName = new Map<string, Waiting>()
   #heap = new Heap(isBefore)
   #serial = 0
@@ -63,7 +66,7 @@ export class Timers<C> implements Part {
    * timer that keeps setting itself in the past would otherwise keep all others from firing.
    */
   #earliestMs = 0
-  /** Is `undefined` until the log has a time. */
+  /** The machine's time. It is `undefined` until an entry of the log has set it. */
   timeMs: number | undefined
 
   constructor(commands: Codec<C>, layout: SchemaLayout) {
@@ -80,8 +83,9 @@ export class Timers<C> implements Part {
   }
 
   /**
-   * Returns the commands of a few timers that are due. Each call looks at the earliest timer and at
-   * the next slice of the heap, so repeated calls cover all timers.
+   * Returns the commands of a few timers that are due. A leader whose memory is full looks among
+   * them for one that frees memory. Each call looks at the earliest timer and at the next slice of
+   * the heap, so repeated calls cover all timers.
    */
   sampleDue(timeMs: number): ReadonlyArray<Uint8Array> {
     const from = this.#sampledUpTo < this.size ? this.#sampledUpTo : 0

@@ -8,23 +8,24 @@ import type { Codec } from "../encoding/ValueCodec.ts"
 
 export interface Shrinking<C> {
   /**
-   * Returns true for a command that makes the state no larger. The leader accepts it even when the
-   * memory is full. Only the leader asks, so a new version of a program may add or change it.
+   * Returns true for a command that makes the state no larger. The leader accepts such a command
+   * even when the memory is full. Only the leader calls this function, so servers need not agree on
+   * it, and a new version of a program may add or change it.
    */
   readonly shrinks?: ((command: C) => boolean) | undefined
 }
 
 export interface OwnLimit<S, C> {
   /**
-   * Returns true if the leader must refuse a command with `DiskFull`. `state` lacks the commands
-   * that are not applied yet, so check exact limits in `apply`.
+   * Returns true if the leader must refuse a command with `DiskFull`. `state` doesn't yet reflect
+   * the commands that are accepted but not applied, so check exact limits in `apply`.
    */
   readonly isFullFor?: ((command: C, state: S) => boolean) | undefined
 }
 
 const isPlainFunction = (value: unknown): boolean => Object.prototype.toString.call(value) === "[object Function]"
 
-/** Returns the problem of these options, if there is one. */
+/** Returns an error message if these options are invalid. */
 export const problem = (options: { readonly shrinks?: unknown; readonly isFullFor?: unknown }): string | undefined => {
   const names = ["shrinks", "isFullFor"] as const
   const wrong = names.find((name) => options[name] !== undefined && !isPlainFunction(options[name]))
@@ -33,8 +34,8 @@ export const problem = (options: { readonly shrinks?: unknown; readonly isFullFo
 
 /**
  * Turns `test` into a function of encoded commands. If `test` throws or returns no boolean, the
- * result is false, because that must not stop a leader. The first such failure is logged, with the
- * logger of the layer that builds the machine.
+ * result is false, because a faulty `test` must not stop the leader. The first such failure is
+ * logged, with the logger of the layer that builds the machine.
  */
 export const overBytes = <C>(
   name: string,

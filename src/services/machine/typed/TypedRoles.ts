@@ -47,7 +47,8 @@ const needed = <T>(
   try {
     value = decode(request)
   } catch {
-    // The machine answers such a request with an error and changes nothing.
+    // A request that doesn't decode needs no higher role, because the machine answers it with an
+    // error and changes nothing.
     return undefined
   }
   try {

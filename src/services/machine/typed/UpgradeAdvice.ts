@@ -26,6 +26,9 @@ export const callFor = (version: Version | undefined): string | undefined => {
 export const optionsFor = (version: Version | undefined): string =>
   version !== undefined && isMachine(version) ? "Machine.make" : "upgrade"
 
-/** Names a conversion as the program has written it. */
+/**
+ * Returns the name of a conversion's option, for an error message. `Machine` calls the conversion
+ * of commands `convert`, where the other APIs call it `command`.
+ */
 export const conversionFor = (version: Version, name: string): string =>
   name === "command" && isMachine(version) ? "convert" : name

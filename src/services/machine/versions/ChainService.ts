@@ -71,8 +71,8 @@ const purityOf = (running: RunningVersion): NonNullable<NodeHooks["purity"]> => 
     !isJsonText(schemas.state) && hasOwnCode(schemas.command)
   )
   return {
-    // Only the newest version counts, because upgrading to it may be how the program gets rid of an
-    // unstable key.
+    // Report an unstable key (one whose hash differs between processes) only for the newest
+    // version, because upgrading to that version may be how the program gets rid of such a key.
     unstableKey: Arr.lastNonEmpty(running.all).unstableKey,
     ...(mayBeImpure && {
       findRefusingClock: (command, version) => {
@@ -126,7 +126,10 @@ const isKnownKey = ({ keys }: RunningVersion, command: Uint8Array): boolean => i
 const needsNoRoom = ({ keys }: RunningVersion, command: Uint8Array): boolean =>
   isKeyed(command) ? keys.has(command) : ConsumerEntries.isMarked(command)
 
-/** Leaves out the members that no version has, so that the node need not call them. */
+/**
+ * Builds the hooks by which the leader admits commands. It leaves out any hook that no version of
+ * the machine has, so that the node need not call it.
+ */
 const admissionOf = (running: RunningVersion, hasEvents: boolean): Admission => {
   const has = (name: keyof Admission): boolean => running.all.some(({ admission }) => admission[name] !== undefined)
   return {
@@ -152,8 +155,9 @@ const memoryOf = (running: RunningVersion): NonNullable<NodeHooks["stateInHeap"]
   addedEntries: () => running.current.held.addedEntries,
   bufferBytes: () => running.keys.bytes,
   drop: () => {
-    // Keep the initial state of a machine whose log has not reached its first version. Its snapshot
-    // has no state, so the restore would not bring one back.
+    // The state is dropped to make room for restoring a snapshot. Keep it if the log has not
+    // reached the program's oldest version yet. A snapshot from that time has no state, so the
+    // restore would not bring the initial one back.
     if (running.number !== running.current.definition.version) return
     running.current.release()
     running.keys.clear()

@@ -81,7 +81,10 @@ const markOf = ({ schemas }: Contract, command: unknown): string | undefined => 
   }
 }
 
-/** Returns `undefined` unless the version is a `Machine`. */
+/**
+ * Returns the marks of a version's procedures, by tag, for recording in the log. Returns
+ * `undefined` if the version wasn't made with `Machine`.
+ */
 export const recordOf = (contract: Contract): KeyRecord | undefined =>
   contract.schemas[rule] && {
     version: contract.version,

@@ -109,7 +109,11 @@ export class KeyMatching {
       )
   }
 
-  /** Gives a command the stored fingerprint, if the first call had the same payload. */
+  /**
+   * Compares a command with the first call that had its key, trying the fingerprints that earlier
+   * releases and versions could have computed. If one matches the stored fingerprint, the payload
+   * is the same, and the returned command carries that fingerprint.
+   */
   #compared(command: Uint8Array, kept: Kept, running: Form): Matched {
     // Skip an earlier form that drops a field whose value isn't the default. A first call in that
     // version lacked the field and so got the default, which means that this command has another

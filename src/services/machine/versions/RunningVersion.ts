@@ -36,8 +36,8 @@ const notBegun = 0
 const isSwitch = ({ command }: Committed): boolean => VersionEntries.isMarked(command)
 
 /**
- * Returns true for a client's command. A version entry counts too, because below its feature level
- * it is an ordinary command.
+ * Returns true for a client's command. An entry that switches versions counts too, because servers
+ * treat its bytes as an ordinary command until the cluster has the feature level for versions.
  */
 const isOfClient = ({ command }: Committed): boolean =>
   kindOf(command) === undefined || VersionEntries.isMarked(command)

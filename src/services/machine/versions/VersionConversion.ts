@@ -16,7 +16,7 @@ import { commandConverter } from "../typed/Contract.ts"
 import type { Definition } from "../typed/Definition.ts"
 import { bytesOf, type Timer } from "../typed/Timers.ts"
 
-/** Turns an exception into the text of a problem. */
+/** Turns an exception in `work` into a failure whose message begins with `what`. */
 const explained = <A>(what: string, work: Effect.Effect<A>): Effect.Effect<A, string> =>
   Effect.catchDefect(work, (cause) => Effect.fail(`${what}: ${Reply.describe(cause)}`))
 
@@ -45,8 +45,8 @@ const convertedCopy = ({ content }: Definition, convert: (old: unknown) => unkno
   )
 
 /**
- * Returns true if the next version changes only the rules. It then takes over the state without a
- * copy, whatever its size.
+ * Returns true if the next version stores its state as the previous one does, and has no conversion
+ * for it. The next version then takes over the state without a copy, whatever its size.
  */
 const keepsState = ({ schemas: old }: Definition, { conversions, schemas }: Definition): boolean =>
   conversions?.state === undefined
@@ -59,7 +59,11 @@ const keepsState = ({ schemas: old }: Definition, { conversions, schemas }: Defi
  */
 export const copies = (previous: Definition, next: Definition): number => keepsState(previous, next) ? 0 : 2
 
-/** Returns the new state as a snapshot restores it, without any field of the old schema. */
+/**
+ * Converts the state for the next version. Unless the state is taken over unchanged, the result is
+ * encoded and decoded once. It then equals what a snapshot would restore, and keeps no field that
+ * only the old schema has.
+ */
 export const state = (
   previous: Definition,
   next: Definition,

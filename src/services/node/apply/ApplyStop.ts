@@ -3,7 +3,10 @@ import * as Effect from "effect/Effect"
 import type { LogIndex } from "../../../domain/Entry.ts"
 import type { ApplyMonitor } from "../stalls/ApplyMonitor.ts"
 
-/** `isExact` is false if the state is already past the index. */
+/**
+ * Work that runs in the apply loop once the chosen index is applied. `isExact` is false if later
+ * entries have been applied too.
+ */
 type Visitor = (isExact: boolean) => Effect.Effect<void>
 
 export class ApplyStop {

@@ -16,7 +16,10 @@ interface Parts {
   readonly applyMonitor: ApplyMonitor
 }
 
-/** Returns an effect for the state after entry `lastApplied`. It changes the state only once. */
+/**
+ * Returns a function that renumbers the state as it is after entry `lastApplied`. Only its first
+ * run changes the state.
+ */
 export const make = ({ sessions, stateMachine, applyMonitor }: Parts) => {
   let isDone = false
   return (renumbering: Renumbering, lastApplied: LogIndex): Effect.Effect<void> =>

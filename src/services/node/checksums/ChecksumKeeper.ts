@@ -20,7 +20,10 @@ import * as Checksums from "./Checksums.ts"
 /** The shortest time between two notes. */
 const pauseMs = 1000
 
-/** The pause after hashing the states is this many times as long as the work. */
+/**
+ * After hashing the states, the keeper pauses this many times as long as the hashing took, so that
+ * hashing takes little of the server's time.
+ */
 const pausePerHashing = 200
 
 /**

@@ -24,14 +24,14 @@ const Note = Schema.Struct({
    * names them as a possible cause. Notes written by 0.5.0 lack this field.
    */
   runtime: Schema.optionalKey(Schema.String),
-  /** An entry that this server has applied, and so a committed one. */
+  /** The last entry that the checksums cover. This server has applied it, so it is committed. */
   last: Schema.Struct({ index: Schema.Int, term: Schema.Int }),
   /**
    * For each snapshot with which the next start may begin, the checksums of the results from that
    * snapshot up to `last`.
    */
   results: Schema.Array(Schema.Struct({ after: Schema.Int, checksums: Checksums })),
-  /** The states at `last` or before. */
+  /** The checksums of the states after entry `index`, which is `last` or an earlier entry. */
   states: Schema.Struct({ index: Schema.Int, checksums: Checksums })
 })
 export type Note = typeof Note.Type

@@ -21,7 +21,7 @@ interface AddressChanges {
   readonly observe: (state: NodeState, nowMs: number) => void
 }
 
-/** Returns `undefined` for a transport without addresses. */
+/** Returns `undefined` if the transport can't report that a member has a new address. */
 export const make = ({ id, offer, run, transport: { moved } }: Parts): AddressChanges | undefined => {
   if (moved === undefined) return undefined
   let logged = ""
@@ -29,7 +29,8 @@ export const make = ({ id, offer, run, transport: { moved } }: Parts): AddressCh
   return {
     observe: (state, nowMs) => {
       if (nowMs < dueMs || !isSettled(state)) return
-      // The core may refuse the change because another one is under way, so the leader repeats it.
+      // Offer the new addresses again after each election timeout, because the core refuses them
+      // while another change of the configuration is under way.
       dueMs = nowMs + state.settings.electionTimeoutMsMax
       const addresses = moved()
       if (addresses.size === 0) return

@@ -130,8 +130,9 @@ export class FeatureLevels {
   }
 
   /**
-   * Called before the transport connects, and after each turn. Throws if the level in force is
-   * higher than this server supports.
+   * Passes a new level on to the transport and, on a leader, raises the level when it can. Called
+   * before the transport connects, and after each turn of the node's main loop. Throws if the level
+   * in force is higher than this server supports.
    */
   observe(state: NodeState): void {
     const { levels } = state
@@ -216,7 +217,7 @@ export class FeatureLevels {
     }
   }
 
-  /** Does what `refusalOfLevel` does, for Titan's level. */
+  /** Like `refusalOfLevel`, but `needed` is a level of Titan itself, not of a user's machine. */
   refusalOfTitanLevel(state: NodeState, needed: number): Uint8Array | "Soon" | undefined {
     if (this.#titanSupported === 0) return this.refusalOfLevel(state, needed)
     return this.#refusal(state, needed, this.titanLevel(state), () => this.#announcedOfTitan)

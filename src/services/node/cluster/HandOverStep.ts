@@ -53,7 +53,9 @@ export interface Facts {
   readonly hasMemory: (id: NodeId) => boolean
 }
 
-/** Without `to`, the core chooses the voter that has most of the log. */
+/**
+ * The successor of a handover. Without `to`, the core chooses the voter that has most of the log.
+ */
 interface Choice {
   readonly to: NodeId | undefined
 }
@@ -79,7 +81,8 @@ const pauses = {
 } as const
 
 const nextPauseMs = ({ _tag }: Reason, last: Attempt, { nowMs, state }: Facts): number => {
-  // The pause grows with each attempt, so that a comparison of states can finish within it.
+  // A diverged leader waits one election timeout longer after each attempt, so that a comparison of
+  // states eventually has time to finish between two attempts.
   if (_tag === "Diverged") return (last.count + 1) * state.settings.electionTimeoutMsMax
   const { calm, max, min } = pauses[_tag]
   const anewMs = _tag === "Priority" ? last.pauseMs + calm : Math.max(calm, 4 * last.pauseMs)
@@ -132,8 +135,9 @@ const choose = (reason: Reason, { count }: Attempt, facts: Facts): Choice | unde
       return Transfer.isPossible(state, undefined, nowMs) ? { to: undefined } : undefined
     case "Diverged": {
       const fit = voters.filter((id) => Transfer.isPossible(state, id, nowMs))
-      // After a comparison of states, use the usual choice of a successor. Before its first one, a
-      // server doesn't know which others have diverged, so each attempt tries the next voter.
+      // If this server has been compared since it started, it knows which others have diverged, and
+      // chooses its successor as usual. Otherwise it doesn't know, so each attempt tries the next
+      // voter.
       return reason.isCompared && fit.length > 0 ? { to: preferred(facts) } : inTurn(fit, count)
     }
     case "FullDisk": {
@@ -169,7 +173,10 @@ export const step = (history: History, reason: Reason, facts: Facts): Decision |
   return { to: choice.to, history: { ...history, [reason._tag]: attempt } }
 }
 
-/** Records that the disk has room. A pause that has begun still runs to its end. */
+/**
+ * Records that the disk has room again, so that the pause after the next handover for a full disk
+ * is the shortest one. A pause that has begun still runs to its end.
+ */
 export const withRoom = (history: History): History => {
   const last = history.FullDisk
   return last === undefined || last.hasEnded ? history : { ...history, FullDisk: { ...last, hasEnded: true } }

@@ -1,4 +1,7 @@
-/** Finds a leader's reasons to hand over, and begins the transfers that `HandOverStep.ts` wants. */
+/**
+ * Notices when a leader has a reason to hand over its leadership, such as a full disk.
+ * `HandOverStep.ts` decides whether to do so, and this module then begins the transfer.
+ */
 import * as Effect from "effect/Effect"
 import * as DiskWaits from "../../../domain/DiskWaits.ts"
 import { type Event, noRequest } from "../../../domain/Event.ts"
@@ -83,7 +86,10 @@ export class HandOvers {
     return decision
   }
 
-  /** Returns the successor for a requested transfer that names none, if priorities name one. */
+  /**
+   * Returns the ready follower with the highest `leaderPriority`, if there is one. It is the
+   * successor when a request for a transfer names no server.
+   */
   preferred(): NodeId | undefined {
     const state = this.#parts.state()
     return isLeader(state) ? HandOverStep.preferred(this.#facts(state)) : undefined

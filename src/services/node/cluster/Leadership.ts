@@ -18,12 +18,12 @@ export const isSettled = (state: NodeState): boolean =>
   isLeader(state) && state.lastApplied >= state.role.termStartIndex
 
 export class Leadership {
-  /** The term in which this server leads and is settled. */
+  /** The current term while `isSettled` is true for this server, and otherwise `undefined`. */
   #term: Term | undefined
   #isClosed = false
   readonly #waiting = new Set<() => void>()
 
-  /** Called after each turn. */
+  /** Starts or interrupts the work. Called after each turn of the node's main loop. */
   observe(state: NodeState): void {
     // The node still calls this for the turn in which it stopped. Nothing would interrupt work that
     // began now.
@@ -43,7 +43,9 @@ export class Leadership {
     for (const look of this.#waiting) look()
   }
 
-  /** Resolves as soon as `find` returns a value: at once, or after a change. */
+  /**
+   * Resolves as soon as `find` returns a value. It calls `find` now, and whenever `#term` changes.
+   */
   #found<A>(find: (term: Term | undefined) => A | undefined): Effect.Effect<A> {
     return Effect.callback((resume) => {
       const look = (): void => {

@@ -20,8 +20,8 @@ export const isPristine = ({ entries, hardState, prev, snapshot }: Recovered): b
   snapshot.last.index === 0
 
 /**
- * Returns `recovered` with the configuration that counts. For a pristine server, that is the
- * `given` one instead of the stored one.
+ * Returns the state that was read from the disk, with the configuration to start with. If the
+ * server has neither voted nor stored anything, `given` replaces the stored configuration.
  */
 export const corrected = (
   { begin }: Pick<Storage["Service"], "begin">,

@@ -46,7 +46,7 @@ const freshTimeouts = 3
 /** Priorities are ignored for this long after an operator's transfer. */
 const holdMs = 600_000
 
-/** The stages of a requested transfer, on the server that gives up leadership. */
+/** The stages of a hold, on the server that gives up its leadership at an operator's request. */
 type Hold =
   | { readonly _tag: "Requested" }
   | { readonly _tag: "Begun"; readonly to: NodeId; readonly untilMs: number }
@@ -136,7 +136,7 @@ export class Priorities {
    * successor then ignores priorities, which could otherwise undo the transfer.
    */
   hold(): void {
-    // A cluster without priorities sends no notes.
+    // Begin a hold only if some server has a priority, so that other clusters send no notes.
     if (ownPriority(this.#parts.state()) > 0 || this.#heard.size > 0) this.#hold = { _tag: "Requested" }
   }
 

@@ -51,12 +51,16 @@ const describeSilence = ({ configuration, settings }: LeaderState, { id, leftMs,
 }
 
 /**
- * The latest warning that was logged about a silent member, so that none is logged twice. "Overdue"
- * means that a voter should have been replaced by now, but no spare is ready.
+ * The latest warning that was logged about a silent member, so that none is logged twice. "Serious"
+ * means that it has been silent for `seriousShare` of `replaceAfterMs`. "Overdue" means that a
+ * voter should have been replaced by now, but no spare is ready.
  */
 type Logged = "Serious" | "Overdue"
 
-/** This leader's view at the previous turn. Changes since then are logged. */
+/**
+ * The facts that this leader saw at the previous turn of the node's main loop. They are compared
+ * with the present ones, and the changes are logged.
+ */
 interface Seen {
   readonly term: number
   readonly configuration: Configuration

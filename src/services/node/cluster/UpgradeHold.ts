@@ -26,7 +26,7 @@ export class UpgradeHold {
   readonly #transport: Pick<Announcing, "supportedMachines">
   readonly #wasEmpty: boolean
   #isFounder = false
-  /** This server's addition to the machines that it announces. */
+  /** The item that this server adds to its announced machines to show the setting. */
   readonly announcement: Readonly<Record<string, number>>
 
   constructor(isSet: boolean, initial: NodeState, transport: Pick<Announcing, "supportedMachines">) {

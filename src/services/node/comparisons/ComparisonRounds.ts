@@ -50,7 +50,7 @@ const hurriedPatienceMs = 100
 interface Parts {
   readonly now: () => number
   readonly state: () => NodeState
-  /** Also delivers notes to this server itself. */
+  /** Sends a note to a server, which may be this server itself. */
   readonly send: (to: NodeId, note: Note) => void
 }
 
@@ -62,7 +62,7 @@ export class ComparisonRounds {
   #isHurried = false
   #hadMismatch = false
   #mixed: ReadonlyArray<string> = []
-  /** The servers that are not ready until a round has ended. */
+  /** The restarted servers that report themselves as not ready until a round has ended. */
   readonly #waiting = new Set<NodeId>()
   /** Ends a round when the wait for members that haven't reported is over. */
   readonly timer: Timer.Timer

@@ -11,8 +11,8 @@ import * as Timer from "../../time/Timer.ts"
 const restPerMs = 200
 
 /**
- * The faster pace in the minutes after a restart, when a changed handler is most likely to show
- * (`Trial.ts`). Hashing then takes 2 % of one core.
+ * Replaces the usual pauses in the minutes after a restart, when a handler that was changed by
+ * mistake is most likely to cause a difference (`Trial.ts`). Hashing then takes 2 % of one core.
  */
 const duringTrial = { restPerMs: 50, intervalMs: 250 } as const
 

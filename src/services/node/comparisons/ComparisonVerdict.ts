@@ -50,7 +50,10 @@ export const Report = Schema.Struct({
    * agrees with a majority again.
    */
   diverged: Schema.Array(Difference),
-  /** True if the server would take the leader's snapshot to get the same order. */
+  /**
+   * True if this server is willing to replace its state with the leader's snapshot, should the two
+   * states differ only in the order of their collections.
+   */
   mayReplace: Schema.Boolean,
   /**
    * The versions of Effect and Node. Is missing if the report comes from a server of 0.5.0, or has
@@ -70,7 +73,10 @@ const counterpart = ({ hashes }: Report, { machine, version }: MachineHash): Mac
 const counterparts = (reports: Reports, hash: MachineHash): ReadonlyArray<MachineHash> =>
   reports.flatMap((report) => counterpart(report, hash) ?? [])
 
-/** Returns true if any two comparable hashes differ, if only in order. */
+/**
+ * Returns true if two servers have different hashes for the same machine and schema. States that
+ * differ only in the order of their collections count too.
+ */
 export const hasMismatch = (reports: Reports): boolean =>
   reports.some(({ hashes }) =>
     hashes.some((hash) => counterparts(reports, hash).some(({ exact }) => exact !== hash.exact))

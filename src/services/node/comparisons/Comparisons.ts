@@ -89,7 +89,10 @@ export class Comparisons implements NodePart {
   readonly #hashes: StateHashes
   readonly #schedule: ComparisonSchedule
   readonly #trial: Trial
-  /** The servers that have diverged, until they restart. */
+  /**
+   * The servers that were found diverged. A server is removed when it restarts, and is then
+   * compared again without the usual pause.
+   */
   readonly #suspects = new Set<NodeId>()
   #running: { readonly fork: (work: Effect.Effect<void>) => void; readonly visit: Applier["visit"] } | undefined
   #phase: Phase = { _tag: "Idle" }
@@ -144,7 +147,7 @@ export class Comparisons implements NodePart {
     return [loop.pipe(Effect.scoped, Effect.annotateLogs({ node: id }))]
   }
 
-  /** Called after each turn. */
+  /** Called after each turn of the node's main loop. */
   observe(state: NodeState): void {
     this.#schedule.observe(state)
     this.#trial.observe(state)
@@ -155,7 +158,10 @@ export class Comparisons implements NodePart {
     if (note !== undefined && listPeers(this.#parts.state()).includes(from)) this.#onNote(from, note)
   }
 
-  /** Refuses to open the snapshot of a diverged server, so that it becomes no backup. */
+  /**
+   * Wraps `open` so that it fails on a diverged server, whose snapshot must not be used as a
+   * backup.
+   */
   guarding(open: Storage["Service"]["openSnapshot"]): Storage["Service"]["openSnapshot"] {
     return Effect.suspend(() => {
       const state = this.#parts.state()

@@ -43,7 +43,10 @@ const bytesPerMs = 200_000
  */
 const slownessMax = 100
 
-/** Services import no module of Node, so that bundles for other platforms can contain them. */
+/**
+ * Loads `node:crypto` only when it is needed. Services must not import modules of Node, because
+ * bundles for other platforms contain them.
+ */
 const newHash = () => process.getBuiltinModule("node:crypto").createHash("sha256")
 
 export const digestOf = (text: string): string => newHash().update(text).digest("base64url")
@@ -63,7 +66,10 @@ export class StateHashes {
   /** The measured time of all hashing. */
   spentMs = 0
 
-  /** A rising `lastApplied` shows that the server is busy with commands, so hashing slows down. */
+  /**
+   * Hashing watches `lastApplied`. While that index rises, the server is busy with commands, and
+   * hashing slows down.
+   */
   constructor(now: () => number, lastApplied: () => number = () => 0) {
     this.#lastApplied = lastApplied
     this.#now = now

@@ -26,7 +26,7 @@ const waitMsMax = 1500
  */
 const askAgainMs = 100
 
-/** The length of a trial. It goes on while the servers' schemas differ. */
+/** The length of a trial. A trial is extended for as long as the servers' schemas differ. */
 const trialMs = 600_000
 
 /**

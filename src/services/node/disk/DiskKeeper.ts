@@ -27,8 +27,8 @@ export interface Parts extends Pick<NodeBase, "id" | "now"> {
 }
 
 /**
- * The pause between two measurements is the time in which writes at this rate would use up the
- * room, within the bounds below.
+ * The free space is measured more often as the disk fills. The pause is the time in which writes at
+ * this rate would use up the remaining room, but between `pauseMsMin` and `pauseMsMax`.
  */
 const bytesPerMs = 500_000
 const pauseMsMin = 50
@@ -173,7 +173,10 @@ export class DiskKeeper implements DiskAccess {
     if (this.#measured !== undefined) this.#state = DiskStep.onRefused(this.#state, this.#measured, this.#parts.now())
   }
 
-  /** Keeps the previous measurement if the storage can't tell its space. */
+  /**
+   * Measures the free space, and divides it anew (`DiskPlan.ts`). If the storage can't tell its
+   * free space, the previous measurement stays.
+   */
   readonly #measure: Effect.Effect<void> = Effect.suspend(() =>
     Effect.map(this.#parts.space, (space) => {
       if (space === undefined) return

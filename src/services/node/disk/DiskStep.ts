@@ -32,7 +32,10 @@ export interface State {
   readonly condition: Condition
   /** The start of the latest attempt. */
   readonly attempted: Moment
-  /** The latest measurement at which new entries had been applied. */
+  /**
+   * The latest measurement that found newly applied entries. It shows when the server last made
+   * progress.
+   */
   readonly progress: Moment
   /**
    * The time of the latest snapshot that was tried although the estimates said it wouldn't help.
@@ -49,7 +52,7 @@ export interface State {
 
 export interface Measurement {
   readonly space: Space
-  /** The room that the latest snapshot took at that time. */
+  /** The disk space that the latest snapshot took at the time of this measurement. */
   readonly latestBytes: number
   readonly plan: DiskPlan.Plan
 }
@@ -59,7 +62,7 @@ export interface Facts extends Measurement {
   readonly footprint: Footprint
   /** The part of a snapshot that no machine reports. */
   readonly otherBytes: number
-  /** True if a write has asked for an attempt. */
+  /** True if a write has asked for an attempt to make room. */
   readonly isRequested: boolean
 }
 
@@ -133,7 +136,8 @@ const isDue = (state: State, facts: Facts): boolean => {
 const conditionOf = (state: State, { footprint, now, plan }: Facts, hasTried: boolean): Condition => {
   const { gainBytes, marginBytes, reserveBytes, roomBytes } = plan
   const before = conditions[state.condition]
-  // If entries were applied during the attempt, count the space that another attempt could free.
+  // Entries that were applied during the attempt may have left more to free. Count that space as
+  // room, so that the disk isn't declared full while another attempt could help.
   const bestBytes = roomBytes + (now.index === state.attempted.index ? 0 : gainBytes + footprint.looseBytes)
   const isFull = before.isFull ? roomBytes < 1.25 * marginBytes : hasTried && bestBytes < marginBytes
   const isOverdrawn = (hasTried || before.isOverdrawn) && roomBytes + reserveBytes < marginBytes

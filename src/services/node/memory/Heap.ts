@@ -12,7 +12,7 @@ export interface Heap {
   readonly max: Usage
   /** The usage before the node has read its state. */
   readonly atStart: Usage
-  /** Includes garbage. */
+  /** Returns the present usage, including garbage. */
   readonly used: () => Usage
   /** Returns the usage that the latest full garbage collection has left, or `atStart`. */
   readonly collected: () => Usage
@@ -51,7 +51,8 @@ export const ofProcess: HeapSource = Effect.fnUntraced(function*() {
   observer.observe({ entryTypes: ["gc"] })
   yield* Effect.addFinalizer(() => Effect.sync(() => observer.disconnect()))
   const max = MemoryLimits.ofProcess()
-  // Only objects that have lived for a while count towards a full collection.
+  // Keep the latest arrays alive for a while, because only objects that have lived for some time
+  // make V8 start a full collection.
   const litter = (): void =>
     void (recent = [...recent, Array<number>(1 << 16).fill(0)].slice(-Math.ceil(max.heap / 2 ** 26)))
   return { max, atStart: collected, used, collected: () => collected, litter }

@@ -17,7 +17,10 @@ export interface Gauge {
   readonly max: number
   /** The lowest usage so far, which is taken as the usage without any state. */
   readonly base: number
-  /** The usage after the latest garbage collection, and the largest size of all states since. */
+  /**
+   * `collected` is the usage after the latest garbage collection. `storedThen` is the largest total
+   * size that the states have had since that collection.
+   */
   readonly collected: number
   readonly storedThen: number
   /** The present usage without garbage. */

@@ -9,7 +9,7 @@ import type { Origin } from "../Fairness.ts"
 import type { NodeBase } from "../NodePart.ts"
 import { heapStatesOf } from "./HeapStates.ts"
 
-/** Returns the error of a command that `isFullFor` refuses. */
+/** Returns the error for a command that the machine's own `isFullFor` hook refuses. */
 export const ofMachine = (
   { machine, state }: Pick<NodeBase, "machine" | "state">,
   command: Uint8Array,

@@ -1,6 +1,7 @@
 /**
- * Tells the servers each other's use of memory, by notes. From that it finds the server whose
- * memory limits the cluster: the fullest one of the majority that has the most room.
+ * Lets servers tell each other how much memory they use, by notes (small messages outside of the
+ * log). It also finds the server whose memory limits the cluster: take the majority of servers that
+ * has the most room, and among them the fullest one.
  */
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
@@ -29,7 +30,10 @@ export const topic: PeerNotes.Topic<Room> = PeerNotes.topic(
 
 export const shareOf = ({ max, used }: Room): number => used / max
 
-/** Notes may be lost. One that is not repeated expires, because its server may have restarted. */
+/**
+ * A server repeats its note every `repeatMs`, because notes may be lost. A note expires after
+ * `validMs`, because its sender may have restarted.
+ */
 const repeatMs = 2000
 const validMs = 5 * repeatMs
 

@@ -27,8 +27,9 @@ export const make = ({ machine, now }: NodeBase, levels: FeatureLevels): Source 
       levels.titanLevel(state) >= latest
         ? undefined
         : patiently(state, levels.refusalOfTitanLevel(state, levelFor(bytes))),
-    // A refused command of a session still gets an entry. Replace its content, because the level
-    // may rise before it is appended, and servers would then apply a command that was refused.
+    // A session's command that is refused here still goes through the log. Replace it with a
+    // placeholder, because the level may rise before it is appended, and servers would then apply a
+    // command that was refused.
     voided: (bytes) => levelFor(bytes) === 0 ? bytes : find(bytes)?.addressed(voided) ?? bytes
   }
 }

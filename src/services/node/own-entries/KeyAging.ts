@@ -58,10 +58,10 @@ export class KeyAging implements Source {
       this.#sinceMs = undefined
     }
     const sinceMs = this.#sinceMs ??= nowMs
-    // If a leader fails, the time that it has not reported never counts towards the keys' age. So
-    // wait no longer than this server had been the leader when the wait began. A new leader then
-    // reports early, and keys still expire if leaders change often. Each pause is at most about
-    // twice the previous one.
+    // If a leader fails, the time that it has not reported never counts towards the keys' age. So a
+    // new leader reports often at first, and keys still expire if leaders change often. The pause
+    // after `sinceMs` is at most as long as this server had led until `sinceMs`, so the pauses at
+    // most double.
     const dueMs = sinceMs + Math.max(pauseMs, Math.min(keys.dueInMs, sinceMs - this.#ledSinceMs))
     const isDue = nowMs >= dueMs && !isFrozen(hosted.addressed(KeyEntries.aging(pauseMs)))
     if (!isDue) this.#timer.arm(nowMs < dueMs ? dueMs : nowMs + pauseMs)

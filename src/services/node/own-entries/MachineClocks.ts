@@ -34,7 +34,10 @@ const rateWhileAhead = 0.95
 
 interface Parts extends Pick<NodeBase, "clock" | "machine" | "now"> {
   readonly levels: FeatureLevels
-  /** Returns false while timers must wait for memory, or for a switch of versions. */
+  /**
+   * Returns false if the time entry that fires due timers must wait, because memory is full or a
+   * switch of versions is under way. `due` returns the commands of some of these timers.
+   */
   readonly admit: (entry: Uint8Array, due: () => ReadonlyArray<Uint8Array>) => boolean
 }
 
@@ -119,8 +122,8 @@ export class MachineClocks implements Source {
   }
 
   /**
-   * Returns true if a timer is due. It is called after each turn of the node, and so notices a jump
-   * of the wall clock.
+   * Returns true if a timer is due. The node calls this after each turn of its main loop, so a
+   * timer that a jump of the wall clock makes due is noticed too.
    */
   needsBatch(): boolean {
     if (this.#times.length === 0) return false

@@ -75,7 +75,8 @@ export class MachineOpenings implements Source {
   tooNew(state: LeaderState, command: Uint8Array): TooNew {
     const needed = this.#parts.machine.machines?.neededFor(command)
     if (needed === undefined) return undefined
-    // An earlier leader may have declared another schema, which this one has not applied yet.
+    // An earlier leader may have declared another schema in an entry that this leader has not
+    // applied yet. Let the client try again until all such entries are applied.
     if (!isSettled(state)) return "Soon"
     return needed.isReady ? undefined : this.#refusal(state, needed)
   }

@@ -65,7 +65,7 @@ interface Slot {
   /** The term in which the source has asked for a batch, until that batch is formed. */
   askedTerm: Term | undefined
   retryAtMs: number
-  /** The last entry of the previous batch that it asked for. */
+  /** The last entry that this source got into the log, in the latest batch that it asked for. */
   appended: EntryId
 }
 

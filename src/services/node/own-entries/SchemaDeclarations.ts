@@ -62,7 +62,10 @@ export class SchemaDeclarations implements Source {
   readonly #hosted: HostedMachines
   readonly #typed: ReadonlyArray<Typed>
   readonly #known = new Map<Hosted, Known>()
-  /** Each machine's level before this server could raise it, for `#judge`. */
+  /**
+   * The level that each machine had before this server could raise it. `#judge` needs it to tell
+   * whether a level was raised under an earlier program.
+   */
   readonly #firstLevels = new Map<Hosted, number>()
   #members: ReadonlyArray<Member> = []
   #term = 0

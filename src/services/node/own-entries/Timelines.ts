@@ -107,14 +107,19 @@ export class Timelines implements Source {
     return { timeline: this.id() }
   }
 
-  /** Called after each turn. */
+  /**
+   * Notices that the timeline has begun, and lets waiting requests go on. Called after each turn of
+   * the node's main loop.
+   */
   observe(): void {
     if (this.#hasBegun) return
     this.#hasBegun = this.id() !== undefined
     if (this.#hasBegun) {
       const beganAt = this.#parts.machine.timelines?.beganAt?.(this.#parts.clusterId) ?? 0
-      // Allow a margin, because sessions can be opened shortly before the timeline begins if a
-      // member is missing. The sessions from a backup have far lower ids.
+      // Sessions with a lower id count as being from an earlier timeline. A session's id is a log
+      // index. Put the limit somewhat before the timeline's first entry, because sessions can be
+      // opened shortly before that entry if a member is missing. The sessions from a backup have
+      // far lower ids.
       this.#firstSession = Math.max(0, beganAt - lostIndicesMax)
     }
     // Subscriptions come first, so that they begin before the writes that have waited.
@@ -160,7 +165,10 @@ export class Timelines implements Source {
     return !mustMove(state) && this.#parts.machine.timelines?.isUpgraded(index) === true
   }
 
-  /** Returns whether the timeline can begin without an upgrade of a connected member. */
+  /**
+   * Returns true if the timeline is yet to begin, and no known obstacle prevents it: neither a
+   * connected member that lacks the feature level, nor `holdUpgrades`.
+   */
   #isComing(state: NodeState): boolean {
     if (this.#hasBegun) return false
     // The cluster has the needed level already, so the timeline begins at once.

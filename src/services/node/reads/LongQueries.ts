@@ -24,7 +24,7 @@ interface Waiting {
   readonly resume: (go: Effect.Effect<void>) => void
 }
 
-/** The queries of one kind. */
+/** The waiting and running queries of one kind: the brief ones, or the others. */
 class Lane {
   readonly waiting = new Map<unknown, Waiting>()
   readonly running = new Map<unknown, Origin>()
@@ -111,7 +111,10 @@ export class LongQueries {
       })
     )
 
-  /** See `ReadContext.leave`. */
+  /**
+   * Lets a query go on beside the apply loop without a copy of the state, because it may see later
+   * commands (`ReadContext.leave`).
+   */
   readonly leave: Effect.Effect<void> = Effect.withFiber((fiber) => {
     this.#left.add(fiber)
     this.#onDetached?.()

@@ -31,7 +31,10 @@ export interface Parts extends SubscriptionContext {
   readonly run: (work: Effect.Effect<void>) => void
 }
 
-/** The most subscriptions that end together. Ending 50,000 at once would take half a second. */
+/**
+ * The most subscriptions that are ended in one step. Ending 50,000 at once would block the server
+ * for half a second.
+ */
 const endedMax = 200
 
 /** An open subscription. */
@@ -151,8 +154,8 @@ export class Subscriptions {
   }
 
   /**
-   * Runs `pull` in a fiber of its own, which `#end` can interrupt. A race would need two fibers and
-   * would cost more, also while it waits.
+   * Runs `pull` in a fiber of its own, which `#end` can interrupt. Racing `pull` against the end of
+   * the subscription would need two fibers, and would cost more even while no message arrives.
    */
   #pull(
     subscription: Subscription,

@@ -84,7 +84,7 @@ const report = (
     : Effect.logWarning(`${problem}. This server starts, because the cause may be its other version of Node`)
 }
 
-/** The entries between two yields. */
+/** The number of entries that are applied between two yields. */
 const sliceEntries = 256
 
 export interface Replayed extends Beginning {

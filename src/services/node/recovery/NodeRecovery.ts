@@ -30,7 +30,7 @@ interface Parts extends Pick<NodeBase, "applyMonitor" | "now" | "options" | "sto
 
 export interface Recovered {
   readonly state: NodeState.NodeState
-  /** The machine with its restored state, behind the checks of its schemas. */
+  /** The machine with its restored state, wrapped in the checks of its schemas. */
   readonly machine: NodeMachine.NodeMachine
   readonly schemas: StartupCheck.Schemas
   readonly replayed: CheckedReplay.Replayed

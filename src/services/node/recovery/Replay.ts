@@ -169,7 +169,10 @@ const otherStorage = (path: string): StorageError =>
     message: "this storage can't read the entries of a restore. Start this server once with StorageFile"
   })
 
-/** Replays the latest snapshot, which is `placeholder`, and replaces it with the result. */
+/**
+ * Applies the entries inside the latest snapshot (`placeholder`), and replaces that snapshot with
+ * one of the resulting state.
+ */
 export const run = Effect.fnUntraced(
   function*(machine: Machine, storage: Storage["Service"], placeholder: Snapshot) {
     const { decodeEntries } = storage

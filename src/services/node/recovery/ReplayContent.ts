@@ -59,7 +59,10 @@ export const write = <E>(
 ): Stream.Stream<Uint8Array, E> =>
   Stream.succeed(encodeHead(head)).pipe(Stream.concat(toFrames(state)), Stream.concat(toFrames(blocks)))
 
-/** The parts of the content. Each stream runs once, and `state` only before `blocks`. */
+/**
+ * The parts of the content. Each stream can be read only once, and `state` can't be read after
+ * `blocks`.
+ */
 export interface Opened<E> {
   readonly head: Head
   readonly state: Stream.Stream<Uint8Array, E>

@@ -15,7 +15,10 @@ const unsupported = (problem: string): StorageError =>
       "Start the version of the program that ran at that time, or restore with an earlier --at-revision"
   })
 
-/** Replaces the advice of the checks, which assumes that the cluster still runs. */
+/**
+ * Turns the error of a check into that of a replay. It replaces the check's advice, which assumes
+ * that the original cluster still runs.
+ */
 const toError = (cause: unknown): StorageError => {
   if (cause instanceof CommandUnreadable) return unsupported(cause.problem)
   if (!(cause instanceof StorageError)) return unsupported(cause instanceof Error ? cause.message : describe(cause))

@@ -73,8 +73,9 @@ const refusalOfGrowth = (
 }
 
 /**
- * Reserves room within the quotas. If there is none, a new leader lets the client try again,
- * because it can't tell yet whether this is the retry of an applied command.
+ * Reserves room for a command within the quotas, or returns `DiskFull`. A new leader returns
+ * `Overloaded` instead, so that the client tries again. It can't tell yet whether this is the retry
+ * of an applied command, which must not be refused.
  */
 const reservation = (
   { machine }: Parts,

@@ -1,4 +1,7 @@
-/** Acts on the admission of a command: answers its caller, or lets the caller wait. */
+/**
+ * Carries out the decision of `CommandAdmission.ts` about a command: answers its caller at once, or
+ * registers the caller as waiting for the result.
+ */
 import * as Exit from "effect/Exit"
 import type { Sequenced } from "../../../domain/Entry.ts"
 import type { Proposal } from "../../../domain/Event.ts"
@@ -17,7 +20,10 @@ import type { Admission, Admit } from "./CommandAdmission.ts"
 import type { EarlyCommands } from "./EarlyCommands.ts"
 import type { Asked, Parts } from "./NodeRequests.ts"
 
-/** A proposal whose command is still in the memory of its caller. */
+/**
+ * A proposal whose `bytes` still belong to the caller. It is mutable, so that they can be replaced
+ * with a copy.
+ */
 export type Registered = { -readonly [K in keyof Proposal]: Proposal[K] }
 
 /** The commands of one call share their caller and their time of arrival. */

@@ -33,7 +33,10 @@ const largeBytesMax = 64 << 20
 /** The cost of a command besides its bytes. */
 const overheadBytes = 1024
 
-/** A client that polls hears within twice this time that its command is still running. */
+/**
+ * The interval at which waiting callers are checked, and the time that a polling client waits
+ * before it is due the answer "still running". So that answer comes within twice this time.
+ */
 const pollMs = 60
 
 /**
@@ -56,7 +59,10 @@ type Caller = (ending: Ending) => void
 
 interface Running {
   callers: Array<Caller>
-  /** The longest wait of a caller. It is infinite unless the client polls. */
+  /**
+   * How long a caller waits before it gets the answer "still running". It is infinite unless the
+   * client polls.
+   */
   waitMs: number
   /** When the first of the waiting callers arrived, or when the answer was kept. */
   sinceMs: number
@@ -136,7 +142,7 @@ export class EarlyCommands {
     one.sinceMs = this.#parts.now()
   }
 
-  /** `release` frees the room that a quota has reserved for the command. */
+  /** Lets the machine run a command. `release` frees the room that a quota has reserved for it. */
   run(
     work: EarlyWork,
     { command, sequenced, span }: Asked,

@@ -25,8 +25,9 @@ export const contactAgeMs = (state: NodeState.NodeState, nowMs: number): number 
 }
 
 /**
- * Returns a function that takes a batch of queries, and returns those that wait. The core confirms
- * them in the way that `by` names. With an index, they only wait until that entry is applied.
+ * Returns a function that registers a batch of queries, and returns the ids of those that it has
+ * not refused. `by` names the way in which the core confirms that the state is recent enough. If
+ * `by` is an index instead, the queries only wait until that entry is applied.
  */
 const entering = ({ applier, isStopped, now, requests, turns }: Parts) =>
 (

@@ -127,7 +127,10 @@ const openings = (parts: Parts) => {
     )
 }
 
-/** Returns `RaftNode.Service.ownedBy`. */
+/**
+ * Returns a function that gives the request methods for the limited token `name`
+ * (`RaftNode.Service.ownedBy`).
+ */
 export const make = (parts: Parts): (name: string) => OwnedRequests => {
   const open = openings(parts)
   return (name) => {
@@ -136,8 +139,8 @@ export const make = (parts: Parts): (name: string) => OwnedRequests => {
     return {
       proposeInSession: held.proposeInSession,
       proposeAll: held.proposeAll,
-      // Check the level only after the request has failed. It may have waited for missing members,
-      // which can have connected since it began.
+      // Check the feature level only after the request has failed, and not before it. The request
+      // may wait for missing members, and these may connect during that wait.
       openSession: Effect.catchTag(
         held.openSession,
         "Overloaded",

@@ -1,4 +1,7 @@
-/** Lets requests wait until the timeline has begun, and refuses the sessions of earlier ones. */
+/**
+ * Delays requests until the log has the cluster's timeline, an id that is new after each creation,
+ * restore or recovery (`Timelines.ts`). Refuses the commands of sessions from earlier timelines.
+ */
 import * as Effect from "effect/Effect"
 import { isLeader, type NodeState } from "../../../domain/NodeState.ts"
 import { isReader, type Timelines } from "../own-entries/Timelines.ts"

@@ -125,8 +125,9 @@ const postponed = "a database cannot be copied into a snapshot at the moment, an
 const stillRecovering = "this server was recovered, and is still saving the recovered state: try again later"
 
 /**
- * Replaces `reports` after `titan recover`. The server then takes no requests until it has written
- * its first snapshot (`domain/Bootstrap.ts`), so the messages must say that.
+ * The messages for a failed snapshot after `titan recover`, in place of `reports`. Such a server
+ * takes no requests until it has written its first snapshot (`domain/Bootstrap.ts`), so the
+ * messages must say that.
  */
 const reportsOfRecovered = {
   StorageError:
@@ -261,7 +262,8 @@ export const make = Effect.fnUntraced(function*(parts: Parts) {
   const take = Effect.fnUntraced(function*(isDamaged: boolean) {
     const { snapshot } = state()
     const latest = snapshot.last.index < taken.last.index ? taken : snapshot
-    // Decide this before copying the state, because a copy is released only once it has been read.
+    // Decide whether a snapshot is needed before copying the state. A copy can't simply be
+    // discarded, because its memory is released only once it has been read to the end.
     const isNew = isDamaged || applier.lastApplied() > latest.last.index
     if (!isNew || applier.lastApplied() < Math.max(1, state().aheadIndex) || mustMove(state())) {
       return skip(parts, latest)

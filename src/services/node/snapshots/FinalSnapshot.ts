@@ -20,7 +20,10 @@ export const IsPlanned = Context.Reference<boolean>("titan/IsStopPlanned", { def
  */
 const stopMsMax = 5000
 
-/** Uses the real clock, because nothing moves the clock of a test while its scope closes. */
+/**
+ * Completes when the time for the final snapshot is over. It uses the real clock, because nothing
+ * moves the clock of a test while its scope closes.
+ */
 export const Deadline = Context.Reference<Effect.Effect<void>>("titan/StopDeadline", {
   defaultValue: () => Effect.provideService(Effect.sleep(stopMsMax), Clock.Clock, Clock.Clock.defaultValue())
 })

@@ -16,7 +16,10 @@ import type { NodeTransport, Note } from "../../adapters/NodeTransport.ts"
 import * as SharedPages from "../../snapshot-content/SharedPages.ts"
 import * as PeerNotes from "../cluster/PeerNotes.ts"
 
-/** `transfer` names the term and the snapshot, and `first` is the position of the first key. */
+/**
+ * The fields that a question and its answer share. `transfer` names the term and the snapshot.
+ * `first` is the position of the question's first key in the snapshot's list of pages.
+ */
 const header = { transfer: Schema.String, first: Schema.Int }
 
 const Question = Schema.Struct({ ...header, keys: Schema.Uint8ArrayFromBase64 })
