@@ -39,8 +39,8 @@ const onPorts = (ports: Ports, given: Credentials.Given) =>
   ports.map((port) => `${chooseScheme(given)}://127.0.0.1:${port}`)
 
 /**
- * Ports of `titan dev` and of `titan` without arguments. These are two clusters, and a command must
- * never mix them up.
+ * The default ports of `titan dev`, and of the single server that `titan` starts without arguments.
+ * These are separate clusters, so a command uses one list or the other, but never mixes them.
  */
 const portsOfDev: Ports = [7101, 7102, 7103]
 const portsOfSingleServer: Ports = [7100]
@@ -53,7 +53,10 @@ export interface Flags extends Credentials.Given {
 
 const timeoutMsDefault = 5000
 
-/** The time that a command keeps trying. Each command adds its own default. */
+/**
+ * `--timeout-ms`: how long a command keeps trying. It has no default here, because each command
+ * sets its own.
+ */
 export const timeoutMs = Sources.int("timeout-ms", {
   meaning: "How long to try, in milliseconds",
   default: timeoutMsDefault
@@ -74,7 +77,10 @@ export const ifRevision = WholeNumber.flag("if-revision").pipe(
   Flag.withDescription("Only if the key has this revision; 0: only if it does not exist")
 )
 
-/** Converts `--if-revision`, which must be a whole number from 0. */
+/**
+ * Converts `--if-revision` to the condition of a write. Fails unless it is a whole number, 0 or
+ * more.
+ */
 export const condition = (
   revision: { readonly _tag: "None" } | { readonly _tag: "Some"; readonly value: number }
 ): Effect.Effect<{ readonly ifRevision?: number }, CommandFailed> => {
@@ -85,8 +91,8 @@ export const condition = (
 }
 
 /**
- * The consistencies of `RaftNode`, and `stale`, which a server answers at once from the state that
- * it has applied.
+ * The consistency modes that a read can ask for: those of `RaftNode`, and `stale`. A server answers
+ * a stale read at once, from the state that it has applied so far.
  */
 const modes = ["linearizable", "lease", "follower", "stale"] as const
 
@@ -250,9 +256,9 @@ export const namedEndpoints = (given: Flags): ReadonlyArray<string> =>
   given.endpoints.length > 0 ? given.endpoints : onPorts([...portsOfDev, ...portsOfSingleServer], given)
 
 /**
- * Returns true if the members' URLs can be trusted on this machine, because an endpoint has
- * answered at the same URL that its cluster has for it. Behind a tunnel or a proxy the two URLs
- * differ, and a member's URL may then lead to an unrelated server.
+ * Returns true if this machine can use the URLs that the cluster lists for its members. The
+ * evidence is a server that has answered at exactly the URL that the cluster lists for it. Behind a
+ * tunnel or a proxy the two URLs differ, and a listed URL may then lead to an unrelated server.
  */
 export const isInside = (given: Flags, answers: ReadonlyArray<EndpointStatus>): boolean =>
   answers.some((one) => one._tag === "Up" && namedEndpoints(given).includes(one.url) && isAtOwnUrl(one.url, one.status))
@@ -269,9 +275,9 @@ export const toFailed = (error: Refusal): CommandFailed => {
   if (error instanceof CommandFailed) return error
   const { _tag: tag, message, outcome, part } = error
   return new CommandFailed({
-    // An error with `part` means that the token lacks a right, so it gets the general exit code.
-    // The tag can't decide here: a watch that lacks a right has the tag of an interrupted watch,
-    // whose exit code means "cluster unavailable".
+    // `part` is set if the token has no right to some part of the data. Such an error gets the
+    // general exit code `failed`, whatever its tag. Otherwise a watch that lacks a right would exit
+    // with "cluster unavailable", because it has the same tag as an interrupted watch.
     exitCode: part === undefined ? ErrorTable.rowOf(tag)?.exitCode ?? failed : failed,
     part,
     message,

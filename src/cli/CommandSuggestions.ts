@@ -42,7 +42,7 @@ const runners = new Set(["titan lock", "titan elect", "titan watch"])
 export const withSuggestion = (error: CliError.CliError, hasSeparator: boolean): string => {
   const called = error._tag === "UnrecognizedOption" ? error.command?.join(" ") ?? "" : ""
   // A long flag that resembles one of Titan's is probably a typo, and not a flag of the command to
-  // run. That test is useless for short flags, because they all resemble each other.
+  // run. Short flags never count as typos, because any two of them resemble each other.
   const isTypo = error._tag === "UnrecognizedOption" && error.option.startsWith("--") && error.suggestions.length > 0
   const isOfOther = !hasSeparator && runners.has(called) && !isTypo
   const suggestion = suggestions[typedIn(error) ?? ""] ?? (isOfOther ? `${called} NAME -- COMMAND` : undefined)

@@ -89,7 +89,8 @@ export const run = (path: string, cache: string | undefined): CompiledScript => 
   const source = process.getBuiltinModule("node:fs").readFileSync(path)
   const cachedData = cache === undefined ? undefined : read(cache, source)
   const { Script } = process.getBuiltinModule("node:vm")
-  // The last line is `//# sourceMappingURL=NAME`.
+  // The script's last line is `//# sourceMappingURL=NAME`, so its source map's name follows the
+  // last "=".
   StackTraces.install(path, source.toString("latin1", source.lastIndexOf("=") + 1).trim())
   const script = new Script(`(function(exports,require,__filename,__dirname){\n${source.toString("latin1")}\n})`, {
     filename: path,

@@ -17,7 +17,7 @@ const flagType = ({ name, type }: Completions.FlagDescriptor): Completions.FlagT
   return known.kind === "file" || known.kind === "directory" ? { _tag: "Path", pathType: known.kind } : type
 }
 
-/** Every command has this flag. */
+/** Describes `--help`, which is added to the completions of every command. */
 const help: Completions.FlagDescriptor = {
   name: "help",
   aliases: ["h"],
@@ -26,7 +26,7 @@ const help: Completions.FlagDescriptor = {
   negation: false
 }
 
-/** Types of arguments, by their names. */
+/** Says which arguments complete to paths. The key is the argument's name in the help text. */
 const paths: Readonly<Record<string, Completions.ArgumentType>> = {
   FILE: { _tag: "Path", pathType: "file" },
   "FILE|LOCATION": { _tag: "Path", pathType: "either" },

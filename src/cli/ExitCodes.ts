@@ -6,7 +6,7 @@ export const usage = 2
 export const notMet = 3
 export const unavailable = 4
 
-/** For the help text. */
+/** The exit codes and their meanings, as the help text lists them. */
 export const exitCodes: ReadonlyArray<readonly [code: number, meaning: string]> = [
   [0, "done"],
   [failed, "failed"],
@@ -37,7 +37,7 @@ const ownCodesFrom = 120
 
 export const heldByOthers = ownCodesFrom + notMet
 
-/** For the help text of these commands. */
+/** The exit codes of `titan lock` and `titan elect`, as their help texts list them. */
 export const runnerExitCodes: ReadonlyArray<readonly [code: number, meaning: string]> = [
   [failed, "failed before the command could run, for example because no server accepts the token"],
   [usage, "usage error"],

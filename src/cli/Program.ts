@@ -46,7 +46,7 @@ const root = Command.make("titan", {}, () => Effect.fail(new NoCommand())).pipe(
   )
 )
 
-/** Returns the command line with these subcommands. */
+/** Returns the root command `titan` with these subcommands. */
 export const titan = (subcommands: ReadonlyArray<Commands.Subcommand>) => Command.withSubcommands(root, subcommands)
 
 /** Loads the subcommands that a command line needs. */

@@ -8,7 +8,10 @@
  * import nothing until it is needed.
  */
 
-/** Tells the program that its IPC channel leads to a launcher. */
+/**
+ * The launcher sets this environment variable, so that the restarted program knows that its IPC
+ * channel leads to a launcher.
+ */
 const marker = "TITAN_RELAUNCHED"
 
 const relayed = ["SIGINT", "SIGTERM", "SIGHUP", "SIGQUIT", "SIGUSR1", "SIGUSR2"] as const

@@ -13,14 +13,14 @@ import { failed } from "./ExitCodes.ts"
 const interrupted = 130
 const hungUp = 129
 
-/** The exit code after an interruption. */
+/** Holds the code with which the process exits if a signal interrupts its command. */
 export class Stopping extends Context.Reference<{ exitCode: number }>("titan/cli/Stopping", {
   defaultValue: () => ({ exitCode: interrupted })
 }) {}
 
 /**
- * Keeps SIGHUP from ending this process from now on. For a server it means to reload its files
- * (`FileReload.ts`). `main.ts` does the same earlier if the command is `serve`.
+ * Keeps SIGHUP from ending this process from now on. A server takes SIGHUP as a request to reload
+ * its files (`FileReload.ts`). `main.ts` does the same earlier if the command is `serve`.
  */
 export const ignoreHangUps: Effect.Effect<void> = Effect.sync(() => void process.on("SIGHUP", () => {}))
 

@@ -32,14 +32,15 @@ const translator = (script: string, mapName: string): Translate => {
   const locate = (position: string, line: string, column: string): string => {
     map = map ?? readMap(join(script, "..", mapName))
     const entry = map?.findEntry(Number(line) - 1, Number(column) - 1)
-    // The code of other packages has no source.
+    // Keep a position that the map doesn't trace to a source file, as in the code of other
+    // packages.
     if (entry === undefined || !("originalSource" in entry) || !entry.originalSource) return position
     return `${join(script, "..", entry.originalSource)}:${entry.originalLine + 1}:${entry.originalColumn + 1}`
   }
   return (text) => text.replace(new RegExp(`${script.replace(/\W/g, "\\$&")}:(\\d+):(\\d+)`, "g"), locate)
 }
 
-/** Replaces the script's positions in a text by those in `src`. */
+/** Replaces each position in the bundled script that a text mentions by its position in `src`. */
 export const toSources: Translate = (text) => shared[key]?.(text) ?? text
 
 /** Ends the process as Node would, but without printing the minified line that has thrown. */
@@ -53,7 +54,10 @@ const reportUncaught = (error: unknown): void => {
   process.exit(1)
 }
 
-/** Uses the map beside the script from now on, instead of the map of an earlier script. */
+/**
+ * Translates stack traces with the source map `mapName`, which is in the same folder as `script`. A
+ * later call replaces the script and the map.
+ */
 export const install = (script: string, mapName: string): void => {
   const isInstalled = key in shared
   shared[key] = translator(script, mapName)

@@ -11,17 +11,17 @@ import type { NodeId } from "./NodeId.ts"
 import type { NodeState } from "./NodeState.ts"
 
 /**
- * Returns the part of the grace that is added to a timeout, in proportion to its length. The range
- * of timeouts thus widens as the grace grows. With a narrow range, slow servers would stand for
- * election at nearly the same time, and split the vote.
+ * Returns the grace to add to one timeout. A longer timeout gets proportionally more, so the range
+ * of the random election timeouts widens as the grace grows. With a narrow range, slow servers
+ * would stand for election at nearly the same time, and split the vote.
  */
 const shareOf = ({ graceMs, settings }: NodeState, timeoutMs: number): number =>
   Math.floor(graceMs * timeoutMs / settings.electionTimeoutMsMax)
 
 /**
- * Returns when a server that does not lead starts an election. It gets grace only while it waits
- * for its leader, or for the candidate that has its vote. Otherwise there is no server that an
- * election could disturb.
+ * Returns the time at which a server that does not lead starts an election. Grace postpones that
+ * time only while the server waits to hear from its leader, or from the candidate that it voted
+ * for. If it waits for neither, an early election disturbs nobody.
  */
 export const electionDeadlineMs = (state: NodeState): number => {
   const { awaited, deadlineMs, graceMs } = state

@@ -1,7 +1,7 @@
 /**
- * Moves the log of a new cluster, or of one that `titan recover` has made, before the first
- * request. To *move* means that the log skips ahead to an index S that no other cluster has used
- * (`Numbering.ts`). A snapshot that ends at S replaces the entries so far.
+ * Before a cluster takes its first request, its log skips ahead to an index S that no other cluster
+ * has used (`Numbering.ts`). This is called *moving* the log. It happens in a new cluster, and in
+ * one that `titan recover` has made. A snapshot that ends at S replaces the entries so far.
  *
  * ## New clusters
  *

@@ -91,8 +91,8 @@ export type Refusal =
 export type Impossible = "NotReady" | "Pending" | "NotCaughtUp" | "QuorumLost" | "Invalid"
 
 /**
- * The start of a log: it begins after `prev`, where `configuration` is in force. A snapshot holds
- * everything before that.
+ * The point at which a compacted log begins. The log's first entry follows `prev`, and
+ * `configuration` was in force at `prev`. A snapshot holds everything up to there.
  *
  * @category models
  * @since 0.1.0
@@ -165,8 +165,9 @@ export type Command =
    */
   | { readonly _tag: "ReportLearner"; readonly id: NodeId; readonly missing: number }
   /**
-   * The member `id` has acknowledged the log up to `matchIndex`, and no longer holds all of it. Its
-   * disk must not take part again (rule L11).
+   * The member `id` has acknowledged the log up to `matchIndex`, but has since lost some of those
+   * entries. The cluster must refuse that member's disk from now on, because commits may have
+   * relied on the acknowledgement (rule L11).
    */
   | { readonly _tag: "RefuseDisk"; readonly id: NodeId; readonly matchIndex: LogIndex }
   /**
@@ -181,8 +182,8 @@ export type Command =
     /** True if this server was a member of the previous configuration. */
     readonly wasMember: boolean
     /**
-     * The members that belong to every configuration since the previous one, as far as the log
-     * shows.
+     * The servers that have been members without interruption since the previous configuration, as
+     * far as the log shows. An id that was removed and added again is not among them.
      */
     readonly stayed: ReadonlyArray<NodeId>
   }
@@ -201,8 +202,8 @@ export const isEmptyWrite = (write: Write): boolean =>
 
 /**
  * Merges writes into one that leaves the same data on disk as `writes` in their order. Entries
- * replace everything from their first index on, so the later of two overlapping writes wins. At
- * most the first write installs a snapshot.
+ * replace everything from their first index on, so the later of two overlapping writes wins. Only
+ * the first of `writes` may install a snapshot.
  */
 export const mergeWrites = (writes: ReadonlyArray<Write>): Write => {
   if (writes.length === 1) return writes[0] as Write

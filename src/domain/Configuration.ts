@@ -424,8 +424,9 @@ export const after = (before: Configuration, changes: ReadonlyArray<Change>): Co
   let next = before
   const ids = changes.map(({ id }) => id)
   const twice = ids.find((id, i) => ids.indexOf(id) !== i)
-  // Removing and adding the same id introduces another server of that name. In a single step, its
-  // disk could not be told from the old one.
+  // Refuse two changes of one id. Removing an id and adding it again brings in a different server.
+  // If both happened in one step, the cluster could not tell the new server's disk from the old
+  // one's.
   if (twice !== undefined) return `${twice} is changed twice at once: make one change after the other`
   for (const change of changes) {
     const made = changed(next, change)

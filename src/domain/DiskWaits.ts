@@ -20,8 +20,9 @@ export const slowWriteMs = 100
 const patienceMs = 2000
 
 /**
- * Replaces `patienceMs` if the leader has worked on a snapshot. A snapshot competes with the log
- * for the disk, and another leader would have to take one too.
+ * The longer time that applies instead of `patienceMs` if the leader took a snapshot while its
+ * writes were slow. A snapshot competes with the log for the disk, and a new leader would have to
+ * take one too.
  */
 const snapshotPatienceMs = 20_000
 
@@ -61,8 +62,8 @@ export const tookMs = ({ role }: LeaderState, id: NodeId): number => role.diskWa
 export const slowness = (state: LeaderState, id: NodeId): number => Math.floor(tookMs(state, id) / noiseMs)
 
 /**
- * Returns true if a majority without the leader has stored `index` in at most half of `ownMs`. Only
- * then would another leader commit faster.
+ * Returns true if a majority that doesn't include the leader has stored `index` in at most half of
+ * `ownMs`, the time that the leader took. Only then would another leader commit faster.
  */
 const isOutpaced = (state: LeaderState, index: LogIndex, ownMs: number): boolean => {
   const othersMsMax = Math.min(ownMs / 2, ownMs - noiseMs)
@@ -79,7 +80,10 @@ const isOutpaced = (state: LeaderState, index: LogIndex, ownMs: number): boolean
  */
 export const delaysCommits = ({ role }: LeaderState): boolean => role.slowSpell?.hasLasted === true
 
-/** Counts a write of the leader that has just become durable. */
+/**
+ * Adds a write that the leader has just made durable to the slow spell, or starts a spell with it.
+ * Returns `undefined` if too few of the writes are slow.
+ */
 const withWrite = (state: LeaderState, index: LogIndex, sinceMs: number, nowMs: number): SlowSpell | undefined => {
   const { slowSpell } = state.role
   const isSlow = isOutpaced(state, index, nowMs - sinceMs)

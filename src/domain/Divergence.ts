@@ -45,7 +45,8 @@ export const onCompared = (
   if (term !== state.term || reordered.length === 0) return state
   if (reordered.includes(id)) return { ...state, replacing: { term, commitIndex, untilMs: turn.nowMs + patienceMs } }
   if (!isLeader(state) || state.role.transfer !== undefined || mustMove(state)) return state
-  // Append a no-op. The followers in `reordered` install only a snapshot that is ahead of their
-  // state, and an idle leader would never have one.
+  // Append a no-op, so that the leader's state gets ahead of the followers' even in an idle
+  // cluster. The followers in `reordered` must replace their state by the leader's snapshot, and
+  // they install only a snapshot that is ahead of their state.
   return Pipeline.appendAndReplicate(state, [{ term, index: log.lastIndex + 1, payload: noop }], turn)
 }

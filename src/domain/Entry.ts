@@ -119,7 +119,10 @@ export const entryOverheadBytes = 24
 /** Bytes of a feature level on the wire and on disk. */
 export const levelBytes = 6
 
-/** Returns true if a session's owner can have this name. Each character takes one byte. */
+/**
+ * Returns true if `name` is valid for the owner of a session: 1 to 64 printable ASCII characters
+ * without spaces, so that each takes one byte.
+ */
 export const isOwner = (name: string): boolean => /^[!-~]{1,64}$/.test(name)
 
 /** Bytes that a session adds to a command on the wire and on disk. */

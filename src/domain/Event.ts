@@ -55,12 +55,15 @@ export type Event =
     readonly from: NodeId
     readonly message: Message
     /**
-     * The first entry of an AppendEntries with a command that this server's program can't read
-     * (`UnreadableEntries.ts`).
+     * The index of the first entry in an AppendEntries whose command this server's program can't
+     * read (`UnreadableEntries.ts`).
      */
     readonly unreadableIndex?: LogIndex
   }
-  /** The state machine has applied all entries up to `index`, where the log time is `logTimeMs`. */
+  /**
+   * The state machine has applied all entries up to `index`. `logTimeMs` is the log time: the
+   * highest of the timestamps that leaders have put on those entries.
+   */
   | { readonly _tag: "Applied"; readonly index: LogIndex; readonly logTimeMs: number }
   /**
    * Messages to `peer` may have been lost, because its connection broke or its queue overflowed.
@@ -76,7 +79,10 @@ export type Event =
    * `Configuration.unknown` if an existing cluster has to add this server.
    */
   | { readonly _tag: "Begins"; readonly configuration: Configuration }
-  /** Observed delays call for this grace, in milliseconds (`AdaptiveTimeouts.ts`). */
+  /**
+   * The driver has observed delays, and asks to extend the timeouts by this grace period, in
+   * milliseconds (`AdaptiveTimeouts.ts`).
+   */
   | { readonly _tag: "GraceChanged"; readonly graceMs: number }
   /** One write to the disk has taken longer than `Settings.diskStallMs`. */
   | { readonly _tag: "DiskStalled" }
@@ -90,7 +96,7 @@ export type Event =
     readonly _tag: "Compared"
     readonly term: Term
     readonly index: LogIndex
-    /** The machines in which any servers differ. */
+    /** The names of the state machines whose state is not the same on all servers. */
     readonly machines: ReadonlyArray<string>
     /** The servers that differ from a majority. */
     readonly diverged: ReadonlyArray<NodeId>
@@ -99,10 +105,13 @@ export type Event =
      * replace it by the leader's snapshot.
      */
     readonly reordered: ReadonlyArray<NodeId>
-    /** The longest time for which this server waits for that snapshot. */
+    /** The longest time for which a follower in `reordered` waits for the leader's snapshot. */
     readonly patienceMs: number
   }
-  /** The disk is short of room, so the log keeps only a short tail before the snapshot. */
+  /**
+   * The disk is short of room. Of the entries that the snapshot already includes, the log should
+   * keep at most `tailBytesMax` bytes.
+   */
   | { readonly _tag: "TrimLog"; readonly tailBytesMax: number }
   /** This server's own snapshot is durable. */
   | { readonly _tag: "SnapshotTaken"; readonly snapshot: Snapshot }
@@ -123,7 +132,10 @@ export type Event =
    * beside the present one.
    */
   | { readonly _tag: "SnapshotReceived"; readonly from: NodeId; readonly term: Term; readonly snapshot: Snapshot }
-  /** Leads to `Refuse` or `Accept`. An accepted entry can still be replaced until its `Apply`. */
+  /**
+   * Requests that commands are appended to the log. The node answers with `Refuse` or `Accept`.
+   * Until an accepted entry is committed, a later leader can still replace it.
+   */
   | { readonly _tag: "Propose"; readonly proposals: ReadonlyArray<Proposal> }
   | { readonly _tag: "OpenSession"; readonly requestId: RequestId; readonly owner?: string }
   /** Requests linearizable reads. Leads to `Refuse` or `ServeRead`. */

@@ -55,10 +55,12 @@ const constraints = (content: Uint8Array): Uint8Array => extension("2.5.29.19", 
 const keyUsage = (bits: number, unused: number): Uint8Array =>
   extension("2.5.29.15", true, Der.bitString(Uint8Array.of(bits), unused))
 
-/** For a CA that may issue server certificates but no further CAs. */
+/** The extensions of a CA's certificate: it may issue server certificates, but no further CAs. */
 const authorityExtensions = [constraints(Der.sequence(Der.yes, Der.integer(0))), keyUsage(0b110, 1)]
 
-/** For a server, which accepts and opens connections. */
+/**
+ * The extensions of a server's certificate, which it uses both to accept and to open connections.
+ */
 const serverExtensions = (names: ReadonlyArray<string>): ReadonlyArray<Uint8Array> => [
   constraints(Der.sequence()),
   keyUsage(0x80, 7),

@@ -51,8 +51,10 @@ export const time = (date: Date): Uint8Array => {
     : value(0x18, Buffer.from(text, "latin1"))
 }
 
-/** `[tag] EXPLICIT`. */
+/** Wraps encoded values in a context-specific tag, which ASN.1 writes as `[tag] EXPLICIT`. */
 export const explicit = (tag: number, ...parts: ReadonlyArray<Uint8Array>): Uint8Array => value(0xa0 | tag, ...parts)
 
-/** `[tag] IMPLICIT`, for a primitive value. */
+/**
+ * Encodes primitive content with a context-specific tag instead of its type's: `[tag] IMPLICIT`.
+ */
 export const implicit = (tag: number, content: Uint8Array): Uint8Array => value(0x80 | tag, content)

@@ -47,8 +47,8 @@ export const refused = (message: string): CommandFailed =>
 const pollMs = 50
 
 /**
- * Returns the status of the leader with the highest term. If no leader is among `endpoints`,
- * returns the URL at which the others know it.
+ * Returns the status of the server that leads in the highest term among the answers. If that server
+ * hasn't answered, returns the leader's URL as another server reports it, or else `undefined`.
  */
 export const findLeader = (endpoints: ReadonlyArray<EndpointStatus>): ServerStatus | string | undefined => {
   const up = endpoints.flatMap((endpoint) => endpoint._tag === "Up" ? [endpoint.status] : [])

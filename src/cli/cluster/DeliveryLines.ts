@@ -12,7 +12,7 @@ const row = (machine: string, consumer: ConsumerStatus): ReadonlyArray<string> =
   return [machine, name, String(backlog), ...sizes, String(failures), error].map(visible)
 }
 
-/** Returns a table of the consumers between empty lines. */
+/** Returns a table of the consumers, with an empty line before and after it. */
 export const consumerLines = (machines: ReadonlyArray<OwnMachine>): ReadonlyArray<string> => {
   const rows = machines.flatMap(({ consumers = [], machine = "-" }) => consumers.map((one) => row(machine, one)))
   return rows.length === 0 ? [] : ["", Table.format([heading, ...rows]), ""]

@@ -23,7 +23,10 @@ const advice = (leader: ServerStatus, id: string): string => {
   return `If you do not need its data, stop ${id}, delete its data directory, and start it with --join ${url} and only its own URL in --peer`
 }
 
-/** A server with an empty log adopts the cluster id of the cluster that adds it. */
+/**
+ * Only a server with data is tied to its cluster. With an empty log, it adopts the cluster id of
+ * the cluster that adds it.
+ */
 const hasData = (server: ServerStatus): boolean => server.lastLogIndex > 0
 
 /**

@@ -46,8 +46,8 @@ const findRole = ({ members }: ServerStatus, id: string): string | undefined =>
   members.find((member) => member.id === id)?.role
 
 /**
- * Returns why the replacement can't be made, or `undefined`. A replacement that has already
- * succeeded is no problem, so that the command can be repeated.
+ * Returns why the replacement can't be made, or `undefined`. It also returns `undefined` if the
+ * replacement was already made, so that the command can be repeated.
  */
 export const replacementProblem = (
   status: ServerStatus,

@@ -58,8 +58,8 @@ const frame = (flags: Client.Flags) =>
 const pauseMs = 1000
 
 /**
- * Clears a terminal, so that each update replaces the previous one. Other outputs get them one
- * after the other.
+ * The escape sequence that clears a terminal, so that each update replaces the previous one. If the
+ * output is not a terminal, the updates are printed one after the other.
  */
 const clear = "\u001b[H\u001b[2J"
 

@@ -84,7 +84,10 @@ const toleranceLines = (survey: Survey): ReadonlyArray<string> => {
   return [`${counted} ${up === 1 ? "is" : "are"} up, and ${majority(voters.length)} must be, ${follows}`]
 }
 
-/** Returns a table with each server's copy of each database, between empty lines. */
+/**
+ * Returns a table with a row for each server's copy of each database, and an empty line before and
+ * after the table.
+ */
 const databaseLines = ({ servers }: Survey): ReadonlyArray<string> => {
   const rows = servers.flatMap((found) => answeredStatus(found) ?? []).flatMap((status) =>
     databasesIn(status).map(({ bytes, name, revision }) => {

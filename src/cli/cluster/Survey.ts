@@ -18,7 +18,10 @@ export interface Survey extends ClusterAnswers {
 const allAnswers = (endpoints: ReadonlyArray<EndpointStatus>): ReadonlyArray<ServerStatus> =>
   endpoints.flatMap((endpoint) => endpoint._tag === "Up" ? [endpoint.status] : [])
 
-/** Leaves out removed servers, because a new member may have taken over the id of one. */
+/**
+ * Returns the statuses of the servers that have answered. Leaves out servers that were removed from
+ * the cluster, because a new member may now have the same id.
+ */
 const answers = (endpoints: ReadonlyArray<EndpointStatus>): ReadonlyArray<ServerStatus> =>
   allAnswers(endpoints).filter((status) => !isRemoved(status))
 
@@ -114,8 +117,8 @@ export const take = (flags: Client.Flags): Effect.Effect<Survey, CommandFailed> 
     for (let more = notYetAsked(endpoints); more.length > 0; more = notYetAsked(endpoints)) {
       const leftMs = untilMs - (yield* Clock.currentTimeMillis)
       const timeoutMs = Math.min(flags.timeoutMs, Math.max(leastMs, leftMs))
-      // Also repeat the request to the servers that have already answered. If one of the newly
-      // found members hangs, the newer status of those servers reports that.
+      // Also ask the servers again that have already answered. If a newly found member hangs, their
+      // newer statuses can show that it has stopped answering them.
       const again = endpoints.flatMap(({ _tag, url }) => _tag === "Up" ? [url] : [])
       const found = yield* Client.atMembers({ ...flags, timeoutMs }, [...again, ...more], statuses)
       endpoints = [

@@ -3,7 +3,7 @@ import type { VersionStatus } from "../../services/status/VersionStatus.ts"
 
 export interface Server {
   readonly id: string
-  /** Is empty for a server that has not answered. */
+  /** The versions of each state machine on this server. Empty if the server has not answered. */
   readonly machineVersions: ReadonlyArray<VersionStatus>
 }
 
@@ -19,8 +19,9 @@ const lineOf = (machine: string | undefined, servers: ReadonlyArray<Server>): st
   const old = named(oldest, running - 1)
   const needing = servers.filter((server) => (of(server)?.needed ?? 1) < running).map(({ id }) => id)
   if (needing.length > 0) return `${runs}; keep ${old} until there is a newer snapshot on ${needing.join(" ")}`
-  // Keep the versions that idempotency keys still need. A repeated call gets the reply that is
-  // stored under its key, and only the version that wrote that reply can decode it.
+  // Advise the operator to keep the versions that idempotency keys still need. A repeated call gets
+  // the reply that is stored under its key, and only the version that wrote that reply can decode
+  // it.
   const kept = Math.max(oldest, Math.min(...all.map((one) => one.neededByKeys ?? running)))
   if (kept === running) return `${runs}; ${old} can leave the program`
   const leaving = kept === oldest ? "" : `; ${named(oldest, kept - 1)} can leave the program`

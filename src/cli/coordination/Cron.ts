@@ -40,7 +40,7 @@ const time = (at: Date): string => at.toISOString().replace(/\.000Z$/, "Z")
 const took = ({ endedAt, startedAt }: CronJob.PastRun): string =>
   endedAt === undefined ? "-" : duration(endedAt.getTime() - startedAt.getTime())
 
-/** Shown instead of a time if the job does not run. */
+/** Returns the text that is shown in place of the next run's time if no run is planned. */
 const whyNone = ({ isPaused }: Pick<CronJob.JobStatus, "isPaused">): string =>
   isPaused ? "none: the job is paused" : "none: no program has this job"
 

@@ -43,7 +43,7 @@ export const flags = {
   )
 }
 
-/** For the descriptions of both commands. */
+/** The text about exit codes in the help of `titan lock` and `titan elect`. */
 export const exitCodes = `Exit codes: the command's; Titan's own: ${
   runnerExitCodes.map(([code, meaning]) => `${code} ${meaning}`).join(", ")
 }`
@@ -57,7 +57,9 @@ export interface Given {
   readonly label: string
 }
 
-/** Returns the command, or fails if it can't be run, before anything else is done. */
+/**
+ * Returns the command after `--`, or fails if it can't be run. Call this before taking the lock.
+ */
 export const readCommand = Effect.fnUntraced(function*(
   called: string,
   given: Given,

@@ -21,7 +21,7 @@ import { bootMs } from "../../services/time/BootClock.ts"
 import * as StandardError from "../text/StandardError.ts"
 import * as SignalRelay from "./child/SignalRelay.ts"
 
-/** When this program was called. */
+/** The moment at which this program was started, and the length of the period. */
 export interface Call {
   readonly periodMs: number
   /** The time by the leader's clock. */
@@ -31,9 +31,9 @@ export interface Call {
 }
 
 /**
- * Returns the time at which this program was called, `sinceMs` ago, by the leader's clock. This
- * needs no request: it shares the lock's lease, which has the same time to live, and the renewals
- * of that lease report the leader's time.
+ * Returns the time by the leader's clock at which this program was started, which was `sinceMs`
+ * ago. The time comes from a lease, whose renewals report the leader's time. That costs no extra
+ * request, because the lock has the same time to live and therefore uses the same lease.
  */
 const recordCall = Effect.fnUntraced(function*(ttlMs: number, periodMs: number, sinceMs: number) {
   const shared = yield* Effect.acquireRelease(enter(yield* KeyValueClient, ttlMs), ({ leave }) => leave)
@@ -48,7 +48,11 @@ const recordCall = Effect.fnUntraced(function*(ttlMs: number, periodMs: number, 
  */
 export const formatRecord = ({ atMs, periodMs }: Call): string => (atMs / periodMs).toFixed(12)
 
-/** Returns whether the recorded run belongs to the same period as this call. */
+/**
+ * Returns true if the recorded run makes this call a repetition, because the two were called less
+ * than half a period apart. A record without a decimal point comes from version 0.1.0, and must
+ * equal the call's number of whole periods since 1970.
+ */
 export const isSamePeriod = (record: string, { atMs, periodMs }: Call): boolean => {
   const ran = Number(record)
   const called = atMs / periodMs
@@ -60,8 +64,8 @@ const runKey = ({ name }: Held): string => prefixOf("runs", name)
 const canPass = (error: RequestError | RevisionMismatch): boolean => isPassing(error) || error._tag === "DiskFull"
 
 /**
- * Stores that the command has ended. Without this record, the next machine would run it again. So
- * the lock is kept until a server answers, or a full store has room.
+ * Stores that the command has ended. Without this record, the next machine would run it again. If
+ * no server answers or the store is full, this function therefore keeps the lock and retries.
  *
  * If the lock is lost meanwhile, the record is still written, unless a later run has changed it. A
  * signal that asks this program to stop ends the wait.

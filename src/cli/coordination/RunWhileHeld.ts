@@ -21,7 +21,7 @@ import * as SignalRelay from "./child/SignalRelay.ts"
 /** A command with its arguments, and the time to live of its lock. */
 export interface Command {
   readonly words: ReadonlyArray<string>
-  /** Variables of its environment, besides those of the lock. */
+  /** Extra environment variables for the command, besides those that describe the lock. */
   readonly environment?: Readonly<Record<string, string>>
   readonly ttlMs: number
   readonly graceMs: number
@@ -29,7 +29,10 @@ export interface Command {
   readonly finishMs: number
 }
 
-/** The pause between two messages to the watchdog, relative to the time to live. */
+/**
+ * The pause between two messages that tell the watchdog how long the lock is still held, as a
+ * fraction of the time to live.
+ */
 const informPart = 1 / 20
 
 /**
@@ -41,8 +44,8 @@ const informMsMax = 60_000
 const killPart = 1 / 20
 
 /**
- * The watchdog sends SIGTERM later than a healthy `titan lock` would, by this fraction of the time
- * to live.
+ * Normally `titan lock` itself sends SIGTERM to the command. The watchdog is the fallback, and
+ * sends it later by this fraction of the time to live.
  */
 const watchdogDelayPart = 1 / 40
 
@@ -52,12 +55,15 @@ const lookMs = 20
 /** The interval for checking whether the command's background jobs have ended. */
 const jobLookMs = 200
 
-/** Background jobs that end within this time are not mentioned. */
+/**
+ * The user is told that the lock is kept for background jobs once they have run for this long after
+ * the command.
+ */
 const jobNoticeMs = 2000
 
 /** The lock or the job for which a command runs. */
 export interface Purpose {
-  /** Variables of its environment. */
+  /** Environment variables that describe the lock or the job to the command. */
   readonly environment: Readonly<Record<string, string>>
   /** The name of a variable in `environment` whose value identifies this command's processes. */
   readonly mark: string
@@ -117,8 +123,8 @@ const end = Effect.fnUntraced(function*(child: Child, { remainingMs }: Purpose, 
   child.terminate()
   const sinceMs = bootTimeMs()
   while (child.isRunning) {
-    // While the lock is still renewed, `remainingMs` never runs out, so `graceMs` limits the wait
-    // too.
+    // Kill the command after `graceMs`, or shortly before the lock expires. The second limit alone
+    // is not enough, because `remainingMs` never runs out while the lock is still being renewed.
     const isOver = bootTimeMs() - sinceMs >= graceMs || (yield* remainingMs) <= ttlMs * killPart
     if (isOver) child.signal("SIGKILL")
     yield* Effect.sleep(lookMs)
@@ -128,7 +134,10 @@ const end = Effect.fnUntraced(function*(child: Child, { remainingMs }: Purpose, 
 /** The end of a command. */
 export interface Outcome {
   readonly exitCode: number
-  /** True if the command has failed after it got the signal that stops this program. */
+  /**
+   * True if this program was asked to stop by a signal, and the command got that signal too and
+   * then failed.
+   */
   readonly isStopped: boolean
 }
 

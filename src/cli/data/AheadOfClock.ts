@@ -10,7 +10,10 @@ import * as Succession from "../../layers/storage/backups/Succession.ts"
 import { timeText } from "../../layers/wire/RestoredId.ts"
 import * as StandardError from "../text/StandardError.ts"
 
-/** The time of a restore may come from another machine, whose clock differs a little. */
+/**
+ * The time given for a restore may be this far in the future without causing the warning, because
+ * it may come from another machine, whose clock differs a little.
+ */
 const skewMsMax = 60_000
 
 /**

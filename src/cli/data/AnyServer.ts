@@ -31,8 +31,9 @@ export const readRefusal = Effect.fnUntraced(function*(response: HttpClientRespo
 })
 
 /**
- * Returns the result of the first server that has one. Retries all servers for `waitMs` while one
- * of them reports a temporary condition. `explain` returns the message if all have failed.
+ * Asks the servers one after the other, and returns the first successful result. If all fail, but
+ * at least one for a temporary reason, it asks them all again, for up to `waitMs`. `explain` builds
+ * the error message if none succeeds.
  */
 export const askInTurn = Effect.fnUntraced(function*<A, R>(
   flags: Client.Flags & { readonly waitMs: number },

@@ -32,8 +32,9 @@ const isAbsent = (path: string): Effect.Effect<boolean> =>
   Effect.promise(() => stat(path).then(() => false, (error) => propertiesOf(error).code === "ENOENT"))
 
 /**
- * Reads the whole backup: verifies its checksum, and decodes every session and key like a server
- * that starts from it.
+ * Reads the whole backup to check it: verifies its checksum, and decodes every session and key as a
+ * server would at its start. A backup from a pipe is first copied to the system's temporary folder,
+ * or to the folder `spare` if that fails.
  */
 export const examine = Effect.fnUntraced(function*(path: string, spare?: string) {
   const name = path === "-" ? "standard input" : path

@@ -98,7 +98,10 @@ const commandText = (command: Protocol.Command | CommandWithJobs): string => {
 
 const keyFields: ReadonlySet<string> = new Set(["key", "from", "to"])
 
-/** Encodes bytes as the HTTP API does: keys as text if possible, and all others in base64. */
+/**
+ * Converts an object to JSON, and encodes its bytes as the HTTP API does: a key as text if it is
+ * valid UTF-8, and all other bytes in base64.
+ */
 const toJson = (given: object): Record<string, unknown> =>
   Object.fromEntries(
     Object.entries(given).map(([name, value]) => {
@@ -231,7 +234,10 @@ const describeStore = (given: Uint8Array): Described => {
  */
 const escaped = (text: string): string => text.replaceAll(/\p{Cc}/gu, (one) => `\\u00${one.charCodeAt(0).toString(16)}`)
 
-/** Describes a command. The JSON has `bytes` too, except for a plain put or delete. */
+/**
+ * Describes a command as text and as JSON. Except for a plain put or delete, the JSON also has the
+ * whole command in base64, in the field `bytes`.
+ */
 export const describeCommand = (bytes: Uint8Array): Described => {
   try {
     const { json, text } = NamedRequests.isNamed(bytes) ? describeNamed(bytes) : describeStore(bytes)

@@ -17,8 +17,9 @@ import * as StandardError from "../text/StandardError.ts"
 import * as BackupSource from "./BackupSource.ts"
 
 /**
- * Returns the location of the archive that contains the opened history. Returns `undefined` for a
- * renamed copy of a history, because its parent folder is probably no archive.
+ * Returns the location of the archive that contains the opened history. If `location` is the
+ * history's own folder, that is the parent folder. But if the folder isn't named after its cluster,
+ * it is a renamed copy whose parent is probably no archive, and the result is `undefined`.
  */
 export const archiveOf = (location: string, { folder, head, history }: Opened): string | undefined => {
   if (history !== "") return location

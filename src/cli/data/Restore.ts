@@ -48,10 +48,11 @@ interface Flags extends Moment.Flags {
 const dayMs = 86_400_000
 
 /**
- * Returns the time of the restore, on which all servers must agree. Without `--restored-at`, the
- * clock is used for a single server, and for the first server that is restored from an archive.
- * When several servers are restored from a file, there is no default, because existing scripts
- * restore each separately, and each would get another time.
+ * Returns the time of the restore, which must be the same for all servers, because the new
+ * cluster's first revision is derived from it. Without `--restored-at`, this machine's clock is
+ * used for a single server, and for the first server that is restored from an archive. If several
+ * servers are restored from a file, the result is `undefined` instead: existing scripts restore
+ * each server separately, so the clock would give each another time.
  */
 const chooseTime = Effect.fnUntraced(function*({ restoredAt }: Flags, mayUseClock: boolean) {
   const nowMs = yield* Clock.currentTimeMillis
@@ -65,7 +66,9 @@ const chooseTime = Effect.fnUntraced(function*({ restoredAt }: Flags, mayUseCloc
     : yield* usageError(`--restored-at ${restoredAt.value.toISOString()}: expected the present time`)
 })
 
-/** Parses the flags like `serve`, so that both get the same cluster id. */
+/**
+ * Parses `--id` and `--peer` as `titan serve` does, so that both commands get the same cluster id.
+ */
 const parseCluster = ({ id, peers, skipRevisions }: Flags): Effect.Effect<ClusterSettings.Cluster, CommandFailed> => {
   if (Option.isSome(skipRevisions) && skipRevisions.value < 0) {
     return Effect.fail(usageError(`--skip-revisions ${skipRevisions.value}: expected a whole number from 0`))
@@ -87,7 +90,7 @@ const repetition = Effect.map(
     }`
 )
 
-/** Returns the command that restores `id` into the same cluster. */
+/** Returns the command line that restores the server `id` into the same new cluster. */
 const commandFor = (
   id: string,
   { skippedIndices, source }: Restored,
@@ -153,7 +156,10 @@ interface Restored {
    * "from the same …".
    */
   readonly source: { readonly kind: "file" | "revision"; readonly arguments: string }
-  /** The location of the chosen history, and the one that its servers had as `--archive`. */
+  /**
+   * The location of the history (one cluster's folder in an archive) that was restored. `archive`
+   * below is the location to recommend as `--archive` for the new cluster.
+   */
   readonly history?: string
   readonly archive?: string | undefined
   readonly needsReplay: boolean

@@ -29,7 +29,10 @@ interface Flags extends Client.Flags {
 
 const brokenOff = "the transfer broke off, so see that server's log, and try again"
 
-/** The limits without `--timeout-ms`. A server may need long for the snapshot of a large state. */
+/**
+ * The time limits if `--timeout-ms` is not given. The timeout is long, because a server may need
+ * that long to take a snapshot of a large state.
+ */
 const defaultLimits = { timeoutMs: 60_000, waitMs: 10_000 }
 
 /**

@@ -14,7 +14,10 @@ import { byteSize } from "../../services/text/Wording.ts"
 import * as Client from "../Client.ts"
 import { askInTurn, FailedAttempt, readRefusal } from "./AnyServer.ts"
 
-/** The limits without `--timeout-ms`. A server answers only after its whole upload. */
+/**
+ * The time limits if `--timeout-ms` is not given. The timeout is long, because a server answers
+ * only after its whole upload.
+ */
 const defaultLimits = { timeoutMs: 600_000, waitMs: 10_000 }
 
 const lasting = (reason: string): FailedAttempt => new FailedAttempt({ reason, isPassing: false })

@@ -8,7 +8,10 @@ import { open, stat } from "node:fs/promises"
 import type { Readable } from "node:stream"
 import { propertiesOf } from "../../support/Properties.ts"
 
-/** The number of bytes to examine. It is enough for any error that a server sends. */
+/**
+ * The number of bytes to examine. The file may be a server's error response that was saved in place
+ * of a backup, and any such response fits into this size.
+ */
 const beginningBytes = 16 << 10
 
 /** Returns the first bytes of a stream and leaves them in it for the next reader. */

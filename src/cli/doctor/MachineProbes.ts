@@ -22,7 +22,10 @@ export const existing = (directory: string): string => {
   return found
 }
 
-/** Overwrites a file repeatedly and syncs each write, like the log. */
+/**
+ * Overwrites a file repeatedly and syncs each write, as a server does with its log. Returns the
+ * duration of each write.
+ */
 const writes = async (file: FileHandle): Promise<ReadonlyArray<number>> => {
   await file.write(Buffer.alloc(fileBytes), 0, fileBytes, 0)
   await file.sync()

@@ -35,7 +35,7 @@ const judged = (
 }
 
 export const thresholds = {
-  /** etcd recommends the same limit for disks. */
+  /** Warns from this duration of a synced write. etcd recommends the same limit for its disks. */
   fsyncMsWarn: 10,
   /** The round-trip time that causes a warning, as a fraction of the election timeout. */
   roundTripWarn: 0.1,
@@ -175,7 +175,7 @@ const roundTrips = (survey: Survey): ReadonlyArray<Finding> => {
 
 /**
  * Returns a row for each problem of the cluster, except those that the function `servers` reports.
- * A check that has found no problem gets its usual row.
+ * A check without such a problem gets a row with its result, such as "no server is near a limit".
  *
  * Clocks are compared twice: by the servers themselves, and by this machine, whose result is
  * `measured`. The worse result is shown. Only `measured` covers servers of earlier versions.

@@ -70,7 +70,10 @@ export const send = (
 export const toAttempt = (why: Explanation): FailedAttempt =>
   new FailedAttempt({ reason: why.reason, isPassing: !isRefusal(why) })
 
-/** Asks the servers in turn. Exits with code 1 if each has failed for a reason that won't pass. */
+/**
+ * Asks the servers one after the other until one answers. If all fail for permanent reasons, the
+ * command exits with code 1 instead of the code for "cluster unavailable".
+ */
 export const askAny = <A>(
   flags: Flags,
   ask: (server: Server) => Effect.Effect<A, CommandFailed | FailedAttempt>
@@ -90,8 +93,9 @@ export const askAny = <A>(
 const exitCodes: Readonly<Record<number, number>> = { 400: usage, 404: notMet, 500: failed }
 
 /**
- * Converts an error answer for a request that has changed nothing. A `FailedAttempt` makes the
- * caller try the next server.
+ * Converts a server's error response to a request that has changed nothing. Returns a
+ * `FailedAttempt` if the caller should try the next server, and a `CommandFailed` to end the
+ * command.
  */
 export const refusalOf = ({ json, status }: Answer): CommandFailed | FailedAttempt => {
   const { _tag: tag, message = tag } = propertiesOf(json)

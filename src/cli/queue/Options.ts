@@ -21,7 +21,7 @@ const flagName = (option: string): string => option.replace(/[A-Z]/g, (letter) =
 
 export type JobFlags = Readonly<Record<string, Option.Option<string | number>>>
 
-/** Returns the flags for some options of jobs. */
+/** Returns an optional flag for each of the job options in `rows`, such as `--group-limit`. */
 export const jobFlags = (rows: ReadonlyArray<Row>) =>
   Object.fromEntries(rows.map(({ name, text, type }) => {
     const flag: Flag.Flag<string | number> = (type === "integer" ? WholeNumber.flag : Flag.String)(flagName(name))

@@ -28,7 +28,7 @@ export const resultToJson = (text: string): string =>
 /** Returns the value of JSON that a queue has stored. */
 export const parse = (json: string | undefined): unknown => json === undefined || json === "" ? null : JSON.parse(json)
 
-/** Returns a string without quotes, and anything else as JSON. */
+/** Converts JSON to plain text: a JSON string loses its quotes, and any other value stays JSON. */
 export const toText = (json: string): string => {
   const value = parse(json)
   return typeof value === "string" ? value : json

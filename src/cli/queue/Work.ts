@@ -41,7 +41,7 @@ const dataError = 65
 /** An attempt's error keeps this many bytes from the end of the command's standard error. */
 const errorBytesMax = 4096
 
-/** Keeps the beginning or the end of a stream. */
+/** Buffers the output of a command up to a limit in bytes, keeping either its start or its end. */
 class Kept {
   readonly #chunks: Array<Buffer> = []
   #size = 0
@@ -87,7 +87,10 @@ interface Flags extends Client.Flags {
   readonly finishWithin: Option.Option<string>
 }
 
-/** A variable can't contain a zero byte, so such an id is only available in base64. */
+/**
+ * Returns the environment variable that gives the command its job's id. A variable can't contain a
+ * zero byte, so an id that has one is passed in base64, under another name.
+ */
 const idVariable = (id: string): Readonly<Record<string, string>> =>
   id.includes("\0") ? { TITAN_JOB_ID_BASE64: Buffer.from(id).toString("base64") } : { TITAN_JOB_ID: id }
 
@@ -98,7 +101,11 @@ const inputOf = (payload: string, { attempt, attempts, children, id }: RunningJo
     },"payload":${inOneLine(payload) || "null"}}\n`
     : Payload.toText(payload)
 
-/** The results of children go into a file, because a variable holds only 128 KiB. */
+/**
+ * Writes the results of the job's child jobs to a temporary file, and returns the environment
+ * variable that names the file. The results themselves may not fit into a variable, which holds
+ * only 128 KiB.
+ */
 const childrenVariable = Effect.fnUntraced(function*({ children }: RunningJob) {
   if (children.length === 0) return {}
   const directory = yield* Effect.acquireRelease(
@@ -147,8 +154,8 @@ const perform = Effect.fnUntraced(function*(flags: Flags, command: Run.Command, 
   const output = new Kept(valueBytesMax, false)
   const errors = new Kept(errorBytesMax, true)
   const fork = Effect.runForkWith(yield* Effect.context())
-  // Start the write of the line and stop waiting for it at once, because a command can print very
-  // many lines.
+  // Sends a line to the job's log without waiting for the write. The interruption ends only the
+  // wait, so that a command that prints very many lines doesn't leave a fiber waiting for each.
   const log = (line: string) => fork(job.log(line)).interruptUnsafe()
   let logRest: (() => void) | undefined
   const onStart = ({ stderr, stdin, stdout }: ChildProcess) => {

@@ -50,7 +50,7 @@ const checkPort = (flag: string, port: number, nodes: number): Effect.Effect<voi
     ? usageError(`${flag} ${port}: expected 1 to ${65_536 - nodes}`)
     : Effect.void
 
-/** A flag, and the first of the ports that it gives to the servers. */
+/** A range of ports, one for each server: the flag that sets the range, and its first port. */
 type Range = readonly [flag: string, first: number | undefined]
 
 /** Fails if a range has invalid ports, or overlaps with an earlier one. */
@@ -83,8 +83,9 @@ const portProblem = (flag: string, port: number): Effect.Effect<void, CommandFai
   })
 
 /**
- * Fails if a port cannot be used. If the servers of an earlier `titan dev` were killed, waits until
- * they have ended. The system frees their ports shortly after their directories.
+ * Fails if a port cannot be used. If the servers of an earlier `titan dev` were killed, it first
+ * waits until their directories are unlocked. It then retries each port briefly, because the system
+ * frees a killed server's ports a moment later.
  */
 const checkPorts = Effect.fnUntraced(function*(directory: string, members: ReadonlyArray<Member>) {
   yield* Effect.forEach(members, ({ id }) => awaitKilled(resolve(directory, id)), {
@@ -174,7 +175,7 @@ const copyOf = (
   }
 })
 
-/** The time to wait for the remaining servers once one leader is known. */
+/** Once some servers agree on a leader, the others get this long to learn of it too. */
 const stragglerWaitMs = 10_000
 
 interface Led {
@@ -280,7 +281,10 @@ const watch = (children: ReadonlyArray<DevProcesses.Child>) =>
     )
   )
 
-/** Fails if the words are no program that can run. Without words, `titan serve` runs. */
+/**
+ * Fails if `words`, the command after `--`, names no program that can be run. `words` may be empty,
+ * because `titan dev` then runs `titan serve`.
+ */
 const checkProgram = Effect.fnUntraced(function*(words: ReadonlyArray<string>, appPort: Option.Option<number>) {
   const { command = [] } = yield* Sources.Sources
   const [executable] = words

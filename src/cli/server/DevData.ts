@@ -9,8 +9,9 @@ import { CommandFailed, failed, usageError } from "../ExitCodes.ts"
 export const nodesMax = 9
 
 /**
- * Records that `titan dev` has created a server's directory. The file is inside that directory, so
- * that it doesn't apply to other data that somebody puts in its place.
+ * The name of a marker file, which records that `titan dev` has created a server's directory and
+ * may delete it. The file is inside that directory, so if a user replaces the directory with other
+ * data, the marker is gone too.
  */
 const markName = "created-by-titan-dev"
 

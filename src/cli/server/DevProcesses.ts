@@ -20,7 +20,7 @@ import * as WatchdogStarter from "../coordination/child/WatchdogStarter.ts"
 export interface Server {
   readonly id: string
   readonly args: ReadonlyArray<string>
-  /** Holds the process id while the server runs. */
+  /** The path of a file that holds the process id while the server runs. */
   readonly pidFile: string
 }
 
@@ -96,7 +96,10 @@ const keepPidFile = (child: ChildProcess, path: string, report: (error: unknown)
   child.once("exit", () => attempt(() => rmSync(path, { force: true })))
 }
 
-/** A child writes to a pipe, but its output ends up on this terminal, so it may use colors. */
+/**
+ * Returns the environment for a child. A child writes to a pipe and would therefore use no colors,
+ * so this turns them on if its output ends up on a terminal.
+ */
 const inherited = (): NodeJS.ProcessEnv => ({
   ...(process.stderr.isTTY && process.env["NO_COLOR"] === undefined ? { FORCE_COLOR: "1" } : {}),
   ...process.env
@@ -137,7 +140,7 @@ export const start = (servers: ReadonlyArray<Server>): Effect.Effect<ReadonlyArr
     )
   )
 
-/** Ends the processes of a target: with SIGTERM, and with SIGKILL after the time of grace. */
+/** Ends the processes of `target` with SIGTERM, and with SIGKILL if they outlast `graceMs`. */
 const terminate = Effect.fnUntraced(function*({ graceMs, target }: Watchdog.Order) {
   const ended = Effect.repeat(Effect.sync(() => ProcessTree.running(target)), {
     until: (pids) => pids.length === 0,
@@ -158,13 +161,16 @@ const guard = (target: ProcessTree.Target, graceMs: number): Effect.Effect<unkno
   )
 }
 
-/** All processes of the programs inherit this variable, also those that leave their session. */
+/**
+ * An environment variable that all processes of the user's program inherit. It lets `titan dev`
+ * find and stop even those that have moved to a process session of their own.
+ */
 const runVariable = "TITAN_DEV_RUN"
 
 /**
- * Starts copies of the user's program. Each is stopped with all of its descendants, because the
- * server is often the child of `node --watch`, `npm` or a shell. That happens when the scope
- * closes, or when its first process ends.
+ * Starts copies of the user's program. A copy is stopped when the scope closes, or when the process
+ * that was started for it ends. All its descendants are stopped too, because the server is often
+ * the child of `node --watch`, `npm` or a shell.
  */
 export const startPrograms = Effect.fnUntraced(function*(
   programs: ReadonlyArray<Program>

@@ -16,7 +16,7 @@ export interface Copy {
   readonly id: string
   /** The URL of its server. */
   readonly url: string
-  /** The port for the program's own use. */
+  /** The port that the program gets as `PORT`, for its own use. Its Titan server has another. */
   readonly appPort: number
   readonly values: Values
 }

@@ -1,4 +1,7 @@
-/** Tells `main.ts` that the process runs a server, so that it keeps the compiled code. */
+/**
+ * Tells `main.ts` that this process runs a server, so that it caches the code that V8 compiles for
+ * the next start.
+ */
 import * as Context from "effect/Context"
 
 /** Called when `titan serve` has accepted its settings. Help and `--print-config` don't call it. */

@@ -80,7 +80,10 @@ const serverFailed = ({ message, refusal: tag }: ServerError) =>
 const toCommandFailed = ({ _tag, message }: StorageError | DiskRefused) =>
   Effect.fail(new CommandFailed({ exitCode: failed, message, tag: _tag }))
 
-/** Logs that this server is waiting, and the command that adds or replaces it. */
+/**
+ * Warns that this server has found an existing cluster instead of creating its own, and tells the
+ * operator how to make the server a member of it.
+ */
 const reportWaiting = (cluster: Cluster, found: OtherCluster) => {
   const { id, url } = cluster
   const advice = found.isMember
@@ -102,7 +105,10 @@ const check = Effect.fnUntraced(function*(values: Values) {
   return yield* Startup.check({ values })
 }, Effect.mapError(invalidSettings))
 
-/** Checks the files of the settings, and logs the warnings with which the server would start. */
+/**
+ * For `--print-config`: checks the TLS and token files that the settings name, and logs the
+ * warnings that the server would log at its start.
+ */
 const checkFiles = ({ cluster, values }: Startup.Checked, flags: Flags) =>
   Security.open(cluster, values).pipe(
     Effect.mapError(invalidSettings),

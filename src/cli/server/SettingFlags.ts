@@ -30,12 +30,18 @@ const required = (key: Key): Flag.Flag<unknown> => {
 
 type Flags = { readonly [K in Key]: Flag.Flag<NonNullable<Values[K]>> }
 
-/** A flag for each setting. It fails if neither the command line nor another source has a value. */
+/**
+ * A required flag for each setting. Parsing it fails unless the command line, the environment or
+ * the settings file has a value.
+ */
 export const given = Object.fromEntries(keys.map((key) => [key, required(key)])) as Flags
 
 type Optional<K extends Key> = { readonly [One in K]: Flag.Flag<Values[One]> }
 
-/** Returns flags with the value `undefined` if no source has one. */
+/**
+ * Returns optional flags for these settings. Such a flag is `undefined` if its setting isn't set
+ * anywhere.
+ */
 const optional = <K extends Key>(chosen: ReadonlyArray<K>): Optional<K> =>
   Object.fromEntries(
     chosen.map((key) => [key, Flag.map(Flag.optional<unknown>(given[key]), Option.getOrUndefined)])
@@ -44,7 +50,10 @@ const optional = <K extends Key>(chosen: ReadonlyArray<K>): Optional<K> =>
 /** The flags of `titan serve` for the settings of its server. */
 export const flags = { ...optional(keys), id: given.id }
 
-/** Settings that differ between the servers of `titan dev`, or that it chooses itself. */
+/**
+ * The settings for which `titan dev` has no flags, because they differ between its servers or it
+ * chooses them itself.
+ */
 const ofOne: ReadonlySet<Key> = new Set<Key>([...deploymentKeys, "valueBytesMax", "logSegmentBytes", "leaderPriority"])
 
 /** The flags that `titan dev` passes on to each of its servers. */

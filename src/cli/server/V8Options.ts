@@ -4,7 +4,7 @@ import { setFlagsFromString } from "node:v8"
 /** Only the V8 of Node 24 gets the options, because a V8 that lacks one would print an error. */
 const isSupported = process.versions.v8.startsWith("13.6.")
 
-/** Each option, with the one that restores V8's default. */
+/** Pairs of V8 flags: the first sets an option, and the second restores V8's default. */
 const options = [
   // By default, V8 collects the whole heap after every 64 MiB of new buffers outside the heap. With
   // values of 1 MiB, that took half of the processor time, and delayed heartbeats. With this

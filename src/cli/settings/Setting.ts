@@ -10,7 +10,7 @@ import * as ByteSize from "../../support/ByteSize.ts"
 /** The type of a setting's value, and its parsers. They return `undefined` for an invalid value. */
 export interface Type<A> {
   readonly kind: "text" | "number" | "size" | "switch" | "word" | "list" | "file" | "directory" | "secret"
-  /** For error messages, as in "expected a whole number". */
+  /** Describes valid values in error messages, such as "a whole number" after "expected". */
   readonly words: string
   /** The allowed words if `kind` is "word". */
   readonly choices?: ReadonlyArray<string>
@@ -40,7 +40,10 @@ export const secret = textual("secret", "text that is not empty")
  */
 const unquoted = (text: string): string => text.trim().replace(/^(["'])(.*)\1$/, "$2")
 
-/** Also accepts the value as text, because generated files put quotes around everything. */
+/**
+ * Returns a parser for values in a settings file that also accepts a quoted value, such as "5" for
+ * a number, because generated files put quotes around everything.
+ */
 const orQuoted =
   <A>(ofText: (text: string) => A | undefined, ofFile: (value: unknown) => A | undefined) => (value: unknown) =>
     typeof value === "string" ? ofText(value) : ofFile(value)

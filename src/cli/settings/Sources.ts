@@ -34,7 +34,9 @@ export interface Opened {
   readonly file: SettingsFile.SettingsFile | undefined
   /** Defaults that replace the usual ones, by the names of settings. */
   readonly defaults: Readonly<Record<string, unknown>>
-  /** All settings of the command. Reading the flags fills it. */
+  /**
+   * The settings of the command that have been looked up so far. Parsing a flag adds its setting.
+   */
   readonly found: Map<string, Found>
   /**
    * Warnings about variables that look like settings but aren't. Each is removed once it is
@@ -174,7 +176,7 @@ const elsewhere = Effect.fnUntraced(function*<A>(setting: Setting.Setting, type:
 
 export interface About {
   readonly meaning: string
-  /** The default; or, if it isn't a fixed value, a description of it. */
+  /** The default value to show to users. If it isn't a fixed value, `otherwise` describes it. */
   readonly default?: string | number | boolean
   readonly otherwise?: string
   /** The name in files if it differs from the flag; `null` if files can't have the setting. */

@@ -24,7 +24,10 @@ import { turnsOffKeys } from "./Run.ts"
  */
 interface Opened extends LocalFile.Origin {
   readonly path: string
-  /** True if the dump came from `--file`. Errors are then reported like those of a script. */
+  /**
+   * True if the user gave the dump with `--file` instead of `--import`. Errors are then worded as
+   * for a SQL script.
+   */
   readonly isScript?: boolean
 }
 
@@ -50,7 +53,7 @@ export const open = Effect.fnUntraced(function*(origin: LocalFile.Origin) {
   return { ...origin, path: isDatabase ? yield* LocalFile.freeze(origin) : (yield* LocalFile.load(origin, file)).path }
 })
 
-/** Returns `undefined` if the servers are too old for uploads. */
+/** Uploads the file as a whole. Returns `undefined` if the servers are too old for uploads. */
 const upload = Effect.fnUntraced(
   function*(client: Access.Client, name: string, { file, isScript = false, path }: Opened, mayOverwrite: boolean) {
     const { bytes, read } = yield* LocalFile.toSource(file, path)
@@ -114,7 +117,8 @@ export const openDump = Effect.fnUntraced(function*(file: string, input: DumpTex
   const origin = { file, extensions: [] }
   let isMigration = false
   let hasDrops = false
-  // A dump can't run as a script if it exceeds the longest string, or inserts into `sqlite_schema`.
+  // A dump must be imported, and can't run as a script, if it is longer than a JavaScript string
+  // can be, or if it inserts into `sqlite_schema`.
   let needsImport = (typeof input === "string" ? statSync(input).size : input.length) > constants.MAX_STRING_LENGTH
   const accepts = (piece: Piece): boolean => {
     isMigration ||= turnsOffKeys(piece)
@@ -138,8 +142,8 @@ export const runDump = Effect.fnUntraced(function*(client: Access.Client, name: 
   if (dump.hasDrops) return yield* Effect.as(LocalFile.checkQuotes(dump, dump.path), false)
   if (dump.needsImport) return yield* Effect.as(run(client, name, dump, false), true)
   const present = yield* Database.make(client, name).all<{ name: string }>("select name from sqlite_schema")
-  // If the database already has one of the dump's names, run the dump as a script. With
-  // `if not exists`, a script adds to the existing tables.
+  // If the database already has a table or another object with a name that the dump uses, run the
+  // dump as a script. A script that says `if not exists` then adds to the existing tables.
   if (present.some((one) => dump.names.has(one.name.toLowerCase()))) return false
   // Upload only a dump that turns foreign keys off. Any other must run as a script, which checks
   // the foreign keys of each statement and prints its results.

@@ -52,7 +52,10 @@ const connect = ({ extensions, file }: Origin, path: string, options: DatabaseSy
     (database) => Effect.sync(() => database.close())
   )
 
-/** Returns the path of a file that has all commits, and stays as it is until the scope closes. */
+/**
+ * Returns the path of a file that has all commits of the user's database, and doesn't change until
+ * the scope closes. That is the user's file itself if possible, and otherwise a copy.
+ */
 export const freeze = Effect.fnUntraced(function*(origin: Origin) {
   const { file } = origin
   const database = yield* connect(origin, file, { readOnly: true, timeout: 5000 })
@@ -60,8 +63,8 @@ export const freeze = Effect.fnUntraced(function*(origin: Origin) {
   ignoreSchemaErrors(database)
   if (yield* reading(file, () => 2 * pragma("freelist_count") > pragma("page_count"))) {
     const path = yield* scratchPath
-    // Copy the file without its free pages. That fails if an index needs a function that only the
-    // servers have, and the free pages are then uploaded too.
+    // More than half of the pages are free, so copy the file without them. That fails if an index
+    // needs a function that only the servers have, and the free pages are then uploaded too.
     if (problemOf(() => database.prepare("vacuum into ?").run(path)) === undefined) return path
   }
   yield* reading(file, () => database.exec("begin; pragma schema_version"))
@@ -98,7 +101,7 @@ export const toSource = Effect.fnUntraced(function*(file: string, path: string) 
 class Loader {
   readonly #file: string
   readonly #database: DatabaseSync
-  /** The line of a `begin` without a `commit` so far. */
+  /** The line number of a `begin` statement whose `commit` has not been read yet. */
   begunAt: number | undefined
   statements = 0
 
@@ -128,7 +131,8 @@ class Loader {
   }
 
   run(piece: Piece): CommandFailed | undefined {
-    // The output of `.recover` begins with a command for the shell.
+    // Drop the `.dbconfig` line with which the output of `.recover` in `sqlite3` begins. It is a
+    // command of that shell, and not SQL.
     const sql = piece.sql.replace(/^\.dbconfig .*\s*/, "")
     try {
       this.#run({ ...piece, sql })

@@ -21,7 +21,7 @@ import { StateMachine } from "../../services/StateMachine.ts"
 import { databaseOf } from "../../services/status/MachineStatus.ts"
 import { StorageError } from "../../services/Storage.ts"
 
-/** Content of format 5 (`ReplayContent.ts`). */
+/** The bytes of a snapshot that holds a state and the log entries after it (`ReplayContent.ts`). */
 type Content = Stream.Stream<Uint8Array, StorageError>
 
 /** Returns the snapshot's state machines, except for the key-value store. */
@@ -68,9 +68,9 @@ interface Options {
   readonly content: Content
   /** An empty folder for the files of the databases. */
   readonly folder: string
-  /** The state machine of the database. */
+  /** The name of the state machine of the database whose file is wanted. */
   readonly machine: string
-  /** All machines beside the store. */
+  /** The names of all state machines except the key-value store. */
   readonly machines: ReadonlyArray<string>
 }
 

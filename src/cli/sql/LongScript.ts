@@ -8,7 +8,10 @@ import type { Result } from "../../features/sql/Database.ts"
 import { lockHoldMs } from "../../features/sql/model/Limits.ts"
 import type { Statement, StatementResult } from "../../features/sql/model/Messages.ts"
 
-/** A request ends at this size or number of statements. */
+/**
+ * The script is split into requests of at most this many bytes and statements. A statement that is
+ * larger has a request of its own.
+ */
 const requestBytes = 256 << 10
 const requestStatements = 5000
 
@@ -57,7 +60,10 @@ const attempt = Effect.fnUntraced(function*(access: Access, requests: Requests, 
   return outcome._tag === "Conflict" ? undefined : yield* unexpected(outcome)
 }, Effect.scoped)
 
-/** The `position` of a failure counts the statements of all requests. */
+/**
+ * Runs the script, and starts again if the leader rolls the transaction back. If a statement fails,
+ * the error's `position` counts from the start of the script, not of its request.
+ */
 export const run = Effect.fnUntraced(function*(
   access: Access,
   requests: Requests,

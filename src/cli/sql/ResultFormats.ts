@@ -36,7 +36,10 @@ const widthOf = (text: string): number =>
     .replaceAll(/[\p{Emoji_Presentation}\p{Ideographic}\u3000-\u30ff\uac00-\ud7a3\uff01-\uff60]/gu, "..")
     .replaceAll(/[\u{10000}-\u{10ffff}]/gu, ".").length
 
-/** A longer cell shifts the rest of its own row, instead of widening all rows. */
+/**
+ * The most characters to which a column is padded. A longer cell shifts the rest of its own row,
+ * instead of widening all rows.
+ */
 const widthMax = 60
 
 const table = ({ columns, rows }: Result): string => {

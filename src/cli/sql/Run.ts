@@ -29,7 +29,10 @@ const readingWords: ReadonlySet<string> = new Set(["select", "values", "explain"
 
 const isRead = ({ sql }: StatementSplitter.Piece): boolean => readingWords.has(keywordOf(sql))
 
-/** Dumps of `sqlite3` have this statement, and so have scripts that rebuild a table. */
+/**
+ * Returns true for `pragma foreign_keys = off`. Dumps of `sqlite3` have this statement, and so do
+ * scripts that rebuild a table.
+ */
 export const turnsOffKeys = ({ sql }: StatementSplitter.Piece): boolean =>
   /^pragma\s+(?:main\.)?foreign_keys\s*[=(]\s*['"]?(?:off|0|false|no)\b/i.test(sql)
 

@@ -46,7 +46,10 @@ export class SkippedMachines {
     this.opened.set(name, command !== undefined && this.opened.get(name) !== false)
   }
 
-  /** Call it for all entries after the snapshot, in order. */
+  /**
+   * Examines a log entry for signs that the replay may go wrong. Call it for every entry after the
+   * snapshot, in order.
+   */
   see(entry: Entry): void {
     const command = commandIn(entry)
     if (command === undefined || !NamedRequests.isNamed(command)) return
@@ -64,8 +67,8 @@ export class SkippedMachines {
   }
 
   /**
-   * Returns the doubts in log order. Leaves out machines that were never opened, because their
-   * commands had no effect.
+   * Returns the points at which the replay may go wrong, in log order. Leaves out machines that
+   * were never opened, because their commands had no effect.
    */
   get doubts(): ReadonlyArray<Doubt> {
     return [...this.#doubts].flatMap(([machine, index]) => {

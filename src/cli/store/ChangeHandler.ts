@@ -8,7 +8,10 @@ import { keyJson } from "../../server/api/store/KeyRanges.ts"
 import { CommandFailed, failed } from "../ExitCodes.ts"
 import * as KeyFormatting from "./KeyFormatting.ts"
 
-/** A variable can't contain a zero byte, so such a key is only available in base64. */
+/**
+ * Returns the environment variables that describe the change to the command. A key that is not
+ * text, or has a zero byte, can't be put into a variable and is passed in base64 instead.
+ */
 const changeVariables = (change: Change): Record<string, string> => {
   const { revision, type } = change
   const named = keyJson(change.keyBytes)

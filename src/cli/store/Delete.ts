@@ -19,7 +19,8 @@ const withPrefix = Effect.fnUntraced(function*(flags: Flags) {
     return yield* usageError("--if-revision: only for a single key, without --prefix")
   }
   const prefix = yield* StoreRequest.validPrefix(flags.key)
-  // An unset variable in a script must not delete everything.
+  // An empty prefix matches all keys, and may come from an unset variable in a script. So it needs
+  // `--yes`.
   if (prefix === "" && !flags.yes) {
     return yield* usageError(
       "nothing was deleted: the prefix is empty, which means all keys; to delete them all, add --yes"

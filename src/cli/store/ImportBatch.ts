@@ -12,7 +12,7 @@ type Store = KeyValueClient["Service"]
 export const modes = ["replace", "skip", "refuse"] as const
 export type Mode = (typeof modes)[number]
 
-/** Numbers of keys. `unchanged` had the same value already. */
+/** The numbers of keys by outcome. `unchanged` counts those that already had the imported value. */
 export interface Counts {
   readonly written: number
   readonly unchanged: number
@@ -27,7 +27,10 @@ export const add = (a: Counts, b: Counts): Counts => ({
   skipped: a.skipped + b.skipped
 })
 
-/** A transaction has at most 128 operations and conditions. Comparing a value needs two of them. */
+/**
+ * The most keys in one batch. A transaction may have 128 operations and conditions in total, and
+ * comparing one key's value with the stored one takes two of them.
+ */
 const itemsMax = 60
 
 /** Larger transactions would delay other writes, and exceed the servers' limit on commands. */
@@ -75,8 +78,8 @@ export const findOther = (store: Store, items: ReadonlyArray<Item>) =>
   Effect.map(compare(store, items), (states) => items.find((_, i) => states[i] === "other"))
 
 /**
- * Writes the keys together. Returns false if one of them was created since they were compared,
- * unless existing keys may be replaced.
+ * Writes the keys atomically. Unless `mayReplace` is set, it writes nothing and returns false if
+ * one of them exists, because another client has created it since `compare` ran.
  */
 const put = Effect.fnUntraced(function*(store: Store, items: ReadonlyArray<Item>, mayReplace: boolean) {
   const [first] = items

@@ -26,8 +26,8 @@ const toFlag = ({ parameter, text, type }: Options.Option): Flag.Flag<unknown> =
 }
 
 /**
- * The options that are picked out here get special handling. Each of the others, in `selection`,
- * becomes a flag whose value goes to the store unchanged.
+ * The options of a range read. `titan list` handles those that are named here individually. Each of
+ * the rest (`selection`) becomes a flag whose value is passed to the store unchanged.
  */
 const { after, countOnly: _, keysOnly, limit, revision: __, ...selection } = Options.range
 
@@ -35,7 +35,7 @@ interface Flags extends Client.Flags, Client.Reading {
   readonly prefix: string
   readonly keysOnly: boolean
   readonly count: boolean
-  /** Further options of the range. */
+  /** The values of the flags that are passed to the store unchanged, such as `--max-revision`. */
   readonly selection: Readonly<Record<string, unknown>>
   readonly revision: Option.Option<number>
 }
@@ -49,7 +49,7 @@ const print = Effect.fnUntraced(function*(flags: Flags, items: ReadonlyArray<Row
   const text = flags.keysOnly
     ? items.map(name).join("\n")
     : Table.format([["KEY", "REVISION", "VERSION", "VALUE"], ...rows])
-  // Programs that read keys would take an empty line for a key.
+  // Print nothing if there are no keys, because a script would take an empty line for a key.
   if (flags.json || text !== "") yield* Client.print(flags, json, text)
   if (!json.more || flags.json) return
   const isByKey = (flags.selection["sortBy"] ?? "key") === "key"

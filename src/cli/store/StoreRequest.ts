@@ -52,7 +52,10 @@ export const validPrefix = (prefix: string): Effect.Effect<string, CommandFailed
 export const noKey = (prefix: string): CommandFailed =>
   Client.toFailed({ _tag: "KeyNotFound", message: `no key starts with ${JSON.stringify(prefix)}` })
 
-/** Reads the keys that start with `prefix`, as they were at one moment, however long that takes. */
+/**
+ * Returns a stream of the keys that start with `prefix`. Every page is read at the same revision,
+ * so writes during a long read don't show up in it.
+ */
 export const snapshot = Effect.fnUntraced(function*(
   store: Store,
   prefix: string,

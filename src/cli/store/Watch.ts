@@ -65,8 +65,9 @@ const watch = Effect.fnUntraced(function*(flags: Flags) {
   }
   const problem = command[0] === undefined ? undefined : Executable.executableProblem(command[0])
   if (problem !== undefined) {
-    // Look for a missing PREFIX only if the command can't run, because a prefix that begins with a
-    // dash may rightly stand after `--`.
+    // If the user left out PREFIX, the parser took the command's first word for it. Report that
+    // only if the remaining words can't be run, because a user may also put PREFIX after `--` on
+    // purpose, when it begins with a dash.
     const missing = Executable.missingArgument("watch", ["PREFIX"], flags, yield* Sources.Sources)
     return yield* missing ?? new CommandFailed({ ...problem, message: problem.message, exitCode: failed })
   }

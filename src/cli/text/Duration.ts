@@ -4,8 +4,8 @@ import * as Durations from "../../services/options/Durations.ts"
 import { type CommandFailed, usageError } from "../ExitCodes.ts"
 
 /**
- * Returns the milliseconds, at least `msMin`. `name` is the name of the argument in error messages.
- * Only 0 needs no unit.
+ * Parses a duration into milliseconds, and fails if it is below `msMin`. Every number except 0
+ * needs a unit. `name` is the name of the argument in error messages.
  */
 export const parseMs = (name: string, text: string, msMin: 0 | 1 = 1): Effect.Effect<number, CommandFailed> => {
   const ms = Number(text.trim() || NaN) === 0 ? 0 : Math.round(Durations.toMs(text))

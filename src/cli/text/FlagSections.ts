@@ -21,7 +21,10 @@ export const divide = <F extends { readonly name: string }>(
 
 const format = (help: HelpDoc, formatter: CliOutput.Formatter): string => {
   const { annotations } = help
-  /** Formats a help that has only flags, and drops its paragraph about usage. */
+  /**
+   * Returns the table of these flags as the help shows it. To get that, it formats a help text that
+   * has nothing but the flags, and drops the first paragraph, which is about usage.
+   */
   const tableOf = (flags: ReadonlyArray<FlagDoc>): string =>
     formatter.formatHelpDoc({ description: "", usage: "", annotations, flags }).split("\n\n").slice(1).join("\n\n")
   const sections = divide(help.flags, Context.get(annotations, SectionOf))

@@ -5,8 +5,8 @@ export const format = (rows: ReadonlyArray<ReadonlyArray<string>>): string => {
 }
 
 /**
- * A row that may end with a text instead of its last cells. The text doesn't count for the width of
- * a column.
+ * A table row. It may have fewer cells than the heading and end with free `text`, such as an error
+ * message. That text doesn't affect the widths of the columns.
  */
 export interface Row {
   readonly cells: ReadonlyArray<string>

@@ -139,7 +139,10 @@ export class Child implements SignalRelay.Recipient {
     return this.#process?.pid !== undefined && ProcessTree.running(this.#order.target).length > 0
   }
 
-  /** Forgets the command, once the command and its background jobs have ended. */
+  /**
+   * Stops watching the command and passing signals to it. Call this once the command and its
+   * background jobs have ended.
+   */
   close(): void {
     clearTimeout(this.#postponed?.timer)
     WatchdogStarter.forget(this.#order)

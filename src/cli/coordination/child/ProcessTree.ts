@@ -14,7 +14,7 @@ interface Process {
   readonly pid: number
   readonly parent: number
   readonly group: number
-  /** `undefined` where the system doesn't tell. */
+  /** The id of the process's session, or `undefined` if the operating system doesn't report it. */
   readonly session: number | undefined
   /** True if the process has ended, and only its parent has not noticed yet. */
   readonly isZombie: boolean
@@ -22,7 +22,7 @@ interface Process {
 
 /** A command whose processes to find. */
 export interface Target {
-  /** The first process. `undefined` if the command is only about to start. */
+  /** The id of the process that `titan lock` has started, or `undefined` just before that start. */
   readonly pid: number | undefined
   /** True if the first process leads a session of its own. */
   readonly isLeader: boolean
@@ -78,7 +78,7 @@ const all = (): ReadonlyArray<Process> => {
   }
 }
 
-/** Returns the session of this process, where the system tells. */
+/** Returns the id of this process's session on Linux, and `undefined` on other systems. */
 export const ownSession = (): number | undefined =>
   process.platform === "linux" ? ofStat("self").at(0)?.session : undefined
 

@@ -32,7 +32,7 @@ export const stops: ReadonlySet<NodeJS.Signals> = new Set(["SIGTERM", "SIGINT", 
 const recipients = new Set<Recipient>()
 const restore: Array<() => void> = []
 const waiting = new Set<() => void>()
-/** The latest signal that asks to stop. */
+/** The last of the signals in `stops` that this program has received. */
 let latest: NodeJS.Signals | undefined
 /** True if this program must not go on after its command. */
 let mustStop = false
@@ -72,7 +72,7 @@ export const add = (recipient: Recipient): () => void => {
   }
 }
 
-/** Waits until somebody asks this program to stop while a command runs. */
+/** Waits until this program receives one of the signals in `stops` while a command runs. */
 export const stopAsked: Effect.Effect<void> = Effect.callback((resume) => {
   const done = () => resume(Effect.void)
   waiting.add(done)
@@ -88,7 +88,8 @@ export const hasCaused = (exitCode: number): boolean =>
 
 /**
  * If a signal such as SIGTERM has ended the command, waits briefly for this program to get one too.
- * A service manager may signal all processes of a service, in any order.
+ * A service manager may signal all processes of a service in any order, so the command's signal may
+ * come first. Without the wait, that stop would look like a failure of the command.
  */
 export const awaitSameSignal = (exitCode: number): Effect.Effect<void> =>
   latest === undefined && [...stops].some((name) => exitCode === 128 + constants.signals[name])

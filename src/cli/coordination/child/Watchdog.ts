@@ -16,7 +16,7 @@ export const argument = "--guard-command"
 /** A message to the watchdog about one command, which `target.mark` identifies. */
 export interface Order {
   readonly target: ProcessTree.Target
-  /** The time since the start of the machine at which others may get the lock. */
+  /** The moment from which others may get the lock, in milliseconds since the machine started. */
   readonly endMs: number
   /** The watchdog sends SIGTERM when only this time is left. */
   readonly graceMs: number
@@ -34,7 +34,7 @@ export interface Order {
  */
 const lookMs = 250
 
-/** The pause between two looks at the processes while they end. */
+/** The shorter pause between two checks that applies once a command has got SIGTERM. */
 const endingMs = 20
 
 class Watchdog {

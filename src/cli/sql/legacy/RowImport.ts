@@ -33,7 +33,10 @@ export const open = Effect.fnUntraced(function*(file: string, path: string, exte
 
 const create = ({ sql }: Definition): Statement => plain(sql)
 
-/** Rows may refer to rows that follow, so only the last step checks foreign keys. */
+/**
+ * Options for a write that skips the check of foreign keys. A row may refer to a row that is
+ * imported later, so only the last step of the import checks them.
+ */
 const unchecked = { isMigration: true, isUnchecked: true } as const
 
 const progressMs = 5000
@@ -109,7 +112,8 @@ export class RowImport {
     for (const table of this.#source.ofType("table")) {
       const [largest] = yield* reading(this.#file, () => [...this.#source.inserts(table, true)])
       if (largest === undefined || largest[2] <= acceptedBytes) continue
-      // The table may not exist yet. That is reported in the result, which is ignored here.
+      // Only the error `TooLarge` matters here. The insert itself may fail because its table
+      // doesn't exist yet, but such a failure is part of the result, which is ignored.
       const proposed = this.#try([largest[0]])
       yield* Effect.catchTag(proposed, "TooLarge", ({ limitBytes, sizeBytes }) =>
         refusal(

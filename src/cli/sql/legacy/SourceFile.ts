@@ -10,7 +10,10 @@ export type Definition = Omit<FullDefinition, "table">
 
 export const plain = (sql: string, ...values: ReadonlyArray<Value>): Statement => ({ sql, values })
 
-/** An insert ends at this size or number of values. It delays other writes while it runs. */
+/**
+ * Rows are added to one `insert` until it reaches this size or number of values. The limits exist
+ * because an insert delays other writes while it runs.
+ */
 export const insertBytes = 256 << 10
 export const insertValues = 8000
 
@@ -80,7 +83,10 @@ export class SourceFile {
    * needs a conversion.
    */
   readonly #isSwapped: boolean
-  /** All but the tables of SQLite, its modules and Titan, in the order of creation. */
+  /**
+   * The file's tables, indexes, views and triggers, in the order of their creation. The internal
+   * tables of SQLite, of its modules and of Titan are left out.
+   */
   readonly definitions: ReadonlyArray<Definition>
 
   /** Throws if the file is no database. All later calls see the state of this moment. */
@@ -139,7 +145,10 @@ export class SourceFile {
       : `a row of ${table} refers to a missing row of ${parent}; pragma foreign_key_check in sqlite3 lists all such rows`
   }
 
-  /** Returns the columns that hold a table's own data, with its rowid unless a column has it. */
+  /**
+   * Returns the columns whose values must be copied. They include the rowid, unless the table has
+   * none or one of its columns already is the rowid.
+   */
   #columns(table: Definition): ReadonlyArray<string> {
     const module = moduleOf(table)
     if (withoutRows.test(module ?? "") || contentOf(table) !== undefined) return []
