@@ -101,7 +101,8 @@ export const firstLevel = {
   /** A job gets several messages of one name, and late ones are refused (`MessageRules.ts`). */
   messageQueues: 5,
   /**
-   * A woken job is marked as woken, and older workers get no job whose history they would misread.
+   * A job that has resumed from a suspension is marked (`hasWaited`). Workers of older releases get
+   * no job whose history they would misread.
    */
   histories: 5,
   /**
@@ -117,10 +118,11 @@ export const firstLevel = {
   debounceOrder: 5,
 
   /**
-   * A job that hasn't begun can lose its turn to run in its group, such as to a more urgent job.
+   * A job that its group has allowed to run, but that hasn't begun, can lose that permission, for
+   * example to a more urgent job.
    */
   revocableTurns: 4,
-  /** A worker's limit for groups replaces those of the jobs. */
+  /** A worker's limit for groups replaces the limits that the jobs set for their groups. */
   workerGroupLimits: 4,
   groupRates: 4,
   totalConcurrency: 4,

@@ -55,7 +55,8 @@ const join = (path: string, name: string): string =>
 
 const leafOf = (value: unknown): Json => {
   if (typeof value === "boolean" || (typeof value === "number" && Number.isFinite(value))) return value
-  // In a recording, `null` means that a value was removed, so a real `null` becomes text.
+  // In the recording of a simulation, `null` means that a value was removed. So a real `null`
+  // becomes the text "null".
   if (value === null || value === undefined) return "null"
   if (typeof value === "string") return cut(value)
   return lineOf(value)

@@ -53,7 +53,10 @@ export const Sharing = Context.Reference<ReadonlyArray<Tracer.AnySpan> | undefin
   defaultValue: () => undefined
 })
 
-/** Returns the spans for which the running fiber sends requests. Call it from an effect. */
+/**
+ * Returns the spans of the callers for whom the running fiber sends requests: those in `Sharing`,
+ * or else its own. Call it from an effect.
+ */
 export const current = (): ReadonlyArray<Tracer.AnySpan> | undefined => {
   const fiber = Fiber.getCurrent()
   if (fiber === undefined) return undefined

@@ -34,7 +34,10 @@ const fields: KnownOptions.Names<Duration.DurationObject> = {
   nanoseconds: true
 }
 
-/** Uses `in` to find the fields, because those of a `Temporal.Duration` are inherited. */
+/**
+ * Returns true for an object such as `{ minutes: 5 }`. It uses `in` to find the fields, because
+ * those of a `Temporal.Duration` are inherited.
+ */
 const isDurationObject = (given: object): boolean =>
   Object.keys(fields).some((name) => name in given) && Object.keys(given).every((name) => name in fields)
 

@@ -1,4 +1,7 @@
-/** Refuses unknown options where a function has no typed error for them. */
+/**
+ * Refuses unknown options with a defect or an exception, for functions whose error type has no case
+ * for that.
+ */
 import * as Effect from "effect/Effect"
 import { type Names, problem } from "../../support/KnownOptions.ts"
 import { SettingsError } from "../errors/RaftErrors.ts"
@@ -18,7 +21,7 @@ export const refused = <O extends object>(
   return message === undefined ? undefined : Effect.die(new SettingsError({ message }))
 }
 
-/** Throws the same error, in functions that return no effect. */
+/** Like `refused`, but throws the `SettingsError`. It is for functions that return no effect. */
 export const check = <O extends object>(given: O, names: Names<NoInfer<O>>, what: string): void => {
   const message = problem(given, names, what)
   if (message !== undefined) throw new SettingsError({ message })

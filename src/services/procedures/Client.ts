@@ -94,7 +94,7 @@ const methods = <A>(
     const { _tag } = procedure
     const outcomes = outcomesOf(procedure)
     const construct = constructorOf(procedure)
-    // The tag comes last, so that no payload can choose another procedure.
+    // Set `_tag` last, so that a `_tag` in the payload can't select another procedure.
     const call = (payload: object | void, options?: ReadOptions): A => send({ ...payload, _tag }, outcomes, options)
     if (construct === undefined) return [_tag, call]
     const constructing = (payload?: object, options?: ReadOptions, origin?: symbol): A =>

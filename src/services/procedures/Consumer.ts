@@ -67,7 +67,10 @@ export const check = (name: string, options: ConsumerOptions, handler: unknown):
   KnownOptions.check(options, { start: true }, "a consumer")
 }
 
-/** The property of a client that holds its `Host`. A property survives `{ ...client }`. */
+/**
+ * The key under which a client holds its `Host`. It is a property of the client, so that a copy
+ * made with `{ ...client }` has it too.
+ */
 const hostKey = Symbol.for("titan/Machine/host")
 
 export const withHost = <C extends object>(client: C, host: Host): C => Object.assign(client, { [hostKey]: host })

@@ -98,9 +98,10 @@ export class Delivery<R> {
   #sliceEndMs = 0
   #hasWaited = true
   /**
-   * Events up to this index may be skipped if this leader doesn't have them. If it lacks later
-   * ones, the consumer waits. The reason is that all servers keep every event only from the
-   * consumer's registration on, and may have kept different ones before that.
+   * The log index at which the consumer was registered, if that is known. From then on, all servers
+   * keep every event for it, but before that they may have kept different ones. So if this leader
+   * lacks an event up to this index, it may skip the event. If it lacks a later one, the consumer
+   * waits.
    */
   #optionalUpTo = 0
   #progress: Progress = { position: 0, hasBegun: false, failures: 0, error: "" }
@@ -277,7 +278,8 @@ export class Delivery<R> {
     consumer.isRunning = true
     const { since, ...stored } = progress
     this.#progress = { ...stored, failures: 0, error: "" }
-    // Store the cleared error. The status would otherwise show the former leader's failures.
+    // Write the progress to the log now that its error is cleared. The status would otherwise go on
+    // showing the failures under the former leader.
     if (stored.error !== "") this.#changed.openUnsafe()
     this.#optionalUpTo = since ?? (stored.hasBegun ? 0 : consumers.index)
     const dropped = Effect.repeat(this.#nextChange, { until: () => !consumer.isRunning })

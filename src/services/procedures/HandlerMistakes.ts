@@ -57,7 +57,10 @@ type Field<T, Key> = T extends unknown ? Key extends keyof T ? T[Key] : undefine
 
 type Fields = Readonly<Record<string, unknown>>
 
-/** Describes where `Found` differs. `Depth` ends the search in recursive types. */
+/**
+ * Describes where `Found` differs from `Expected`. `Depth` loses one dot at each level, which ends
+ * the search in recursive types.
+ */
 type Difference<Found, Expected, Path extends string, Depth extends string = "..."> = [Found] extends [Expected] ? never
   : Depth extends `.${infer Deeper}`
     ? [Found, Expected] extends [ReadonlyArray<infer Item>, ReadonlyArray<infer ExpectedItem>]

@@ -36,7 +36,7 @@ export type Transition<S, A, C, E, UsesTime> =
     readonly events?: ReadonlyArray<E> | undefined
     /** Needs `usesTime: true`. */
     readonly timers?: Applied<S, C, A>["timers"]
-    /** These two fields catch misspellings. Write `events` and `timers`. */
+    /** `event` and `timer` exist only to make these misspellings of `events` and `timers` fail. */
     readonly event?: never
     readonly timer?: never
   }
@@ -146,7 +146,7 @@ export const rulesOf = <S>(
   KnownOptions.check<object>(roles ?? {}, tags, "roles")
   KnownOptions.check<object>(byTag(shrinks ?? []), tags, "shrinks")
   const calls = new Map(procedures.map((one) => [one._tag, callOf(one, Reflect.get(handlers, one._tag))]))
-  // The schemas admit no other tags.
+  // The handler exists, because the schemas decode only the tags of known procedures.
   const call: Call = (state, request, at) => (calls.get(request._tag) as Call)(state, request, at)
   const roleOf = ({ _tag }: AnyRequest): Role | undefined => roles?.[_tag]
   return {

@@ -12,7 +12,10 @@ import * as FilledFields from "../machine/keys/FilledFields.ts"
 import { type MachineError, wrap } from "./MachineError.ts"
 import { countedTag, type Procedure, requestOf } from "./Procedures.ts"
 
-/** True for a field with a default, and for a class, which `make` builds from its fields. */
+/**
+ * Returns true if the schema's `make` does more with a field than copy it: it fills in a default,
+ * or builds an instance of a class from its fields.
+ */
 const isConstructed = (ast: SchemaAST.AST): boolean =>
   ast.context?.constructorDefault !== undefined || (ast._tag === "Declaration" && ast.encoding !== undefined)
 

@@ -130,8 +130,8 @@ export const marked = (procedure: Procedure, version: number | undefined): Proce
     return version === undefined ? procedure : withPayload(paired(payloadSchema, version))
   }
   const list = { [FilledFields.listName]: Schema.optionalKey(Schema.Array(Schema.String)) }
-  // This struct leaves out the checks of the whole payload, which might count the list as a field.
-  // They still run in `make`, and again in the server's own client.
+  // This struct leaves out the checks of the whole payload, because they might count the list of
+  // filled fields as a field. They still run in `make`, and again in the server's own client.
   const listing = Schema.Struct({ ...payloadSchema.fields, ...list })
   const make = (given: object): object => {
     const made = payloadSchema.make(given)

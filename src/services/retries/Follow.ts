@@ -13,7 +13,9 @@ export interface Cursor<A, E, E2> {
   readonly connect: () => Stream.Stream<Uint8Array, E>
   /** Turns the messages of one connection into items. */
   readonly read: (messages: Stream.Stream<Uint8Array, E | SubscriptionFailed>) => Stream.Stream<A, E2>
-  /** Returns false to give up after an interruption. By default, the subscription never does. */
+  /**
+   * Returns false to give up after an interruption. By default, the subscription always resumes.
+   */
   readonly canResume?: () => boolean
 }
 

@@ -6,7 +6,10 @@ import { isTransient } from "../errors/ErrorTable.ts"
 import * as Backoff from "../time/Backoff.ts"
 import { monotonicMs } from "../time/MonotonicClock.ts"
 
-/** Returns true for a transient error, and for a full disk, on which a server makes room itself. */
+/**
+ * Returns true if a retry may succeed: after a transient error, or after a full disk, on which the
+ * server frees space by itself. A full store doesn't count.
+ */
 export const isPassing = (error: { readonly _tag: string; readonly isStoreFull?: unknown }): boolean =>
   isTransient(error) || (error._tag === "DiskFull" && error.isStoreFull !== true)
 

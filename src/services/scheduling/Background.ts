@@ -12,7 +12,10 @@ const restPerMs = 4
 /** Pause only after this much work has added up, because timers count whole milliseconds. */
 const workMsMin = 1
 
-/** Limits a pause, because a very long slice probably means that the whole process was stalled. */
+/**
+ * The longest pause. Without this limit, a stall of the whole process would count as a very long
+ * slice, and cause a very long pause.
+ */
 const restMsMax = 50
 
 interface Options {

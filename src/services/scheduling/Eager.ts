@@ -12,8 +12,8 @@ import * as Marks from "../composition/Marks.ts"
 type Operation = (...given: ReadonlyArray<never>) => Effect.Effect<unknown, unknown>
 
 /**
- * Turns an eager function into an ordinary one for a service, which does nothing until its effect
- * runs. `of` gets the eager function back from the result.
+ * Turns an eager function into an ordinary one, which does nothing until its effect runs. A service
+ * exposes the ordinary one, and `of` finds the eager one behind it.
  */
 export const lazy = <P extends ReadonlyArray<unknown>, A, E = never>(
   eager: (...given: P) => Effect.Effect<A, E>
@@ -24,8 +24,8 @@ export const lazy = <P extends ReadonlyArray<unknown>, A, E = never>(
 }
 
 /**
- * Returns the eager form of a service's function. The form is attached to the function, not to the
- * service. So if a program has replaced the function, its replacement is called, in a fiber.
+ * Returns the eager function that `lazy` has wrapped to make `service[name]`. If a program has
+ * replaced that method, there is none, and the result runs the replacement in a fiber.
  */
 export const of = <K extends string, S extends Readonly<Record<K, Operation>>>(service: S, name: K): S[K] => {
   // Called as a method, because it may use `this`.

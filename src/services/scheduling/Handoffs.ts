@@ -98,8 +98,8 @@ export class Handoffs {
 
   #add(task: Task): void {
     this.#due.push(task)
-    // A loop that queues work for itself wants timers and connections to go first, so return to the
-    // event loop.
+    // If a loop queues work for itself, return to the event loop before running it, so that timers
+    // and connections go first.
     if (task === this.#running) this.#handoffsLeft = 0
     if (this.#isPlanned) return
     this.#isPlanned = true

@@ -6,7 +6,7 @@
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 
-/** Completes when no new work may begin. Work that runs goes on until it is interrupted. */
+/** Completes when no new work may begin. Work that is already running goes on until interrupted. */
 export class StopRequest extends Context.Reference<Effect.Effect<void>>("titan/StopRequest", {
   defaultValue: () => Effect.never
 }) {}

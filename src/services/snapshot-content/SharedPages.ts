@@ -14,7 +14,7 @@ export const keyBytes = 24
 
 /**
  * The pages that have changed in a reused piece of a snapshot. Such a piece ends with a run of
- * whole pages, and these replace some of them.
+ * whole pages. `pages` replaces those of the run that are at `positions`.
  */
 export interface Replacement {
   /** The position of each page, from 0. */
@@ -111,8 +111,9 @@ export interface PageStorage {
   /** Returns true if a transfer with this first piece is a `Difference`. */
   readonly isDifference: (firstBytes: Uint8Array) => boolean
   /**
-   * Returns a byte for each key, which is 1 if its page is here and intact. These pages stay for
-   * the transfer that `transfer` names. Returns `undefined` if the caller must ask again.
+   * Returns a byte for each key, which is 1 if this storage has that page intact. It keeps those
+   * pages for the snapshot transfer with the id `transfer`. Returns `undefined` if the caller must
+   * ask again.
    */
   readonly claim: (transfer: string, keys: Uint8Array) => Effect.Effect<Uint8Array | undefined>
   /** Returns true if the latest snapshot shares its pages. */

@@ -4,7 +4,7 @@ import type { Limit, LimitPart } from "./SharedFields.ts"
 
 export type { Limit, LimitPart }
 
-/** The limit for the live memory of a server, with room for a snapshot. */
+/** The name of the limit on a server's live memory, which leaves room for a snapshot. */
 export const statesLimitName = "state-memory-bytes"
 export const statesWords = "the memory for replicated state"
 

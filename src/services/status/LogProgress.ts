@@ -10,8 +10,9 @@ import { entriesAfter } from "../../domain/Numbering.ts"
 import type { Status } from "./NodeStatus.ts"
 
 /**
- * How long without a commit counts as a stall, and how long without a leader makes a follower catch
- * up again. It is `ms`, or `timeouts` of the longest election timeouts if that is longer.
+ * A time limit with two uses. Without a commit for this long, the cluster counts as stalled.
+ * Without a leader for this long, a follower counts as catching up again. The limit is `ms`, or
+ * `timeouts` of the longest election timeouts if that is longer.
  */
 const patience = { ms: 5000, timeouts: 10 } as const
 
@@ -94,8 +95,8 @@ export class LogProgress {
   #hasUncommitted(state: NodeState, commit: LogIndex): boolean {
     if (isLeader(state)) return state.log.lastIndex > commit
     if (state.term === this.#leaderTerm && this.#leaderLast > commit) return true
-    // Every leader begins its term with an entry. So one is still uncommitted if the last committed
-    // entry is of an earlier term.
+    // Every leader begins its term by appending an entry. So if the last committed entry is of an
+    // earlier term, that first entry is still uncommitted.
     return commit === state.commitIndex && Log.termAt(state.log, commit) !== state.term
   }
 

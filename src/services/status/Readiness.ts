@@ -84,8 +84,9 @@ export const stalledText = (stall: ReportedStall): string =>
   `the state machine has stalled: ${describeStalledWork(stall)}`
 
 /**
- * A server with a stalled state machine can still redirect clients to the leader. It isn't ready if
- * it leads itself or knows no leader, once the stall has lasted longer than an election.
+ * Checks for a stalled state machine. A follower stays ready, because it can still redirect clients
+ * to the leader. A server that leads or knows no leader is not ready once the stall has lasted
+ * longer than an election.
  */
 const machine = ({ electionTimeoutMsMax, id, leaderId, stalled }: Status): Check => {
   if (stalled === undefined) return check("machine", undefined, "works")

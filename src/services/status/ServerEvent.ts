@@ -21,7 +21,7 @@ export const ServerEvent = Schema.Struct({
   term: Schema.Int,
   /** The server that the event is about, if it is another one. */
   about: Schema.optionalKey(Schema.String),
-  /** The log index of the snapshot or of the members. */
+  /** The log index of the snapshot or the membership change that the event is about. */
   index: Schema.optionalKey(Schema.Int),
   /** A sentence for people, such as "n2 leads". */
   text: Schema.String

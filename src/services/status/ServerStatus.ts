@@ -100,9 +100,7 @@ export const ServerStatus = Schema.Struct({
   ...requiredFields,
   /** The leader that this server knows; `url` is null if the server doesn't know its URL. */
   leader: Schema.NullOr(Schema.Struct({ id: Schema.String, url: Schema.NullOr(Schema.String) })),
-  /**
-   * The last index that the latest snapshot covers, or 0 without a snapshot, and its whole size.
-   */
+  /** The last index that the latest snapshot covers (0 without one), and the snapshot's size. */
   snapshotIndex: Schema.Int,
   snapshotBytes: Schema.Int,
   /** The configuration in force, whether it is committed or not. */

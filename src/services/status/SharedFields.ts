@@ -125,7 +125,9 @@ export const sharedFields = {
   level: Schema.optionalKey(Schema.Int),
   /** The milliseconds that this server adds to its election timeout, because it has seen delays. */
   electionGraceMs: Schema.optionalKey(Schema.Int),
-  /** The sessions that this server has refused since it started, because all were in use. */
+  /**
+   * The number of sessions that this server has refused since it started, because all were in use.
+   */
   sessionsRefused: Schema.optionalKey(Schema.Int),
   /** The bytes that the next snapshot is expected to share with the latest, if there are any. */
   sharedBytes: Schema.optionalKey(Schema.Int),
@@ -203,7 +205,7 @@ export const sharedFields = {
    * cluster that was recovered from one of its disks.
    */
   diskMarks: Schema.optionalKey(Schema.Array(Schema.String)),
-  /** On a leader: the followers that report a refused call to another member, `peer`. */
+  /** On a leader: each follower `id` that reports that the member `peer` refuses its connection. */
   refusals: Schema.optionalKey(Schema.Array(Schema.Struct({ id: Schema.String, peer: Schema.String }))),
   /** Present if the cluster has removed this server while it was away: the server that said so. */
   removedBy: Schema.optionalKey(Schema.String),

@@ -71,7 +71,7 @@ export const lossIn = (json: string, { hasExactNumbers = false }: Strictness = {
       at = end - 1
     } else if (hasExactNumbers && (first === "-" || (first >= "0" && first <= "9"))) {
       const number = json.slice(at, endOf(restOfNumber, json, at))
-      // A double holds every number of 15 digits.
+      // Check only long numbers and those with an exponent, because a double keeps any 15 digits.
       const rounding = number.length > 15 || /e/i.test(number) ? roundingOf(number) : undefined
       if (rounding !== undefined) return rounding
       at += number.length - 1

@@ -12,7 +12,7 @@ export interface Growth {
 
 /** Returns the length of the next pause, given the number of `earlier` pauses. */
 export const pauseMs = ({ factor = 2, firstMs, longestMs }: Growth, earlier: number): number =>
-  // The power can reach infinity, whose product with 0 is NaN.
+  // Handle 0 separately, because the power can overflow to infinity, and 0 times that is NaN.
   firstMs === 0 ? 0 : Math.min(longestMs, firstMs * factor ** earlier)
 
 /**

@@ -36,8 +36,8 @@ export const make = ({ monotonicMs, uptimeMs, wallMs }: MachineClocks): () => nu
     // Read the uptime only when the wall clock has jumped, as it does after a suspension, because
     // reading it costs at least a system call.
     if (!(Math.abs(aheadMs - wallAheadMs) <= stepMs)) {
-      // The uptime is rounded down, so keep the largest difference seen, which is the most exact
-      // one.
+      // The uptime is rounded down, so the largest difference from the monotonic clock is the most
+      // exact estimate of the suspended time.
       suspendedMs = Math.max(suspendedMs, uptimeMs() - monotonicMs())
       // Set this last. `uptimeMs` throws on Deno without `--allow-sys`, and the next call must then
       // try again.

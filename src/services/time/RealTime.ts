@@ -1,15 +1,18 @@
 /**
- * Real time, also under the fake timers of a test. Those replace the exports of `node:timers`, and
- * a module that is first imported meanwhile would keep the fakes for all later tests.
+ * Real time, even while a test uses fake timers. Fake timers replace the exports of `node:timers`,
+ * and a module that is first imported during that time would keep the fakes for all later tests.
  */
 import { scheduler } from "node:timers/promises"
 
-/** `node:test` replaces `scheduler.wait`, but not the method of its class. */
+/**
+ * Taken from the prototype, because the fake timers of `node:test` replace `scheduler.wait` only on
+ * the object itself.
+ */
 const wait: (ms: number, options: object) => Promise<void> = Object.getPrototypeOf(scheduler)?.wait ?? scheduler.wait
 
 export const nowMs = (): number => process.uptime() * 1000
 
-/** With `ref: false`, the process may end meanwhile. */
+/** Waits for `ms` of real time. With `ref: false`, the wait doesn't keep the process alive. */
 export const sleep = (ms: number, options: { readonly ref?: boolean } = {}): Promise<void> =>
   wait.call(scheduler, ms, options)
 

@@ -21,7 +21,7 @@ export interface Timer {
 export const make = (now: () => number, onDue: () => void, onLate?: (lateMs: number) => void): Timer => {
   let deadlineMs = Infinity
   let sleepingUntilMs = Infinity
-  /** Starts to sleep until the deadline. Absent unless the timer runs. */
+  /** Starts a new sleep until the deadline. It is set only while `run` is running. */
   let wake: (() => void) | undefined
   const arm = (nextMs: number): void => {
     deadlineMs = nextMs

@@ -1,6 +1,6 @@
 /**
- * Replaces the latest snapshot by a new one if it is damaged. It looks for damage that the start
- * doesn't find: in the parts that a starting server doesn't read, and in the database pages that
+ * Replaces the latest snapshot by a new one if it is damaged. It looks for damage that a server
+ * doesn't notice at startup: in the parts that it doesn't read then, and in the database pages that
  * later snapshots would share.
  */
 import * as Effect from "effect/Effect"
@@ -9,8 +9,8 @@ import type { PageStorage } from "../../snapshot-content/SharedPages.ts"
 import type { Compactor } from "./Compactor.ts"
 
 /**
- * The pause between two attempts. An attempt can fail for a while, because a machine whose files
- * are ahead of the log can't be copied.
+ * The pause between two attempts to take the new snapshot. Attempts can fail for a while, because a
+ * state machine can't be copied while its files are ahead of the log.
  */
 const pauseMs = 5000
 

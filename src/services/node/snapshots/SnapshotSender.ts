@@ -57,7 +57,7 @@ interface Transfer {
   readonly answers: Queue.Queue<InstallSnapshotResponse>
   readonly pageAnswers: Queue.Queue<PageQuestions.Answer>
   sending: Sending | undefined
-  /** The size of the last difference (see `File`) that was abandoned for a later snapshot. */
+  /** The size of the last `File` with `isDifference` that was abandoned for a later snapshot. */
   supersededBytes?: number
 }
 
@@ -144,7 +144,7 @@ const sendFile = Effect.fnUntraced(function*(parts: Parts, transfer: Transfer, r
   const window = new SnapshotWindow({ pieceBytes, queueMs: settings.heartbeatIntervalMs / 2 })
   /** The rate limit allows nothing more before this time. */
   let pausedUntilMs = 0
-  /** Until this time, an answer to an earlier piece may still arrive. */
+  /** The time at which the follower counts as silent. Until then, an answer may still arrive. */
   let silentAtMs = 0
 
   const send = (offset: number, bytes: Uint8Array) => {
@@ -204,8 +204,8 @@ const sendFile = Effect.fnUntraced(function*(parts: Parts, transfer: Transfer, r
 })
 
 /**
- * Finds out whether the file is damaged here or was damaged on the way. Writes it again if it is
- * damaged here.
+ * Called when a transfer has found the snapshot damaged. Checks whether this server's file is
+ * damaged, or only the bytes that were sent. In the first case, it writes the file again.
  */
 const onDamaged = Effect.fnUntraced(function*(parts: Parts, { to }: Transfer, reader: SnapshotReader) {
   const fields = { node: parts.state().id, peer: to, index: reader.snapshot.last.index }
@@ -220,19 +220,22 @@ const onDamaged = Effect.fnUntraced(function*(parts: Parts, { to }: Transfer, re
   if (!isWhole) yield* parts.renew
 })
 
-/** Leaves out the pages that the follower has. Returns `undefined` if it doesn't answer. */
+/**
+ * Asks the follower which pages it has, and returns the bytes to send: the snapshot without those
+ * pages if possible, or else all of it. Returns `undefined` if the follower doesn't answer.
+ */
 const chooseFile = Effect.fnUntraced(
   function*({ state, transport }: Parts, transfer: Transfer, reader: Outgoing) {
     const { pageAnswers: responses, to } = transfer
     const { pages: list, snapshot } = reader
     transfer.sending = { to, index: snapshot.last.index, offset: 0, sizeBytes: snapshot.sizeBytes }
     const asking = { transport, state, to, responses, pieceBytes: pieceBytesOf(state().settings) }
-    // Late answers to the questions of an earlier attempt may no longer be true.
+    // Drop late answers about pages from an earlier attempt, because they may no longer be true.
     yield* Queue.clear(responses)
     const has = list === undefined ? "Never" : yield* PageQuestions.askAll(asking, list, snapshot.last.index)
     if (has === undefined) return undefined
-    // Drop the answers to pieces that have arrived by now. They belong to an earlier difference,
-    // which has other offsets.
+    // Drop the acknowledgements of pieces that are still queued. They belong to an earlier attempt,
+    // which left out other pages and so had other offsets.
     if (list !== undefined) yield* Queue.clear(transfer.answers)
     if (list === undefined || has === "Never") return { ...reader, isDifference: false } satisfies File
     const { pagesBytes, read, sizeBytes } = list.without(has)

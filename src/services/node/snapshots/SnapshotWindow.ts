@@ -40,7 +40,7 @@ export class SnapshotWindow {
   #fastestMs = Infinity
   #acknowledged = 0
   #next = 0
-  /** The receiver's position is unknown, and an empty piece asks for it. */
+  /** True while the receiver's position is unknown. The sender asks for it with an empty piece. */
   #isAsking = true
   /**
    * The offset to which the sender has gone back after a loss. The answers to all pieces that were
@@ -48,8 +48,8 @@ export class SnapshotWindow {
    */
   #rewoundTo: number | undefined
   /**
-   * Late pieces before this offset don't shrink the window again, because they were sent before it
-   * last shrank, when the queue was still longer.
+   * The offset up to which pieces had been sent when the window last shrank. If those pieces are
+   * late too, the window doesn't shrink again, because they waited in the earlier, longer queue.
    */
   #shrunkAt = 0
 

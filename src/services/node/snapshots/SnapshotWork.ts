@@ -18,8 +18,8 @@ export interface SnapshotWork extends Required<Pick<NodePart, "holdsCopy" | "loo
   readonly sender: SnapshotSender.SnapshotSender
   readonly receiver: SnapshotReceiver.SnapshotReceiver
   /**
-   * Returns this part's fields of the status. It doesn't use the hook `report`, whose fields are
-   * all optional, because the compiler would then not notice a missing one.
+   * Returns the fields of the node's status that concern snapshots. They don't go through the hook
+   * `report`, because its fields are all optional, so the compiler would not notice a missing one.
    */
   readonly status: () => Pick<
     Status,

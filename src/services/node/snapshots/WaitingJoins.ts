@@ -1,6 +1,6 @@
 /**
- * Explains on the leader why a new server gets no data. Such a server begins with a fresh snapshot
- * (`domain/Joining.ts`), and would otherwise wait without any visible cause.
+ * Lets the leader report why a new server gets no data. A new server must first receive a fresh
+ * snapshot (`domain/Joining.ts`), and without this report its wait would have no visible cause.
  */
 import * as Effect from "effect/Effect"
 import * as Joining from "../../../domain/Joining.ts"

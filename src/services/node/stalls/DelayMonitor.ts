@@ -28,7 +28,7 @@ const pauseMargin = 1.25
 /** Pauses that are at most this far apart count as recurring, like those of a scheduled job. */
 const recurringMsMax = 180_000
 
-/** Grace changes in steps of this many milliseconds, so that few turns have to tell the core. */
+/** Grace changes in steps of this many milliseconds, so that the core rarely has to be told. */
 const stepMs = 20
 
 const none: ReadonlyArray<Event> = []
@@ -47,16 +47,19 @@ export class DelayMonitor {
   #term = 0
   readonly #plannedMs: (nowMs: number) => number
 
-  /** `plannedMs` returns the grace for a pause that the servers expect. It has no maximum. */
+  /**
+   * `plannedMs` returns the grace for a pause that the servers expect. Unlike the grace for
+   * observed delays, it is not limited by `electionGraceMsMax`.
+   */
   constructor(settings: Required<Settings>, plannedMs: (nowMs: number) => number = () => 0) {
     this.#plannedMs = plannedMs
     this.#settings = settings
   }
 
-  /** Returns the event that brings the grace up to date for a turn, if it has changed. */
+  /** Returns a `GraceChanged` event for the core if the grace differs from the one in `state`. */
   eventsFor(state: NodeState, nowMs: number): ReadonlyArray<Event> {
-    // A late timer doesn't reveal a delay that began in the middle of a turn, so also check how
-    // overdue the leader's heartbeat is.
+    // A leader also counts how overdue its own heartbeat is. The timer's lateness alone would miss
+    // a delay that began while the node was handling events.
     if (isLeader(state)) this.late(nowMs - state.deadlineMs, nowMs)
     const graceMs = this.graceMs(nowMs)
     return graceMs === state.graceMs ? none : [{ _tag: "GraceChanged", graceMs }]
@@ -91,8 +94,8 @@ export class DelayMonitor {
   }
 
   /**
-   * Keeps enough grace for another such pause, for `fadeMs`. If pauses recur, it keeps it for at
-   * least twice the interval between them.
+   * Records a pause, and keeps enough grace for `fadeMs` to survive another one of that length. If
+   * pauses recur, the grace is kept for at least twice the interval between them.
    */
   #notePause(pauseMs: number, nowMs: number): void {
     const { electionGraceMsMax, electionTimeoutMsMax, electionTimeoutMsMin, heartbeatIntervalMs } = this.#settings
@@ -102,7 +105,8 @@ export class DelayMonitor {
     const timeouts = (pauseMargin * pauseMs + heartbeatIntervalMs) / electionTimeoutMsMin
     const neededMs = Math.min(electionGraceMsMax, (timeouts - 1) * electionTimeoutMsMax)
     const keptMs = this.#bridgeMs(nowMs)
-    // Ignore a much shorter pause, or such pauses would renew the grace of a long one for ever.
+    // Ignore a pause that needs less than half of the grace that is being kept. Otherwise short
+    // pauses would keep renewing the large grace of one long pause.
     if (neededMs < keptMs / 2) return
     const intervalMs = nowMs - this.#bridge.atMs
     const keepMs = Math.max(fadeMs, intervalMs <= recurringMsMax ? 2 * intervalMs : 0)

@@ -15,7 +15,10 @@ interface Parts {
 export class DiskMonitor {
   readonly #parts: Parts
   #observedMs = -Infinity
-  /** The end of the latest pause of this process, in which a write may have ended unnoticed. */
+  /**
+   * The time at which this process last resumed after a pause. A write's duration counts only from
+   * then, because the write may have ended unnoticed during the pause.
+   */
   #resumedMs = -Infinity
   #loggedMs = 0
 
@@ -41,7 +44,7 @@ export class DiskMonitor {
     return { diskHungMs: this.hungMs(state, nowMs) }
   }
 
-  /** Call it after each turn. */
+  /** Detects pauses of the process, and logs a hang. Call it after each turn of the node's loop. */
   observe(state: NodeState, nowMs: number): void {
     // Heartbeats and election timeouts cause turns more often than this, so a longer gap means that
     // the process was paused.

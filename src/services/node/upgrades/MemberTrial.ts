@@ -66,8 +66,8 @@ export class MemberTrial {
   }
 
   /**
-   * Handles the leader's question. `observe` answers it after the node's next turn, so that the
-   * election timeouts have been lengthened by then.
+   * Records the leader's request to prepare, try or end a conversion. `observe` answers it only
+   * after the next turn of the node's loop, when the election timeouts have been lengthened.
    */
   onQuestion(leader: NodeId, question: Question): void {
     const known = this.#asked?.question

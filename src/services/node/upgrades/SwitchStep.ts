@@ -53,7 +53,7 @@ export const idle: Phase = { _tag: "Idle" }
 
 export interface Facts {
   readonly nowMs: number
-  /** True if all members are connected, have the next version, and hold no upgrades. */
+  /** True if all members are connected and have the next version, and none has `holdUpgrades`. */
   readonly isPossible: boolean
   readonly members: ReadonlyArray<NodeId>
   readonly lastIndex: LogIndex
@@ -61,7 +61,9 @@ export interface Facts {
   readonly bytes: number
 }
 
-/** The time for a trial, after which commands go on with the old version. */
+/**
+ * The range of a trial's time limit. If a trial exceeds it, commands go on with the old version.
+ */
 const patienceMsMin = 10_000
 const patienceMsMax = 600_000
 const bytesPerMs = 1000

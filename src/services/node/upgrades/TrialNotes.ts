@@ -1,4 +1,4 @@
-/** The notes in which a leader and the members try a conversion (`SwitchStep.ts`). */
+/** The messages with which a leader has all members test a conversion (`SwitchStep.ts`). */
 import * as Schema from "effect/Schema"
 import * as PeerNotes from "../cluster/PeerNotes.ts"
 

@@ -60,10 +60,11 @@ export class UpgradeCoordinator implements Source {
    * they must not be appended any more.
    */
   #staleId: RequestId = 0
-  /** The machine's version in this server's snapshot, which a restart therefore needs. */
+  /** The machine's version in this server's snapshot. The program needs that version to restart. */
   #needed: number
   /**
-   * Set after a switch, until a snapshot includes it. `index` is at or after the switch's entry.
+   * Set from a switch of versions until a snapshot has been taken after it. That snapshot must
+   * reach `index`, which is at or after the switch's entry.
    */
   #uncovered: { readonly index: number; isRequested: boolean } | undefined
 
@@ -107,7 +108,10 @@ export class UpgradeCoordinator implements Source {
       && this.#lacking(state, version).length === 0
   }
 
-  /** Returns true while a new machine waits to begin at its newest version. */
+  /**
+   * Returns true while a machine that has had no command yet waits for unconnected members, so that
+   * it can begin at its newest version (see `absenceMsMax`).
+   */
   #isBeginning(state: NodeState): boolean {
     const round = this.#round
     if (!round.isNew || this.#isCurrent || !isLeader(state)) return false
@@ -187,9 +191,9 @@ export class UpgradeCoordinator implements Source {
   #lead(state: LeaderState, nowMs: number): void {
     const round = this.#round
     const { newest, oldest } = this.machine.versions
-    // Find out whether the machine is new, which means that it has had no command yet. That must be
-    // so if this program lacks the running version, because the server would have stopped at any
-    // command of that version.
+    // Find out whether the machine is new, which means that it has had no command yet. If this
+    // program lacks the running version, the machine must be new, because any command of that
+    // version would have stopped this server.
     round.isNew ||= Log.isBlank(state.log) || (isSettled(state) && (!this.machine.isOpen() || round.version < oldest))
     round.isNew &&= !this.machine.versions.hasCommands()
     const needsNoTrial = round.version < oldest || (round.isNew && this.#canRun(state, newest))

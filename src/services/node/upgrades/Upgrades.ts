@@ -84,9 +84,9 @@ export class Upgrades implements NodePart {
   }
 
   /**
-   * Runs `ask` once the machine takes requests again. If too many requests wait, or after half of
-   * the request timeout, it runs `ask` anyway. A command is then refused as not applied, and its
-   * client tries again.
+   * Runs `ask`, which submits `requests`, once their machine has finished switching versions. If
+   * too many requests wait already, or after half of the request timeout, it runs `ask` anyway. A
+   * command is then refused as not applied, and its client tries again.
    */
   #after<A, E>(
     gates: ReadonlyArray<Gate>,

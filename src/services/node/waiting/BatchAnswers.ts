@@ -1,4 +1,4 @@
-/** Collects the answers to several questions that a caller asks together. */
+/** Collects the answers to several commands or queries that a caller submits together. */
 import * as Effect from "effect/Effect"
 import type * as Exit from "effect/Exit"
 import type { RequestId } from "../../../domain/Event.ts"
@@ -6,8 +6,8 @@ import type { PendingRequests } from "./PendingRequests.ts"
 import type { Resume } from "./Waiting.ts"
 
 /**
- * Asks `count` questions and collects the answers in order. `ask` gets the function that receives
- * each answer with the position of its question. It returns the ids of the waiting requests, which
+ * Collects the answers to `count` requests, in order. `ask` submits the requests, and gets a
+ * callback for each answer and its position. `ask` returns the ids of the waiting requests, which
  * are cancelled if the effect is interrupted.
  */
 export const gathered = <A, E>(

@@ -52,7 +52,7 @@ interface Options {
   readonly timeoutMs: number
   /** The tracer for commands that come with a span. */
   readonly tracer: Tracer.Tracer
-  /** True if the other commands are traced too. */
+  /** True if commands that come without a span are traced too. */
   readonly tracesAll: boolean
 }
 
@@ -91,7 +91,7 @@ export class CommandTraces {
     this.#traced.set(requestId, { tracer, whole, untilMs, open: new Map(), entry: undefined })
   }
 
-  /** Called after each step. */
+  /** Starts and ends spans according to one step of the core: its event and its commands. */
   onStep(event: Event, { commands, state }: ReturnType<typeof Step.step>, nowMs: number): void {
     if (this.#traced.size === 0) return
     for (const command of commands) {

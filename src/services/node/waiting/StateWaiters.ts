@@ -31,7 +31,7 @@ export class StateWaiters {
     return this.#mustWait(this.#parts.state())
   }
 
-  /** Called after each turn. */
+  /** Resumes the callers once they need not wait. Called after each turn of the node's loop. */
   observe(): void {
     if (this.size === 0 || this.isNeeded) return
     const callers = [...this.#callers]
