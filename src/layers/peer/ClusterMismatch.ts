@@ -1,7 +1,7 @@
 /**
- * Error messages for servers of two clusters that meet, and for their operators. Two clusters arise
- * when new servers begin one while the cluster with the data is out of reach. Each cluster
- * continues by itself, and an operator has to decide which one to keep.
+ * Error messages for operators, for when a server connects to a server of a different cluster. Two
+ * clusters arise when new servers start a cluster of their own while the one with the data is
+ * unreachable. Each continues by itself, and an operator has to decide which one to keep.
  */
 import type { NodeId } from "../../domain/NodeId.ts"
 import { phrases } from "../../services/errors/ReleasedTexts.ts"

@@ -11,8 +11,8 @@ import * as PeerRpc from "./connections/PeerRpc.ts"
 
 interface Known {
   /**
-   * `undefined` while a connection is open. An open connection counts as healthy, because it is
-   * closed soon after the peer falls silent.
+   * Why the peer can't be reached, or `undefined` while a connection is open. An open connection
+   * counts as healthy, because it is closed soon after the peer falls silent.
    */
   problem: ContactProblem | undefined
   reason: string | undefined
@@ -34,7 +34,10 @@ interface Known {
  */
 const answersMin = 8
 
-/** Unlike an average, the median doesn't take a few late answers for a slow network. */
+/**
+ * Returns the median. It is used instead of the average, so that a few late answers don't make the
+ * network look slow.
+ */
 const median = (times: ReadonlyArray<number>): number | undefined =>
   times.toSorted((a, b) => a - b)[Math.floor((times.length - 1) / 2)]
 
@@ -46,7 +49,7 @@ const unknown = "it has not been called yet"
 const contactProblem = (error: unknown, reason: string): ContactProblem => {
   if (error instanceof PeerRpc.Refused) return "Unwanted"
   if (Cause.isTimeoutError(error)) return "Silent"
-  // The other errors come from Node or Effect.
+  // The remaining errors come from Node or Effect, and are recognized by their text.
   if (/\b403\b/.test(reason)) return "Unwanted"
   if (reason.includes("ECONNREFUSED")) return "ConnectionRefused"
   return /ETIMEDOUT|time(?:d )?-?out/i.test(reason) ? "Silent" : "Unreachable"

@@ -17,16 +17,17 @@ import type { WindowLimits } from "./messages/SendWindow.ts"
  */
 export interface PeerLimits extends WindowLimits {
   /**
-   * A silent peer is pinged after slightly more than the longer of this and `answerIntervalMs`. If
-   * it does not answer within `pingTimeoutMs`, the connection is closed.
+   * A ping is sent when a peer has been silent for slightly longer than both this and
+   * `answerIntervalMs`. If the peer does not answer within `pingTimeoutMs`, the connection is
+   * closed.
    */
   readonly pingIntervalMs: number
   readonly pingTimeoutMs: number
   /** The longest time to open a connection. Twice as much is allowed until `Hello` is answered. */
   readonly connectTimeoutMs: number
   /**
-   * The wait before the next attempt, plus or minus a quarter. It doubles each time, from the
-   * minimum to the maximum.
+   * The backoff between attempts to connect. It doubles each time, from the minimum to the maximum,
+   * and varies randomly by up to a quarter.
    */
   readonly retryMsMin: number
   readonly retryMsMax: number
@@ -93,7 +94,7 @@ export const limitsFor = ({ electionTimeoutMsMax }: Settings): PeerLimits => ({
  */
 export const roundTripMsMax = ({ electionTimeoutMsMin }: Settings): number => electionTimeoutMsMin / 2
 
-/** The most connections whose callers have not said yet who they are. */
+/** The maximum number of incoming connections whose callers have not yet identified themselves. */
 export const unintroducedMax = 32
 
 /** The time that a caller has to introduce itself, in milliseconds. */

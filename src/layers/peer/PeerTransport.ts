@@ -21,11 +21,11 @@
  * it (`Admission.ts`). Until then its outgoing messages wait, and incoming ones are dropped. A new
  * server first finds out which cluster it belongs to (`ClusterChoice.ts`).
  *
- * **Messages wait only for the first attempt to connect.** After that, messages are dropped while
- * no connection is open, and so are those that are still queued when one ends. Raft sends again
- * what is missing, and a new message is worth more than an old one. The node learns of a loss by
- * one `PeerLost`: when the connection ends, when the next one is open, or when the outbox
- * overflows.
+ * **Messages are queued without a connection only during the first attempt to connect.** After
+ * that, messages are dropped while no connection is open, and so are those that are still queued
+ * when one ends. Raft sends again what is missing, and a new message is worth more than an old one.
+ * The node learns of a loss by one `PeerLost`: when the connection ends, when the next one is open,
+ * or when the outbox overflows.
  */
 import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
@@ -153,10 +153,11 @@ const make = Effect.fnUntraced(function*(options: Options, connect: PeerConnecti
   const reconfigure: Transport["Service"]["reconfigure"] = Effect.fnUntraced(function*(next, committed, stayed, empty) {
     yield* state.reconfigure(next, committed ?? next, stayed, empty)
     onAddresses()
-    // Call the peers that have refused this server again, since the new members may change that.
+    // Call the peers that have refused this server again, because they may accept it under the new
+    // membership.
     for (const peer of state.refusedBy) outboxes.get(peer)?.retryNow.openUnsafe()
-    // Calls every member now, even if there is nothing to send, so that the servers know each
-    // other's disks. Otherwise they could not notice later that one was lost.
+    // Call every member now, even if there is nothing to send, so that the servers learn the ids of
+    // each other's disks. Otherwise they could not notice later that a server has lost its disk.
     yield* Effect.forEach(state.addresses.peers(), open, { discard: true })
   })
   const configure = (settings: Settings): void => {
@@ -177,8 +178,8 @@ const make = Effect.fnUntraced(function*(options: Options, connect: PeerConnecti
 })
 
 /**
- * Fails when this server may not take part, because another server knows another disk under its
- * name.
+ * Fails when this server may not take part in the cluster, because another server remembers this
+ * server's id with a different disk.
  *
  * **When to use**
  *

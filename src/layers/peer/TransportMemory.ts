@@ -148,7 +148,7 @@ export interface Network {
   readonly send: (from: NodeId, to: NodeId, message: PeerMessage) => Effect.Effect<void>
   /** Returns why no message from `from` would reach `to`, or `undefined` if it would. */
   readonly problem: (from: NodeId, to: NodeId) => ContactProblem | undefined
-  /** The feature level that each node supports, from when it starts. */
+  /** The highest feature level that each node supports. A node's entry is set when it starts. */
   readonly supportedLevels?: Map<NodeId, number>
   /** The named state machines of each node. */
   readonly machines?: Map<NodeId, Readonly<Record<string, number>>>
@@ -183,8 +183,8 @@ const isUp = (links: Links, from: NodeId, to: NodeId): boolean =>
 const countBreaks = (links: Links, from: NodeId, to: NodeId): number => ofLink(links.breaks, from, to)
 
 /**
- * Inserts `item` behind all messages that are due no later. The list is in reverse order: its last
- * message arrives first.
+ * Inserts `item` so that it arrives after all messages that are due at the same time or earlier.
+ * The list is in reverse order: its last message arrives first.
  */
 const insert = (underWay: Array<UnderWay>, item: UnderWay): void => {
   let low = 0

@@ -14,8 +14,9 @@ type KeepAlive = Extract<BasicQuery, { readonly _tag: "KeepAlive" }>
 type KeptAlive = Extract<StoreAnswer, { readonly _tag: "KeptAlive" }>
 
 /**
- * The most leases whose timeline a client keeps. If a lease is sent without its timeline, the
- * cluster judges it by the revision at which it was granted.
+ * The maximum number of leases for which a client remembers the timeline. Requests for any other
+ * lease carry no timeline, and the cluster then uses the revision at which the lease was granted to
+ * decide whether it is still valid.
  */
 const leasesMax = 1_000_000
 
@@ -46,8 +47,9 @@ interface KnownLease {
 }
 
 /**
- * Returns a lease to which an operation attaches keys, and whose timeline is known. Prefers one of
- * an earlier timeline than the latest, because that lease has ended.
+ * Returns one of the leases to which an operation attaches keys, among those whose timeline is
+ * known. Prefers a lease from a timeline before `latest`, because such a lease has ended, and the
+ * write must then be refused.
  */
 const leaseOf = (
   operation: Operation,
@@ -103,7 +105,8 @@ export const make = <E1 extends { readonly _tag: string }, E2>(
     timeline === undefined
       ? read(query)
       : Effect.map(read({ _tag: "InTimeline", timeline, query }), (answer) =>
-        // The timeline is over, and these leases with it.
+        // The cluster answers `Timeline` if it is in another timeline now. These leases have then
+        // ended.
         answer._tag === "Timeline" ? { _tag: "KeptAlive", leases: query.leases.map(ended), driftPercent: 0 } : answer)
 
   return {

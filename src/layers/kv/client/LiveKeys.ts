@@ -16,7 +16,7 @@ export interface LiveKeys {
 
 const decoder = new TextDecoder()
 
-/** The pause before the keys are read again, after the watch could not go on. */
+/** The backoff before all keys are read again after the watch has failed. */
 const pauses = Schedule.jittered(Backoff.growing({ firstMs: 100, longestMs: 10_000 }))
 
 /**

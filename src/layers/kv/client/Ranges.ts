@@ -43,7 +43,8 @@ const nextPage = (options: Scan, revision: number, last: Entry): Scan => ({
   ...options,
   revision,
   after: last.keyBytes,
-  // Another server may answer a stale read, and that one may lag behind.
+  // For stale reads, the next page may come from another server. `minIndex` makes sure that this
+  // server has reached `revision`.
   ...(options.consistency === "stale" ? { minIndex: Math.max(revision, options.minIndex ?? 0) } : {})
 })
 
@@ -75,7 +76,10 @@ const scan = (store: StoreAccess, keys: KeyRange, options: Scan = {}): Stream.St
     })
   )
 
-/** Refuses an empty prefix as text, because a missing argument must not delete everything. */
+/**
+ * Refuses to delete the range `""`, which is the prefix of every key. An empty string may come from
+ * a missing argument, and that must not delete everything.
+ */
 const deletionProblem = (keys: KeyRange): string | undefined =>
   keys === ""
     ? "the prefix is empty, which would delete all keys; if that is what you want, pass { prefix: \"\" }"
@@ -136,7 +140,7 @@ export const make = (
       yield* refuseIf(Arguments.wholeNumber("revision", revision))
       const upTo = revision ?? (yield* describe).revision
       const done = yield* store.write({ _tag: "Compact", revision: upTo }, ["CompactedTo"]).pipe(
-        // Repeating a compaction is no error.
+        // The history is already compacted at least this far, which counts as success.
         Effect.catchTag("Compacted", (earlier) => Effect.succeed(earlier))
       )
       return { revision: done.revision }

@@ -31,6 +31,9 @@ class Readable implements ReadableValue {
 // own, a `Readable` equals a plain object with the same fields.
 Reflect.deleteProperty(Readable.prototype, "constructor")
 
-/** Adds the methods to an object with a value. They are not copied when the object is spread. */
+/**
+ * Returns a copy of `fields` that has the methods `text` and `json`. They are on its prototype, so
+ * spreading the result loses them.
+ */
 export const readable = <const F extends { readonly value: Uint8Array }>(fields: F): F & ReadableValue =>
   Object.assign(new Readable(), fields)

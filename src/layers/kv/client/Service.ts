@@ -53,7 +53,10 @@ export interface Listing {
  * @since 0.2.0
  */
 export interface PutOptions extends Condition {
-  /** Deletes the key when this lease ends. Without it, the key is detached from its lease. */
+  /**
+   * Attaches the key to this lease, so that the key is deleted when the lease ends. A put without
+   * this option detaches the key from any lease that it has.
+   */
   readonly lease?: number | { readonly id: number }
 }
 
@@ -115,7 +118,7 @@ export interface Timeline {
   readonly timeMs: number
 }
 
-/** The members of an entry that a decoded value replaces. */
+/** The properties of an entry that `TypedEntry` omits in favor of the decoded value. */
 type Untyped = "value" | keyof ReadableValue
 
 /**
@@ -217,8 +220,8 @@ export interface Service {
     options?: { readonly previous?: boolean }
   ) => Effect.Effect<Deleted & { readonly revision: number }, ProposeError | StoreError | Malformed>
   /**
-   * Runs a transaction. If it only reads, it is a linearizable read, or has the consistency in
-   * `reading`.
+   * Runs a transaction. A transaction without writes is sent as a read, which is linearizable
+   * unless `reading` asks for another consistency.
    */
   readonly txn: <Then, Else>(
     txn: Txn<Then, Else>,

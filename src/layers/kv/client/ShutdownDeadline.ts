@@ -27,7 +27,10 @@ const gapMs = 100
 /** The shortest time that a wait gets, so that its request is at least sent. */
 const shortestMs = 10
 
-/** A client is identified by its function `lease`, which its wrappers share. */
+/**
+ * Identifies a client by its `lease` function, because a wrapper around the client is another
+ * object but has the same function.
+ */
 export interface Client {
   readonly lease: object
 }
@@ -36,7 +39,7 @@ const rows = new WeakMap<object, { readonly beganMs: number; readonly expiredMs:
 
 interface Deadline {
   readonly duration: number
-  /** Notes that the wait has expired. */
+  /** Call this when the wait expires, so that the next wait can continue the row. */
   readonly orElse: () => Effect.Effect<void>
 }
 

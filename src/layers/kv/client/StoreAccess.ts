@@ -106,8 +106,8 @@ export const expecting = <A extends Tagged, T extends A["_tag"]>(
 type Expected<A extends Tagged, T> = Extract<A, { readonly _tag: T }>
 
 /**
- * Sends each request once, and fails with the errors of its target. Each function takes the tags of
- * the expected answers.
+ * Returns functions that send a request to `target` once, without retries, and pass on its errors.
+ * Each function takes the tags of the answers that the caller expects (see `expecting`).
  */
 export const direct = <E1, E2, E3>(target: Target<E1, E2> & StaleTarget<E3>) => {
   const store = Protocol.store.on(target)
@@ -179,7 +179,10 @@ export const textKeys = <E1, E2, E3>(target: Target<E1, E2> & StaleTarget<E3>, w
   return { change, read, readStale }
 }
 
-/** Returns a valid key as text if it is ASCII, which needs no decoder. */
+/**
+ * Returns the key as a string if its length is valid and it is ASCII, so that no UTF-8 decoder is
+ * needed.
+ */
 const asciiKey = (key: Uint8Array): string | undefined => {
   if (key.length === 0 || key.length > keyBytesMax) return undefined
   for (const byte of key) if (byte > 0x7f) return undefined

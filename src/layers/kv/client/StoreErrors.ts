@@ -104,7 +104,7 @@ export class LeaseExists extends Schema.TaggedError<LeaseExists>()("LeaseExists"
 }
 
 /**
- * A put that keeps the value or the lease of a key found no such key.
+ * A put asked to keep the current value or lease of a key, but the key does not exist.
  *
  * @category errors
  * @since 0.2.0
@@ -138,8 +138,8 @@ const losses = {
  *
  * - A write through `store` of the lock fails with it. It was not applied, unless the lease ended
  *   before the cluster answered. Then `outcome` is "unknown".
- * - The function that held the lock fails with it after it has interrupted the work. Then `outcome`
- *   is "unknown", because a part of the work may be done.
+ * - A function that runs work under the lock interrupts that work, and then fails with this error.
+ *   Then `outcome` is "unknown", because a part of the work may be done.
  *
  * Other writes never fail with it.
  *

@@ -10,8 +10,9 @@
  *   .else(Txn.get("draft"))
  * ```
  *
- * `KeyValueClient.txn` runs it. Servers run the operations in order, and later ones see the effects
- * of earlier ones. Nothing else happens in between, and either all changes are made or none.
+ * `KeyValueClient.txn` runs a transaction. Servers run the operations in order, and later ones see
+ * the effects of earlier ones. Nothing else happens in between, and either all changes are made or
+ * none.
  *
  * @since 0.2.0
  */
@@ -36,7 +37,7 @@ const checked = <A>(problem: string | undefined, make: () => A): Checked<A> =>
 export interface Operation<out A> {
   /** The operation as servers get it, or the problem with its arguments. */
   readonly operation: Checked<Operations.Operation>
-  /** Converts the result of the operation. */
+  /** Converts the server's result of the operation into the value that the caller gets. */
   readonly resultOf: (result: Operations.OperationResult) => A
 }
 
@@ -80,7 +81,7 @@ export interface TxnWithoutElse<out Then> extends Txn<Then, readonly []> {
 }
 
 /**
- * The conditions of a transaction, which needs operations to be complete.
+ * The conditions of a transaction that has no operations yet. Call `then` to add them.
  *
  * @category models
  * @since 0.2.0
@@ -428,9 +429,12 @@ export const range = (keys: KeyRange, options: RangeOptions = Arguments.noOption
  * @since 0.2.0
  */
 export interface PutOptions {
-  /** Deletes the key when this lease ends. Without it, the key is detached from its lease. */
+  /**
+   * Attaches the key to this lease, so that the key is deleted when the lease ends. A put with
+   * neither this option nor `keepLease` detaches the key from any lease that it has.
+   */
   readonly lease?: number | { readonly id: number }
-  /** The key keeps its lease. It must exist. */
+  /** Leaves the key attached to its current lease. The key must exist. */
   readonly keepLease?: boolean
   /** Returns the key as it was before. */
   readonly previous?: boolean

@@ -91,7 +91,7 @@ export interface WatchOptions {
   /** The first revision to deliver. Default: the first one after the watch has started. */
   readonly from?: number
   /**
-   * Delivers what follows this position. It comes from a change that an earlier watch delivered.
+   * Resumes after this position. Pass the `position` of a change that an earlier watch delivered.
    */
   readonly after?: string | undefined
   /** Adds each key as it was before the change. */
@@ -179,7 +179,10 @@ class Cursor {
     }
   }
 
-  /** Returns what the caller gets for an event of the server. */
+  /**
+   * Advances the cursor by one event from the server, and returns what the watch delivers for that
+   * event, if anything.
+   */
   accept(event: WatchFrames.WatchEvent): Changes | Compacted | undefined {
     switch (event._tag) {
       case "Started":
@@ -197,7 +200,8 @@ class Cursor {
   #start(revision: number, clusterId: string | undefined): Changes | undefined {
     const before = this.hasStarted ? this.#position() : undefined
     this.hasStarted = true
-    // The server has accepted the position, so it is valid in the timeline that the server names.
+    // The server has accepted the position that the watch asked for. Later positions can therefore
+    // carry the cluster id that this server reports.
     this.#clusterId = clusterId ?? this.#clusterId
     this.#next ??= revision + 1
     return before === this.#position() ? undefined : this.#progress(this.#next - 1)
@@ -282,7 +286,7 @@ class Start {
   constructor(client: RaftClient.RaftClient["Service"]) {
     this.isAnswering = Effect.match(store.on(client).read({ _tag: "Timeline" }), {
       onSuccess: () => true,
-      // A server that does not know the query has answered, too.
+      // `Malformed` comes from a server that does not know the query, so it counts as an answer.
       onFailure: ({ _tag }) => _tag === "Malformed"
     })
   }

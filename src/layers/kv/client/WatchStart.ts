@@ -24,7 +24,10 @@ const nextRevision = (store: Service): Effect.Effect<Position, NoLeader> =>
     onFailure: (error) => error._tag === "NoLeader" ? Effect.fail(error) : Effect.undefined
   })
 
-/** Makes a store whose writes wait for earlier calls of {@link begin}. */
+/**
+ * Makes a store that holds back each write until the watches begun before it ({@link begin}) have
+ * their first revision, so that those watches see the write.
+ */
 export const orderingWrites = (client: Client, make: (client: Client) => Service): Service => {
   const starts = new StartBarrier()
   const present = Effect.suspend(() => nextRevision(store))

@@ -1,4 +1,4 @@
-/** The deadlines of leases, with the earliest one at hand. */
+/** Stores the deadlines of leases in a heap, so that the earliest one is found quickly. */
 import { Heap } from "../../../support/Heap.ts"
 import type { Grant } from "../store/Replica.ts"
 

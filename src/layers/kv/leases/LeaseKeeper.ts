@@ -69,7 +69,8 @@ export const make = (
     asked: ReadonlyArray<number>,
     read: ReadContext | undefined
   ): ReturnType<LeaseClock["keepAlive"]> => {
-    // Without a confirmation, another server may lead already, and count the time differently.
+    // Renew only if a quorum has confirmed this server's leadership for this read. Otherwise
+    // another server may already lead, and would not learn of the renewal.
     if (current === undefined || read === undefined || !read.isConfirmed) return { _tag: "NotLeading" }
     const term = current
     const renewed = asked.flatMap((lease) => {

@@ -1,5 +1,6 @@
 /**
- * The time of all leases during one leadership. `LeaseKeeper.ts` explains the rules.
+ * Counts down the time to live of all leases during one term of a leader. `LeaseKeeper.ts` explains
+ * the rules.
  *
  * At the beginning, the time of every lease restarts. With 300,000 leases this takes half a second,
  * in which a leader must send heartbeats. So this class reads the leases a thousand at a time, and
@@ -16,8 +17,8 @@ import type { Grant, GrantTable } from "../store/Replica.ts"
 import { LeaseDeadlines } from "./LeaseDeadlines.ts"
 
 /**
- * The maximum number of revocations in flight. It is small so that, even if thousands of leases end
- * together, clients with many more puts in flight lose little throughput.
+ * The maximum number of revocations in flight. It is small so that revocations take little
+ * throughput from the clients' writes, even if thousands of leases end together.
  */
 const revocationsMax = 16
 
@@ -25,8 +26,8 @@ const revocationsMax = 16
 const retryMs = 200
 
 /**
- * If the timer fires later than `pausedMs`, the process was paused, and could not read keep-alives.
- * Clients then get `graceMs` more. Both are in milliseconds.
+ * If the timer fires more than `pausedMs` late, the process was paused and could not read
+ * keep-alives. No lease then ends for another `graceMs`, so that clients can still renew.
  */
 const pausedMs = 100
 const graceMs = 500
@@ -63,7 +64,7 @@ export class LeaseTerm {
   #armedMs = Infinity
   /** No lease ends before this time. It is set after a pause of the process (see `graceMs`). */
   #graceUntilMs = -Infinity
-  /** Ends the term. */
+  /** Stops tracking changes of the leases. Call it when the term ends. */
   readonly close: () => void
 
   constructor(leases: GrantTable, revocation: (lease: number, grantRevision: LogIndex) => Uint8Array, leader: Leader) {

@@ -32,7 +32,10 @@ const areas = new Set(
   (Object.keys(kinds) as Array<Area>).filter((area) => kinds[area] === "Coordination").map((area) => prefixOf(area))
 )
 
-/** All coordination together may exceed the store's limit by this share. */
+/**
+ * Leases and the keys of all coordination features together may use this fraction of the store's
+ * limit, even if the store is already full.
+ */
 export const sharedShare = 1 / 16
 
 /**

@@ -1,6 +1,7 @@
 /**
- * Marks the store's part of a database's transaction, which may be longer than other transactions
- * and may change a key twice. The mark is not in the command's bytes, so no client can send it.
+ * A SQL transaction can also write keys of the store. This module flags the command with those
+ * writes, which may have more operations than other transactions, and may change a key twice. The
+ * flag is not in the command's bytes, so no client can set it.
  */
 import type { Committed } from "../../../services/StateMachine.ts"
 import { firstLevel } from "../../../support/Features.ts"

@@ -1,4 +1,6 @@
-/** Tells the node what the store takes on the disk, and shortens the history when room is short. */
+/**
+ * Reports the store's disk usage to the node, and compacts the history when disk space is short.
+ */
 import * as Effect from "effect/Effect"
 import type { DiskUser, Footprint } from "../../../services/machine/interface/DiskUse.ts"
 import type { Leader } from "../../../services/StateMachine.ts"

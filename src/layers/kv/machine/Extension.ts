@@ -13,7 +13,7 @@ import type { State } from "../store/State.ts"
 import type { StoreResult } from "../v2/Messages.ts"
 import type { ExtensionGrowth } from "./Growth.ts"
 
-/** The work of an extension on one server, beside the replicated state. */
+/** The work that an extension does on one server and that is not replicated. */
 export interface LocalExtension {
   /** Returns `undefined` for bytes that are no subscription of the extension. */
   readonly subscribe: (bytes: Uint8Array) => Stream.Stream<Uint8Array, SubscriptionFailed> | undefined

@@ -16,7 +16,8 @@ export interface Change {
   readonly after: number
   /**
    * Set if the key is the result of a child job in a flow. `missing` is the number of results that
-   * the parent job still lacks, including this one.
+   * the parent job still lacks, including this one. `isOldest` is true if the job belongs to the
+   * oldest flow that waits in the parent's queue.
    */
   readonly flow?: { readonly missing: number; readonly isOldest: boolean }
 }
@@ -44,8 +45,9 @@ export const most = (changes: Changes, bytesOf: (change: Change) => number): num
 }
 
 /**
- * Returns the size changes of the operations. A key's present size counts as freed only at the
- * key's first change, in whichever branch that is.
+ * Returns how the operations change the sizes of keys. If several operations change one key, even
+ * in different branches, only the first has the key's present size as `before`, so that this size
+ * is not subtracted twice.
  */
 const changesOf = (
   state: State,

@@ -38,7 +38,7 @@ export const make = (store: LocalStore, extension: Extension): Inspection => ({
     return readable({ ...decode(bytes), ...(scope && { token: scope.owner }) })
   },
   state: () => {
-    // A view costs little, so this can run after every command of a test.
+    // Taking a view of the keys is cheap, so a test can inspect the store after every command.
     const view = store.state.keys.view()
     return () => {
       const shown: Array<readonly [name: string, value: string]> = []
@@ -54,7 +54,10 @@ export const make = (store: LocalStore, extension: Extension): Inspection => ({
   }
 })
 
-/** Shows a request of the first protocol as an operation, without its condition or limits. */
+/**
+ * Converts a request of Titan 0.1.0's protocol into an operation, for display. Leaves out the
+ * request's condition and limits.
+ */
 export const asOperation = (request: Uint8Array, isWrite: boolean): Operation | undefined => {
   const sent = isWrite ? decoded(Protocol.encodings.command, request) : decoded(Protocol.encodings.query, request)
   if (sent === undefined) return undefined

@@ -63,10 +63,10 @@ const refuse = (reason: "Refused" | "Unavailable", message: string): Stream.Stre
   Stream.fail(new SubscriptionFailed({ reason, message }))
 
 /**
- * Returns whether a watch must wait until this server knows the timeline of its cluster. Before
- * that, a server at feature level 0 has no history, and a restored server still has the backup's
- * timeline. A follower that lags behind would mistake a position of the present timeline for one of
- * another cluster.
+ * Returns whether a watch must wait until this server knows the timeline of its cluster. Without
+ * the wait, three kinds of server would answer wrongly. One at feature level 0 has no history yet.
+ * A restored one still has the backup's timeline. A lagging follower would mistake a position of
+ * the present timeline for a position of another cluster.
  */
 const needsTimeline = (replica: Replica, clusterId: string, request: WatchRequest): boolean =>
   replica.level() < firstLevel.keyHistory || replica.timeline() !== undefined

@@ -117,8 +117,9 @@ function* applyNew(
       results.push(Reply.unreadable)
       continue
     }
-    // Deny `BeginTimeline` from a limited token. Only leaders may begin timelines, and the check
-    // `isBeginning` does not see a command that is wrapped in a scope.
+    // Only a leader may begin a timeline. Nodes refuse `BeginTimeline` from clients
+    // (`isBeginning`), but don't recognize it when it is wrapped in a limited token's scope, so
+    // deny it here.
     if (scope !== undefined && (command._tag === "BeginTimeline" || scope.isDenied(store.state, command))) {
       results.push(Reply.denied)
       continue
@@ -265,7 +266,7 @@ export const make = (
 ): StateMachine["Service"] => {
   const { leaseClock, ...localWork } = LocalWork.start(store, extension, context)
   const old = Protocol.wire.serve(textMachine(store))
-  // The codec copies the values, so these may be views.
+  // `respond` may return values that point into the store's memory, because the codec copies them.
   const respond = TypedMachine.responding(text, (query) => TextRequests.respond(store.state, query))
   const usage = new Usage(store, bytesMax, extension)
   const grows = growing(extension)
@@ -314,8 +315,9 @@ export const make = (
       isBeginning: (command) => command[0] === laterKind && decoded(codecs.command, command)?._tag === "BeginTimeline",
       isUpgraded: (index) => {
         const { grants, revision, timeline } = store.state
-        // If no key was ever written, any lease counts as a sign of an upgrade. That state is too
-        // rare to justify checking the revision of each lease.
+        // A store without a timeline was upgraded if its last write is too recent for a restore or
+        // recovery to lie in between. If no key was ever written, any lease is taken as proof
+        // instead. That case is too rare to justify checking the revision of each lease.
         return timeline === undefined && (revision === 0 ? grants.size > 0 : isRecent(revision, index))
       }
     }

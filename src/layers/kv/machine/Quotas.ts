@@ -45,8 +45,8 @@ interface Limited {
   readonly all: Account
   readonly workers: Account
   /**
-   * The bytes in use when a command was last refused, or `Infinity` if the quota is not reported as
-   * reached.
+   * The bytes that were in use when this quota last refused a command. `limits` reports the quota
+   * as reached until the usage falls below this. `Infinity` while the quota is not reached.
    */
   refusedAt: number
 }
@@ -94,7 +94,7 @@ export class Quotas {
   readonly #spent = new Map<ByteKey, number>()
   /** The number of leases that commands in flight will grant, by the name of the token. */
   readonly #granting = new Map<string, number>()
-  /** The parts whose bytes the state must count. */
+  /** The groups of keys whose bytes the store must count, so that the quotas can be checked. */
   readonly counted: ReadonlyArray<CountedPart>
 
   constructor(quotas: ReadonlyArray<Quota>, extension: ExtensionGrowth) {

@@ -1,5 +1,6 @@
 /**
- * Gives the last entries of a recovered log other numbers in the store (`StateMachine.renumber`).
+ * After a cluster is recovered, replaces the revisions and lease ids that come from the last
+ * entries of its log (`StateMachine.renumber`).
  *
  * Clients of the lost servers may hold the old numbers. After the renumbering, an old revision or
  * fencing token matches no key, and an old lease id names no lease. The order of all revisions

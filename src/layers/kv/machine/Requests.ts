@@ -134,8 +134,8 @@ export const growsStore = (command: StoreCommand): boolean =>
     : command._tag === "GrantLease" || ("operation" in command && mayGrow(command.operation))
 
 /**
- * Returns `view()`. A large view is handled like a long query's copy of the state, so that the node
- * can apply commands while the caller reads it.
+ * Returns a view of keys from `view`. If it has many keys, the view is requested through `copied`,
+ * like the state for a long query, so that the node can apply commands while the caller reads it.
  */
 function* viewed<T extends { readonly count: number }>(view: () => T): Steps<T> {
   const present = view()
@@ -276,8 +276,9 @@ function* answerBasic(
 }
 
 /**
- * Answers a query, which reached the node as `read` says. Without `clock`, this server does not
- * count the time of leases. Lists leave out the keys and leases outside of `scope`.
+ * Answers a query. `read` says when it arrived and whether a quorum has confirmed the leader, which
+ * keep-alives depend on. `clock` is absent if this server does not count down leases. Lists leave
+ * out the keys and leases outside of `scope`.
  */
 export function* answer(
   state: State,

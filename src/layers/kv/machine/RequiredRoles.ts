@@ -1,4 +1,7 @@
-/** The roles that the store's requests need beyond the usual ones. */
+/**
+ * Names the requests of the store that need a higher role than others of their kind, such as a
+ * query that needs `write`.
+ */
 import type { StateMachine } from "../../../services/StateMachine.ts"
 import { codecs, decoded, extensionKind, isNew } from "../v2/Messages.ts"
 import { isScoped } from "../v2/Scoped.ts"

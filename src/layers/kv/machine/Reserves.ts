@@ -15,9 +15,9 @@ const delayed = inQueue("delayed/")
 const waiting = inQueue("waiting/|groups/waiting/")
 
 /**
- * Returns the share of a limit that a change may use beyond it. The closer a change brings a job to
- * its end, the larger its share. Otherwise the first results of many flows could use up the
- * reserve, and no flow could finish.
+ * Returns by how much a change may exceed a limit, as a fraction of that limit. The closer a change
+ * brings a job to its end, the larger its share. Otherwise the first results of many flows could
+ * use up the reserve, and no flow could finish.
  */
 const shareOf = ({ after, flow, key }: Change, { max, used }: Room): number => {
   if (!key.startsWith(allQueues) && flow === undefined) return 0
@@ -30,8 +30,8 @@ const shareOf = ({ after, flow, key }: Change, { max, used }: Room): number => {
 const promotionBytesMax = 256
 
 /**
- * Returns true if the changes only move delayed jobs to the waiting ones, which makes their keys a
- * little longer.
+ * Returns true if the changes only move jobs from delayed to waiting. Such a move needs some room,
+ * because it makes a job's key a little longer.
  */
 const isPromotion = (each: ReadonlyArray<Change>, growth: number): boolean =>
   each.every((change) => growthOf(change) <= 0 || waiting.test(change.key))

@@ -1,7 +1,7 @@
 /**
  * Executes the most frequent requests from their bytes (`v1/Wire.ts`): puts and gets of Titan
  * 0.1.0's protocol. That takes half as long as decoding them. `TextRequests.ts` executes all other
- * requests, and decides about every one that is not certainly valid.
+ * requests, including any put or get that fails the quick validity checks here.
  */
 import type { LogIndex } from "../../../domain/Entry.ts"
 import { readU16 } from "../../wire/Bytes.ts"
@@ -34,7 +34,7 @@ export const isPut = (command: Uint8Array): boolean => {
     && command.length - end <= valueBytesMax && isAscii(command, putKeyAt, end)
 }
 
-/** Applies a command for which `isPut` is true, as that of entry `index`. */
+/** Applies a command for which `isPut` is true. `index` is the index of its log entry. */
 export const applyPut = (state: State, command: Uint8Array, index: LogIndex): void => {
   const end = keyEndOf(command)
   const { keys } = state

@@ -21,7 +21,8 @@ const commandProblem = (command: Protocol.Command): string | undefined =>
   Protocol.keyProblem(command.key) ?? (command._tag === "Put" ? Protocol.valueProblem(command.value) : undefined)
 
 /**
- * Executes the command of entry `index`. A command whose condition holds always counts as a change.
+ * Executes the command of entry `index`. If its condition holds, the store's revision advances,
+ * even if the command deletes a key that doesn't exist.
  */
 export const apply = (state: State, command: Protocol.Command, index: LogIndex): Protocol.Result => {
   const problem = commandProblem(command)
@@ -75,7 +76,10 @@ const following = ({ hasLongCharacters, keys }: Listed, { after, prefix }: List)
     : keys.entries(last === undefined ? from : `${last}\0`)
 }
 
-/** The work for a key that is not text, in units of `Pace`. */
+/**
+ * The cost of skipping a key that is not valid UTF-8, in the units by which `Pace` decides when to
+ * yield.
+ */
 const otherKeyUnits = 4
 
 /**
@@ -117,7 +121,7 @@ export function* list(state: State, query: List, visible?: KeySet): Steps<Protoc
   return (yield* listed(copy, query, Infinity)) ?? { _tag: "Listed", items: [], revision: copy.revision, more: false }
 }
 
-/** Returns the answer to a get, whose key has this value. */
+/** Builds the answer to a get. `found` is the key's stored value, or `undefined` if it has none. */
 export const toAnswer = ({ revision }: State, found: StoredValue.StoredValue | undefined): Protocol.Answer =>
   found === undefined ? { _tag: "Missing", revision } : { _tag: "Found", ...read(found) }
 

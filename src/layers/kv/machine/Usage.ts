@@ -1,5 +1,6 @@
 /**
- * Tells operators how full the store of this server is, and the leader which commands to refuse.
+ * Reports to operators how full this server's store is, and tells the leader which commands to
+ * refuse for lack of room.
  */
 import type { Demand } from "../../../services/machine/interface/DiskUse.ts"
 import type { Limit, LimitPart } from "../../../services/status/Limit.ts"
@@ -13,8 +14,9 @@ import { estimate, type ExtensionGrowth, flatten } from "./Growth.ts"
 import * as Reserves from "./Reserves.ts"
 
 /**
- * Stands in for a new lease when the reserves are checked. Any lease may belong to a worker, so it
- * may use the room that is reserved for the keys of workers.
+ * A made-up worker key with the size of a lease. The reserves are checked with this key when a
+ * command grants a lease. Any lease may belong to a queue worker, so it may use the room that is
+ * reserved for the keys of workers.
  */
 const asWorkerKey = { key: `${allQueues}/workers/`, before: 0, after: grantBytes }
 
@@ -61,12 +63,16 @@ export class Usage {
     return this.#fitsReserves(command, this.#store.state.bytes) ? "Reserve" : "Growth"
   }
 
-  /** Like `demandOf`, but for a full heap, in which all states may take `bytesMax`. */
+  /**
+   * Like `demandOf`, but for when the heap is full. `bytesMax` is the heap memory that the states
+   * of all machines may take together.
+   */
   demandInHeap(command: Uint8Array, grows: (command: Uint8Array) => boolean, bytesMax: number): Demand {
     const need = this.#coordination(command, bytesMax)
     if (need !== undefined) {
-      // Judge coordination by its own counted bytes. The heap is only measured from time to time,
-      // so other data may already have used up the heap's reserve.
+      // For leases, locks and other coordination data, compare the bytes that the store counts for
+      // them with their share of `bytesMax`. Don't rely on the heap's reserve: the heap is only
+      // measured from time to time, so other data may already have used that reserve up.
       const sharedBytes = CoordinationRoom.bytesIn(this.#store.state) + need.bytes
       return need.hasOwnRoom || sharedBytes <= CoordinationRoom.sharedShare * bytesMax ? "None" : "Reserve"
     }

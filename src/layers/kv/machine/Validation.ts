@@ -11,7 +11,10 @@ const keyProblem = (key: Uint8Array): string | undefined => {
   return key.length > keyBytesMax ? `a key has at most ${keyBytesMax} bytes, and this one has ${key.length}` : undefined
 }
 
-/** A range may begin or end directly behind the longest key, which is that key with a zero byte. */
+/**
+ * The longest start or end of a range. It is one byte longer than a key may be, because the
+ * position just after a key is written as that key plus a zero byte.
+ */
 const boundBytesMax = keyBytesMax + 1
 
 const keysProblem = ({ from, to }: Keys): string | undefined => {
@@ -108,7 +111,7 @@ const listChanges = (operation: Operation): Changes | ByteKey => {
       const yes = changesOfAll(operation.then)
       const no = changesOfAll(operation.else)
       if (typeof yes === "string") return yes
-      // Only one of them runs, so both may change the same key.
+      // Only one branch of a transaction runs, so both branches may change the same key.
       return typeof no === "string" ? no : union(yes, no)
     }
   }

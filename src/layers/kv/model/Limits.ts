@@ -63,8 +63,8 @@ export const listLimitDefault = 100
 export const listBytesMax = 4 << 20
 
 /**
- * The maximum number of comparisons of a transaction, of operations in `then`, and of those in
- * `else`. Everything in a nested transaction counts too.
+ * The limit on the size of a transaction. It applies separately to the number of comparisons, of
+ * operations in `then`, and of operations in `else`. The contents of nested transactions count too.
  */
 export const operationsMax = 128
 

@@ -1,6 +1,7 @@
 /**
- * The options of the store's operations. The checks of the client, the JSON of transactions, query
- * parameters, the flags of `titan list` and the reference come from these tables.
+ * The options of the store's operations. These tables generate the client's argument checks, the
+ * JSON form of transactions, the query parameters, the flags of `titan list` and the reference
+ * documentation.
  *
  * A new option also needs its encoding (`v2/Operations.ts`), its effect (`store/Reads.ts` or
  * `store/Transactions.ts`), its public type (`client/Txn.ts`) and, if etcd has it too, a line in

@@ -73,12 +73,15 @@ class Check {
   readonly #rights: Rights.Caller["rights"]
   readonly #needed: Role
   refusal: Forbidden | undefined
-  /** True if the request must be wrapped in a scope, because the store has to check the rest. */
+  /**
+   * True if the store must make further checks, such as who owns a lease. The request is then
+   * wrapped in a scope, which tells the store what the token may use.
+   */
   isScoped = false
   readonly leases = new Set<number>()
   /**
-   * True once the command has put a mark. It may put only one, because the limit on a token's
-   * leases and marks allows for just one more per command.
+   * True once the command has put a mark (see `abandoned`). A second one is refused, because the
+   * check of a token's limit on leases and marks assumes that a command adds at most one.
    */
   hasMark = false
 
@@ -237,8 +240,9 @@ const checkRequest = (check: Check, extension: ExtensionRights, kind: RequestKin
             ? check.listed(rangeOf(ByteKeys.ofText(query.prefix)))
             : check.range("read", ofText(query.key)))
     case "subscription":
-      // The etcd port groups its watches. A request without a watch only asks for the group's
-      // progress. It needs no check, because the answer is only a revision.
+      // The etcd port sends its watches in groups. A group's request that contains no watch only
+      // asks which revision the group has reached. That answer reveals no keys, so it needs no
+      // check.
       if (isGrouped(bytes)) {
         return ifDecoded(
           decoded(groupedRequest, bytes),

@@ -13,9 +13,9 @@ export const rangeOf = (prefix: ByteKey): Range => {
 }
 
 export class KeySet {
-  /** In order. None begins with another. */
+  /** The prefixes, sorted. None begins with another. */
   readonly prefixes: ReadonlyArray<ByteKey>
-  /** In order, with a gap between each two. */
+  /** The same keys as sorted ranges. No two ranges overlap or touch. */
   readonly ranges: ReadonlyArray<Range>
 
   constructor(all: Iterable<ByteKey>) {

@@ -31,9 +31,9 @@ const ownPrefixes = ({ isPrefix, kind, name }: Part): ReadonlyArray<string> =>
     : places[kind].map((place) => `${place}${escape(name)}${isPrefix ? "" : "/"}`)
 
 /**
- * The prefixes under which programs take turns to update the same key
- * (`expiring-state/AtomicUpdates.ts`). They use extra keys for that, so a part under one of these
- * prefixes also includes its keys under `turns`.
+ * The prefixes of data that programs update atomically (`expiring-state/AtomicUpdates.ts`).
+ * Programs that compete for such a key take turns, using extra keys under the prefix `turns`. So a
+ * part under one of these prefixes also includes its keys under `turns`.
  */
 const updated = [...places["rate-limit"], ...places.breaker, ...places.values]
 

@@ -1,4 +1,7 @@
-/** The store as a limited token reads it. Reads jump over hidden keys, so these cost no time. */
+/**
+ * A view of the store with only the keys that a limited token may read. Reads skip whole ranges of
+ * hidden keys, so the number of hidden keys does not slow them down.
+ */
 import * as ByteKeys from "../store/ByteKeys.ts"
 import type { ByteKey } from "../store/ChangeLog.ts"
 import type { ReadableKeys } from "../store/memory/KeyTable.ts"

@@ -40,5 +40,5 @@ export const toBytes = (key: ByteKey): Uint8Array => {
   return bytes
 }
 
-/** Follows every key, because no byte is that large. */
+/** An upper bound that sorts after every key, because the characters of keys are at most 0xff. */
 export const end = "\u0100"

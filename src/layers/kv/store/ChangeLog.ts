@@ -19,11 +19,14 @@ export interface KeyChange {
 }
 
 /**
- * Positions count the changes since the process started, and only grow. A change keeps its position
- * until it is compacted.
+ * Gives access to changes by position. Positions number the changes since the process started, and
+ * only grow. A change keeps its position until it is compacted.
  */
 export interface ChangeLog {
-  /** The last revision whose changes are complete. A large command appears only at its end. */
+  /**
+   * The last revision whose changes are all in this log. The changes of a large command appear only
+   * when the command has finished.
+   */
   readonly revision: LogIndex
   /** Changes up to and including this revision no longer exist. */
   readonly compactedRevision: LogIndex
@@ -31,9 +34,9 @@ export interface ChangeLog {
   readonly timelineId?: string | undefined
   readonly firstPosition: number
   /**
-   * The first position that `at` can still read, and the last revision that it can't read
-   * completely. Changes that were compacted a moment ago are readable, but only for watches that
-   * are open already.
+   * The start of what `at` can still read: its first position, and the last revision of which some
+   * changes are gone. This range can include changes that were compacted a moment ago, which only
+   * watches that are already open may read.
    */
   readonly readable: { readonly firstPosition: number; readonly lostRevision: LogIndex }
   /**

@@ -2,8 +2,8 @@
  * Changes that were compacted a moment ago. Open watches can still read them, so that a compaction
  * ends only those that lag far behind.
  *
- * This memory belongs to one server. Clients can neither read it nor begin a watch in it, because
- * other servers may not have it.
+ * These changes are not replicated. Clients can neither read at their revisions nor begin a watch
+ * there, because other servers may not have them.
  */
 import type { LogIndex } from "../../../domain/Entry.ts"
 import type { KeyChange } from "./ChangeLog.ts"

@@ -26,9 +26,9 @@
  * Format 4 (level 3) adds the keys that the compacted revision has deleted. Their number is written
  * plus 1, because 0 means that they are unknown. Format 5 replaces it while a lease has an owner.
  *
- * A change has the length 0 if the key did not exist before. The value after it is not written: the
- * next change of the key has it, or the key's record. The counts reveal truncated content. The
- * storage layer detects changed bits.
+ * In a change, the previous value has the length 0 if the key did not exist before. The new value
+ * is not written, because it is the previous value of the key's next change, or else is in the
+ * key's record. The counts reveal truncated content. The storage layer detects changed bits.
  *
  * Writing and reading yield after about 64 KiB, which is a millisecond of work. So a server that
  * takes or installs a snapshot still answers heartbeats, even if the other end of the stream never
@@ -58,7 +58,10 @@ export const magic = "tkv"
 export interface State {
   readonly lastRevision: LogIndex
   readonly count: number
-  /** In the order of the format. The iterator may reuse the same array for every pair. */
+  /**
+   * The keys and values, sorted as the snapshot format requires. The iterator may reuse the same
+   * array for every pair.
+   */
   readonly entries: Iterable<readonly [key: ByteKey, stored: StoredValue.StoredValue]>
   /** Absent at level 0, which has format 1. */
   readonly coordination?: {
@@ -201,8 +204,8 @@ export const write = (state: State): Stream.Stream<Uint8Array> =>
     }))
 
 /**
- * The fixed cost of reading one record, for deciding when to yield. Reading this many bytes takes
- * the same time.
+ * The overhead of reading one record, expressed as the number of bytes that take equally long to
+ * read. The reader adds it to each record's size when it decides whether to yield.
  */
 const recordCostBytes = 100
 
@@ -212,7 +215,7 @@ const unreadable = (problem: string): Error =>
 export interface Header {
   readonly lastRevision: LogIndex
   readonly count: number
-  /** 0 for format 1. */
+  /** The feature level of the snapshot. It is 0 for format 1, which doesn't store one. */
   readonly level: number
   readonly compactedRevision: LogIndex
   readonly leases: number
@@ -222,7 +225,7 @@ export interface Header {
   readonly timeline: Timeline | undefined
 }
 
-/** Receives the content in its order. */
+/** Receives the records of a snapshot in the order in which they are read. */
 export interface Receiver {
   /** The memory for the values. */
   readonly values?: ValueMemory
@@ -237,7 +240,7 @@ export interface Receiver {
   ) => void
 }
 
-/** Formats 3 to 5 continue with the timeline. */
+/** The size of the fixed header, by format. In formats 3 to 5, the timeline follows it. */
 const headerBytes = { 1: 16, 2: 35, 3: 37, 4: 43, 5: 43 } as const
 const leaseBytes = 19
 
@@ -382,7 +385,7 @@ class Reader {
     at = incoming.at(length)
     if (at === undefined) return undefined
     const { bytes } = incoming
-    // A copy, so it does not keep the piece in memory.
+    // `toString` copies the bytes, so the key does not keep the whole incoming buffer in memory.
     const key = bytes.toString("latin1", at + headBytes + 2, at + keyEnd)
     return { bytes, at, key, from: at + keyEnd + 4, to: at + length, length }
   }

@@ -8,7 +8,10 @@ import { makeTree, type Tree } from "./memory/Tree.ts"
 import type { Grant } from "./Replica.ts"
 
 interface GrantWithKeys extends Grant {
-  /** Ordered, because a revocation deletes keys in order. Absent without keys. */
+  /**
+   * The keys that are attached to the lease, or `undefined` if there are none. They are sorted,
+   * because a revocation deletes them in order.
+   */
   keys: Tree<ByteKey, undefined> | undefined
 }
 
@@ -17,7 +20,7 @@ type Entries = Iterable<readonly [lease: number, grant: Grant]>
 export interface GrantsView {
   readonly count: number
   readonly entries: Entries
-  /** True if a lease has an owner. */
+  /** True if at least one lease has an owner, which is the limited token that granted it. */
   readonly hasOwners?: boolean
 }
 
@@ -42,7 +45,10 @@ export class Grants {
     return this.#grants.get(lease)
   }
 
-  /** Returns the number of leases that a limited token has granted, and of their marks. */
+  /**
+   * Returns the number of leases that a limited token has granted, plus the number of marks on
+   * those leases (see `#owned`).
+   */
   countOf(owner: string): number {
     return this.#owned.get(owner) ?? 0
   }

@@ -194,8 +194,8 @@ export class History implements View {
   }
 
   /**
-   * Adds a change of a snapshot, which does not have the value after the change. `link` finds it,
-   * once all changes are there.
+   * Appends a change that was read from a snapshot. Snapshots don't store the value after a change,
+   * so `link` fills it in once all changes are restored.
    */
   restore(revision: LogIndex, isDeleted: boolean, key: ByteKey, previous: StoredValue | undefined): void {
     this.append(revision, key, previous, isDeleted ? undefined : unknown)

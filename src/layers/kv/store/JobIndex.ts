@@ -1,6 +1,6 @@
 /**
- * The index that one server derives from the keys of queues. Only `find` affects the results of
- * commands.
+ * An index of the keys of job queues, which each server builds for itself. Of all that it offers,
+ * only `find` affects the results of commands.
  */
 import { allQueues } from "../ReservedPrefixes.ts"
 import type { ByteKey } from "./ChangeLog.ts"
@@ -26,7 +26,8 @@ export interface News {
   /** The key prefixes (roots) of the queues in which a job may have become available. */
   readonly offering: Set<ByteKey>
   /**
-   * The keys that were put or deleted, and that the maintenance command `Keep` may have to correct.
+   * The keys that were put or deleted. The queue's maintenance command (`Keep`) may have to update
+   * other keys because of them.
    */
   readonly changed: Array<ByteKey>
   /** The keys of running jobs that were deleted by something other than their worker's command. */
@@ -40,14 +41,20 @@ export interface News {
 
 const noNews = (): News => ({ served: [], offering: new Set(), changed: [], lost: [], unmarked: 0 })
 
-/** The parts between the root and the id, in the keys of jobs that wait or are delayed. */
+/**
+ * Matches the text between the queue's prefix and the job's id, in the key of a waiting, delayed or
+ * blocked job.
+ */
 const placePattern = /(?:waiting|delayed|blocked|groups\/waiting\/[^/]*)\/[^/]*\//y
 
 const workerPattern = new RegExp(
   `^${allQueues}[^/]*/(?:(?:workers|hosts|limits|limited|limit-running|group-limits|group-rates)/|paused$)`
 )
 
-/** Returns true for the keys with which workers join a queue, and operators pause it. */
+/**
+ * Returns true for the keys that register the workers of a queue and their limits, and for the key
+ * that pauses the queue.
+ */
 export const isWorkerKey = (key: ByteKey): boolean => workerPattern.test(key)
 
 /**
@@ -62,7 +69,10 @@ const bucketOf = (text: ByteKey, from: number): number => {
   return (hash ^ hash >>> 16) & buckets - 1
 }
 
-/** Returns the position of the id in a key that says where a job is, and otherwise 0. */
+/**
+ * Returns the position at which the job's id begins in the key of a waiting, delayed or blocked
+ * job. Returns 0 for any other key.
+ */
 const idAt = (key: ByteKey, rootLength: number): number => {
   placePattern.lastIndex = rootLength
   return placePattern.test(key) ? placePattern.lastIndex : 0
@@ -71,7 +81,7 @@ const idAt = (key: ByteKey, rootLength: number): number => {
 export class JobIndex {
   /** A hash table of the keys of waiting, delayed and blocked jobs, by the hash of the job's id. */
   #places: Array<Array<ByteKey> | undefined> | undefined
-  /** The number of logs, by the root of their queue. */
+  /** The number of job logs in each queue, by the queue's key prefix. */
   readonly #logs = new Map<ByteKey, number>()
   news: News = noNews()
   /** The size of the keys of all workers. */
@@ -135,7 +145,10 @@ export class JobIndex {
     }
   }
 
-  /** Returns the key of a job that waits or is delayed. Of several, it returns the first. */
+  /**
+   * Returns the key of the waiting, delayed or blocked job `id` in the queue with the prefix
+   * `root`. If several keys match, returns the first.
+   */
   find(root: ByteKey, id: ByteKey): ByteKey | undefined {
     return this.#places?.[bucketOf(id, 0)]?.filter((key) =>
       key.endsWith(id) && key.startsWith(root) && idAt(key, root.length) === key.length - id.length

@@ -11,7 +11,7 @@ import * as StoredValue from "./StoredValue.ts"
  */
 export const keyOverheadBytes = 120
 
-/** Some keys of the store. A key may belong to several parts. */
+/** A group of keys whose bytes are counted together. A key may belong to several groups. */
 export interface CountedPart {
   readonly has: (key: ByteKey) => boolean
 }

@@ -97,7 +97,7 @@ function* changedSince({ history, pace, visible }: Readable, range: Range, first
   const before = new Map<ByteKey, StoredValue.StoredValue | undefined>()
   for (let position = history.endPosition - 1; position >= first; position--) {
     const change = history.at(position)
-    // Goes backwards, so the earliest change decides.
+    // The loop goes backwards, so the value from before the key's earliest change is set last.
     if (change !== undefined && contains(range, change.key) && visible?.has(change.key) !== false) {
       before.set(change.key, change.previous)
     }
@@ -185,7 +185,7 @@ const isSelected = (get: Get, [, stored]: Found): boolean =>
   isWithin(StoredValue.revision(stored), get.minRevision, get.maxRevision)
   && isWithin(StoredValue.createRevision(stored), get.minCreateRevision, get.maxCreateRevision)
 
-/** Returns true if `get` asks for all keys in their own order, or in the opposite one. */
+/** Returns true if `get` sorts by key, ascending or descending, and has no filter on revisions. */
 const isByKey = (get: Get): boolean =>
   (get.sortBy ?? "key") === "key"
   && !get.minRevision && !get.maxRevision && !get.minCreateRevision && !get.maxCreateRevision
@@ -198,8 +198,9 @@ interface Selection {
 }
 
 /**
- * Returns the first `limit` selected items in the order of `get`. Sorts whenever it has many more,
- * so that it never keeps all items of a large store.
+ * Returns the first `limit` items that pass the filters of `get`, in the order that it asks for.
+ * Whenever it has collected many more than `limit`, it sorts them and drops the excess, so that it
+ * never holds all items of a large store.
  */
 function* select({ pace }: Readable, get: Get, { count, items }: Content, limit: number): Steps<Selection> {
   const order = makeOrder(get)

@@ -1,6 +1,5 @@
 /**
- * The store of one server, as it offers itself to the parts that serve watches and count the time
- * of leases.
+ * The interfaces through which watches and the countdown of leases use one server's store.
  */
 import type { LogIndex } from "../../../domain/Entry.ts"
 import type { ReadContext, StateMachine } from "../../../services/StateMachine.ts"
@@ -46,14 +45,16 @@ export interface Replica {
 
 /** Counts the time of leases while this server leads. */
 export interface LeaseClock {
-  /** Returns the cluster that this server leads or has led. */
+  /** Returns the id of the cluster in which this server is or was the leader. */
   readonly clusterId: () => string | undefined
   /** Restarts the time of leases. `read` is the value of `CurrentRead`. */
   readonly keepAlive: (
     leases: ReadonlyArray<number>,
     read: ReadContext | undefined
   ) => Extract<StoreAnswer, { readonly _tag: "KeptAlive" | "NotLeading" }>
-  /** Returns `undefined` if this server does not count. */
+  /**
+   * Returns the time until a lease expires, or `undefined` if this server isn't counting it down.
+   */
   readonly remainingMs: (lease: number) => number | undefined
 }
 

@@ -43,7 +43,10 @@ export class Budget {
     return Math.floor(this.#left / itemBytes)
   }
 
-  /** Returns false if an item with this many bytes exceeds the limit. */
+  /**
+   * Counts an item of this many bytes against the budget. Returns false if the budget is then
+   * exceeded.
+   */
   take(bytes: number): boolean {
     this.#left -= bytes + itemBytes
     return this.#left >= 0

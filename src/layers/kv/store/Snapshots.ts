@@ -13,8 +13,8 @@ import { State } from "./State.ts"
 import { inTextOrder } from "./TextOrder.ts"
 
 /**
- * Returns a copy of the state, which is written later. The copy is made lazily, on later writes
- * (`KeyTable.ts`).
+ * Captures the present state, and returns a stream that writes it as a snapshot later. Capturing is
+ * cheap, because the keys are copy-on-write (`KeyTable.ts`).
  */
 export const capture = (state: State): Stream.Stream<Uint8Array> => {
   const keys = state.keys.view()
@@ -33,11 +33,14 @@ export const capture = (state: State): Stream.Stream<Uint8Array> => {
   })
 }
 
-/** Lets servers compare keys and leases, and so also jobs and locks. The history is left out. */
+/**
+ * Lets servers compare hashes of their stores. A hash covers keys and leases, and so also jobs and
+ * locks, but not the history.
+ */
 export const hashing = (store: { readonly state: State }): StateHashing => ({
   name: storeName,
-  // This version needn't follow the snapshot format, because the feature level decides the format,
-  // and is the same on all servers.
+  // The hash is taken over the snapshot's bytes, but a new snapshot format needs no new version
+  // here. The feature level decides the format, and it is the same on all servers.
   version: "1",
   isReady: () => store.state.level >= firstLevel.storeHashes,
   capture: Effect.sync(() => {
@@ -52,7 +55,10 @@ export const hashing = (store: { readonly state: State }): StateHashing => ({
   })
 })
 
-/** Reads the state from a snapshot. Its first change gets `position`. */
+/**
+ * Reads the state from a snapshot. The first change in the restored history gets `position` (see
+ * `ChangeLog`).
+ */
 export const restore = <E>(
   content: Stream.Stream<Uint8Array, E>,
   position: number,

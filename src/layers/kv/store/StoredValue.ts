@@ -18,7 +18,10 @@ import { readU48 } from "../../wire/Bytes.ts"
 /** Memory that several values share. */
 export interface Page {
   readonly bytes: Buffer
-  /** The bytes of the values that keys have now. A page with a long value always counts as full. */
+  /**
+   * The size of the values in this page that still belong to a key. A long value has a page of its
+   * own, which always counts as full.
+   */
   usedBytes: number
 }
 

@@ -59,7 +59,9 @@ export const summarize = <E>(
   return SessionContent.read(content, parts).pipe(
     Effect.map(({ isInitial, needsReplay, sessions }): Summary | { readonly problem: string } => {
       if (needsReplay === true) return { problem: notReplayed }
-      // The initial state of any state machine has no keys.
+      // If the snapshot has no records of the store, the number of keys and the revision are
+      // unknown. The exception is a snapshot of the initial state, where both are 0 for any state
+      // machine.
       const unknown = isInitial === true ? 0 : null
       return {
         keys: header?.count ?? unknown,

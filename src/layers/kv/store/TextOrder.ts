@@ -31,7 +31,10 @@ const indexOfSpecial = (key: ByteKey, from: number): number => {
 
 const following = (prefix: ByteKey, byte: number): ByteKey => prefix + String.fromCharCode(byte)
 
-/** The keys from `from` to `to`, whose bytes before `start` are in order already. */
+/**
+ * A range of keys, from `from` to `to`, that is still to be visited. Only their bytes from position
+ * `start` on can still affect their order.
+ */
 interface Part {
   readonly from: ByteKey
   readonly to: ByteKey

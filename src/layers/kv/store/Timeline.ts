@@ -37,9 +37,10 @@ export const isRecent = (revision: LogIndex, index: LogIndex): boolean =>
   revision > 0 && index - revision < lostIndicesMax
 
 /**
- * Returns true if this cluster made the state itself, so that its revisions and lease ids stay
- * valid. The sign is a change or a grant close to `index`. After a restore, a recovery or a
- * creation there is none, because these skip at least `lostIndicesMax` indices.
+ * Returns true if this cluster produced the state itself, instead of getting it from a backup, so
+ * that its revisions and lease ids stay valid. It infers this from a change or a lease grant at a
+ * revision close to `index`. A restore, a recovery or the creation of a cluster leaves none that
+ * close, because each skips at least `lostIndicesMax` indices.
  */
 function* isContinued({ grants, pace, revision }: State, index: LogIndex): Steps<boolean> {
   if (isRecent(revision, index)) return true

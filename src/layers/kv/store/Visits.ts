@@ -11,8 +11,8 @@ import { type Failure, invalid } from "./Results.ts"
 export const commandKeysMax = 100_000
 
 /**
- * A query that covers more keys reads a copy of the state, so that commands can be applied
- * meanwhile. Reading this many keys takes a few milliseconds.
+ * A query that covers more keys than this reads a copy of the state, so that commands can be
+ * applied meanwhile. Reading this many keys takes a few milliseconds.
  */
 export const shortQueryKeysMax = 10_000
 
@@ -33,7 +33,7 @@ export class Visits {
     this.#left = keysMax
   }
 
-  /** Returns false if the request covers too many keys. */
+  /** Counts `keys` more keys. Returns false if the request now covers too many. */
   take(keys: number): boolean {
     this.#left -= keys
     return this.#left >= 0

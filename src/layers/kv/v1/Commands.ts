@@ -32,7 +32,8 @@ export const Result = Schema.TaggedUnion({
   Written: { revision: Revision },
   Deleted: { revision: Revision, deleted: Schema.Boolean },
   /**
-   * The key has another revision, so nothing changed: `revision`, or 0 if the key does not exist.
+   * Nothing changed, because the key's revision is not `ifRevision`. `revision` is its actual
+   * revision, or 0 if the key does not exist.
    */
   RevisionMismatch: { revision: Revision },
   /** The command exceeds a limit, so nothing changed. */

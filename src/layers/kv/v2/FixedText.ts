@@ -1,7 +1,7 @@
 /**
  * Gives the text of a failure a fixed size. Sessions keep results in the replicated state and evict
- * them by size, so the size must be the same on all servers. With a fixed size, from feature level
- * 2 on, different versions may word a failure differently.
+ * them by size, so the size must be the same on all servers. From feature level 2 on, the text is
+ * therefore padded or cut to one size, which lets different versions word a failure differently.
  */
 
 /** The size of the text in UTF-8. */

@@ -9,7 +9,7 @@ import type { WatchRequest } from "./Messages.ts"
  */
 const position = /^(\d{1,16})(?:@(.+))?$/
 
-/** Returns the position behind a revision. */
+/** Returns the position from which a watch resumes with the changes after `revision`. */
 export const positionAfter = (revision: LogIndex, clusterId: string | undefined): string =>
   clusterId === undefined ? String(revision) : `${revision}@${clusterId}`
 

@@ -13,7 +13,8 @@
  * item      = createRevision f64 · revision f64 · version f64 · lease f64 · length u32 · value
  * ```
  *
- * The kind of a `Put` or `Delete` includes two flags. Clients skip kinds that they don't know.
+ * The kind byte of a `Put` or `Delete` also holds two flags, `isLastFlag` and `hasPreviousFlag`.
+ * Clients skip kinds that they don't know.
  *
  * This module uses nothing from Node, because clients also need it in browsers and other runtimes.
  */
@@ -27,8 +28,9 @@ export type Change =
 
 export type WatchEvent =
   /**
-   * The first event. All changes after `revision` will follow. It is repeated if the cluster begins
-   * its timeline later, because positions contain its id.
+   * The first event. All changes after `revision` will follow. The server sends it again if the
+   * cluster begins its timeline later, because the client's resume positions contain the timeline's
+   * id.
    */
   | { readonly _tag: "Started"; readonly revision: number; readonly clusterId?: string }
   /**

@@ -68,7 +68,7 @@ const blockChanges = 256
 /** A block also ends when it has this size. */
 const blockBytes = 64 << 10
 
-/** The blocks that are kept for other watches, in bytes. */
+/** The maximum total size of the cached blocks, which other watches can reuse, in bytes. */
 const keptBytesMax = 4 << 20
 
 /** The memory of a kept block besides its bytes, in the heap and outside of it. */
@@ -77,8 +77,8 @@ const blockOverheadBytes = 1024
 type BlockId = number | string
 
 /**
- * Returns the id of a block in the cache. `changes` is an even number that identifies its changes,
- * so the lowest bit is free for `hasPrevious`.
+ * Returns the id of a block in the cache. `changes` is an even number that identifies the block's
+ * changes. Its lowest bit is therefore free to record `hasPrevious`.
  */
 const idOf = (changes: number, { hasPrevious, valuesOf }: Form): BlockId => {
   const id = changes + (hasPrevious ? 1 : 0)
@@ -105,7 +105,10 @@ export class ChangeBlocks {
     return position !== undefined && this.#changes.at(position)?.revision === revision
   }
 
-  /** Returns one change. `isLast` says whether it is the last of its revision for the watch. */
+  /**
+   * Returns a block with only the change at `position`. `isLast` is true if the watch gets no
+   * further change of that revision.
+   */
   single(position: number, form: Form, isLast: boolean, isShared: boolean): Block {
     const id = idOf(position * 8 + (isLast ? 6 : 4), form)
     return this.#kept.get(id) ?? this.#keep(id, this.#encode(position, position + 1, form, 0, isLast), isShared)

@@ -1,8 +1,8 @@
 /**
  * Limits the work for the messages of all watches in one *slice*: a short stretch of work after
  * which the server yields. Thousands of readers can ask for a message at the same time, and a
- * message can have thousands of changes. The other readers wait for the next slice, and the server
- * sends heartbeats in between.
+ * message can have thousands of changes. Once the budget is spent, the remaining readers wait for
+ * the next slice, so that the server can send heartbeats in between.
  *
  * The unit is the time to copy a byte.
  */

@@ -4,9 +4,9 @@
  * - A watcher that has seen everything belongs to the *live* scan, which looks at each new change
  *   once and finds its watchers in an index.
  * - A watcher that lags behind, because it starts in the past or reads slowly, belongs to the
- *   *catch-up* scan, which reads history for all such watchers together. Those that come later join
- *   if the scan has not passed them, and otherwise wait for the next one. When the scan reaches the
- *   live one, its watchers join that.
+ *   *catch-up* scan, which reads history for all such watchers together. A watcher that arrives
+ *   during this scan joins it if the scan has not passed its position, and otherwise waits for the
+ *   next one. When the catch-up scan reaches the position of the live scan, the two merge.
  *
  * Watchers keep only the positions of their changes, which are encoded when the reader asks for
  * them. So no reader delays another one, and a reader that falls behind the compaction gets
@@ -40,7 +40,10 @@ export interface Limits {
   readonly steps: number
   /** The size of the messages after which readers wait for the next slice. See `SliceBudget`. */
   readonly sliceBytes: number
-  /** Returns the size at which a message ends. Each watcher may have one that is not sent yet. */
+  /**
+   * Returns the size limit of a message, given the number of watchers. Each watcher may hold one
+   * unsent message in memory.
+   */
   readonly messageBytes: (watchers: number) => number
   /**
    * Returns how many runs of consecutive changes a watcher may collect. It then leaves the scan
@@ -73,7 +76,9 @@ export interface WatchHub {
   readonly tellProgress: (group: string) => Stream.Stream<Uint8Array>
 }
 
-/** Serves watches of `changes` as long as these exist. The scans run in `context`. */
+/**
+ * Makes the hub that serves watches of `changes`. It needs no closing. The scans run in `context`.
+ */
 export const make = (
   changes: ChangeLog,
   limits: Limits = defaults,
@@ -107,7 +112,7 @@ class Hub {
   #restored = new Set<Watcher>()
   /** The scans before the last restore. */
   #former: ReadonlyArray<WatchScan> = []
-  /** Watchers whose readers can go on. */
+  /** Watchers whose readers are to be woken, because there may be a message for them. */
   readonly #ready = new LinkedSet<Watcher>()
   /** The timeline that the watchers know, or are about to learn. */
   #timelineId: string | undefined
@@ -141,7 +146,10 @@ class Hub {
       })
     ))
 
-  /** A separate method, so that the finalizer does not keep the request in memory. */
+  /**
+   * Registers a watcher until `scope` closes. This is a separate method so that the finalizer's
+   * closure does not keep the watch request in memory.
+   */
   #open(watcher: Watcher, id: string, scope: Scope.Scope): Effect.Effect<Messages> {
     this.#watchers.add(watcher)
     this.#place(watcher)
@@ -175,8 +183,9 @@ class Hub {
    */
   #pull(watcher: Watcher, id: string): Messages {
     let knownId: string | undefined
-    // `id` can be newer than the change log's timeline, which is published only at the end of a
-    // batch. So the log's id replaces `id` only once it differs from this one.
+    // The change log publishes a new timeline only at the end of a batch, so its id may still be
+    // older than `id`. Remember that id in `formerId`, and use the log's id only once it has
+    // changed.
     const formerId = this.#changes.timelineId
     const next = Effect.suspend((): Messages => {
       if (this.#defect !== undefined) return Effect.failCause(this.#defect)
@@ -233,8 +242,9 @@ class Hub {
     })
     if (taken === "Compacted") return this.#end(watcher)
     if (taken !== undefined) {
-      // Changes normally replace a progress event. A watcher in a group still needs that event,
-      // because these changes can be older than the revision that the group must report.
+      // When changes are sent, a pending progress event is normally dropped. A watcher in a group
+      // still needs that event, because these changes can be older than the revision that the group
+      // must report.
       if (watcher.group === undefined) watcher.isProgressDue = false
       return taken
     }
@@ -312,7 +322,8 @@ class Hub {
       }
     }
     this.#timelineId = this.#changes.timelineId
-    // Compacted changes are readable only for a while, so look at them before a compaction.
+    // Advance the live scan now. A compaction may follow this call, and compacted changes stay
+    // readable only for a short while.
     const { endPosition, readable } = this.#changes
     if (this.#live.next >= readable.firstPosition) this.#look(this.#live, endPosition)
     this.#run()
@@ -412,7 +423,9 @@ class Hub {
     this.#waiting = new Set()
   }
 
-  /** Adds some of the watchers for which the scan waits. Returns true if there are more. */
+  /**
+   * Adds one slice's worth of the watchers in `#joining` to `scan`. Returns true if more remain.
+   */
   #join(scan: WatchScan): boolean {
     let left = Math.ceil(this.#limits.steps / joinSteps)
     for (const watcher of this.#joining) {

@@ -9,7 +9,7 @@ import type { Range } from "../store/Reads.ts"
 import type { Keys } from "../v2/Operations.ts"
 import { WatchIntervals } from "./WatchIntervals.ts"
 
-/** The watched keys, and the part of the index that the watcher belongs to. */
+/** A range of watched keys. `kind` decides in which of the index's three tables it is stored. */
 export interface WatchedKeys {
   readonly range: Range
   readonly kind: "key" | "prefix" | "range"
@@ -29,7 +29,10 @@ const requestedKeys = (keys: Keys): WatchedKeys => {
   return toWatched({ from: from === "\0" ? "" : from, to: ByteKeys.end })
 }
 
-/** Returns the visible parts of the keys, so that changes of hidden keys cost a watcher nothing. */
+/**
+ * Returns the ranges of `keys` that the client may see. Only these are indexed, so changes of
+ * hidden keys cause no work for the watcher.
+ */
 export const watchedKeys = (keys: Keys, visible?: KeySet): ReadonlyArray<WatchedKeys> => {
   const requested = requestedKeys(keys)
   return visible?.within(requested.range).map(toWatched) ?? [requested]
@@ -49,10 +52,10 @@ const deleteFrom = <T>(watchers: Watchers<T>, key: ByteKey, watcher: T): void =>
   if (known?.size === 0) watchers.delete(key)
 }
 
-/** The `parts` of a watcher don't overlap. */
+/** Maps keys to their watchers. The `parts` of one watcher must not overlap. */
 export class WatchIndex<T extends { readonly parts: ReadonlyArray<WatchedKeys> }> {
   readonly #keys: Watchers<T> = new Map()
-  /** By the length of the prefix. */
+  /** The watchers of prefixes, grouped by the length of the prefix. */
   readonly #prefixes = new Map<number, Watchers<T>>()
   readonly #ranges = new WatchIntervals<WatchedKeys>()
   /** The watcher of each part in `#ranges`. */

@@ -17,7 +17,7 @@ interface Ranged {
 const changesMin = 32
 
 export class WatchIntervals<T extends Ranged> {
-  /** By `from`. */
+  /** The ranges, sorted by `from`. */
   #sorted: Array<T> = []
   /** For each element of `#sorted`, the largest `to` in its part of the tree. */
   #ends: Array<ByteKey> = []

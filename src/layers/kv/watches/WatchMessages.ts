@@ -59,7 +59,7 @@ export class WatchMessages {
       bytes += block.bytes.length
       this.#room.copied(block.bytes.length)
     }
-    // A message with one part is the shared encoding itself.
+    // If there is only one part, return the cached block's bytes without copying them.
     return parts.length <= 1 ? parts[0] : Buffer.concat(parts, bytes)
   }
 

@@ -6,8 +6,8 @@ import type { LogIndex } from "../../../domain/Entry.ts"
 import type { ChangeLog } from "../store/ChangeLog.ts"
 
 /**
- * How often an idle watch is told the latest revision while new changes replace the whole history
- * once.
+ * How many times an idle watch is told the latest revision in the time that new changes take to
+ * replace the whole history.
  */
 const perHistory = 3
 

@@ -18,8 +18,9 @@ export interface Place {
 }
 
 /**
- * The most revisions by which a server can be behind a client that knows a later one from another
- * server. A server that is further behind ends the watch, and the client reads the keys again.
+ * How far a watch may start beyond this server's latest revision. A client can be ahead because it
+ * learned a later revision from another server. If it is further ahead than this, the server ends
+ * the watch, and the client reads the keys again.
  */
 const aheadMax = 1_000_000
 
@@ -93,8 +94,8 @@ export class Watcher implements Form {
   /** The client has all the changes that it needs up to and including this revision. */
   revision: LogIndex
   /**
-   * The number of changes that the client has already received from the next revision after
-   * `revision`, which is still incomplete.
+   * The number of changes that the client has already received from a partly delivered revision,
+   * which is the next one after `revision`.
    */
   #deliveredAhead = 0
   /**
@@ -103,7 +104,9 @@ export class Watcher implements Form {
    */
   #repeated = 0
   isProgressDue = false
-  /** Watches of one group are asked for their progress together. */
+  /**
+   * The id of the watch's group, if it has one. One progress request covers all watches of a group.
+   */
   readonly group: string | undefined
   isEnded = false
   /** Resumes the reader, if it is waiting. */
@@ -127,7 +130,10 @@ export class Watcher implements Form {
     return this.#only === undefined || this.#only === (current === undefined ? "delete" : "put")
   }
 
-  /** Returns true if the client got the change before a restore. Called once for each change. */
+  /**
+   * Returns true if the next change must be skipped, because the client already got it before a
+   * restore. Call it only once for each change, because it counts `#repeated` down.
+   */
   isRepeated(): boolean {
     if (this.#repeated === 0) return false
     this.#repeated--

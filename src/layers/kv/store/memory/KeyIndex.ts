@@ -1,6 +1,7 @@
 /**
- * Finds the slot of a key by its bytes. With a `Map`, each put would first make a string of its
- * key, which the history then keeps.
+ * A hash index from a key to its slot (its number in `KeyTable`). Unlike a `Map`, it can look a key
+ * up by its bytes. With a `Map`, each put would first make a new string of its key, and the history
+ * would keep all those strings in memory.
  *
  * ```
  * bytes ── hash ──► one of 64 tables ──► hash, slot │ hash, slot │ …       the next free place after it
@@ -115,7 +116,10 @@ class Table {
 const blockBits = 12
 const blockMask = (1 << blockBits) - 1
 
-/** Grows block by block. A plain array of 400,000 items stops the process for 15 ms to grow. */
+/**
+ * An array that grows in blocks, because growing a plain array of 400,000 items blocks the process
+ * for 15 ms.
+ */
 export class LongArray<A> {
   readonly #blocks: Array<Array<A>> = []
 
@@ -131,12 +135,15 @@ export class LongArray<A> {
 
 export class KeyIndex {
   readonly #tables = Array.from({ length: tables }, () => new Table())
-  /** By slot. */
+  /** The key in each slot. */
   readonly #keys = new LongArray<ByteKey | undefined>()
   #hashedKey: ByteKey | undefined
   #hash = 0
 
-  /** Keeps the last hash, because a key is added or deleted right after the search for it. */
+  /**
+   * Returns the hash of a key. Caches the last one, because a key is often added or deleted right
+   * after it was looked up.
+   */
   #hashOf(key: ByteKey): number {
     if (key !== this.#hashedKey) this.#hash = hashOfKey(key)
     this.#hashedKey = key

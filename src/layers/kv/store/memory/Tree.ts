@@ -19,7 +19,7 @@ export const makeTree = <K extends string | number, V>(): Tree<K, V> => new BTre
 /** A node of the tree. A leaf has no children. */
 interface Node<K> {
   readonly keys: ReadonlyArray<K>
-  /** The key at the same position is the highest one of the child. */
+  /** The child nodes. `keys[i]` is the highest key under `children[i]`. */
   readonly children?: ReadonlyArray<Node<K>>
   readonly size: () => number
 }
@@ -36,8 +36,8 @@ const firstNotBelow = <K extends string | number>(keys: ReadonlyArray<K>, key: K
 }
 
 /**
- * Returns the number of keys below `key`. Each node of the package's tree knows its size, but no
- * method of the package uses that: its own way to count visits every node of the range.
+ * Returns the number of keys below `key`, by adding up the sizes that the tree's nodes already
+ * store. The package's own way to count ignores those sizes, and visits every node of the range.
  */
 export const countBelow = <K extends string | number, V>(tree: Tree<K, V>, key: K): number => {
   let count = 0

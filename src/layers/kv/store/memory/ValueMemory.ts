@@ -7,9 +7,9 @@
  * key ──► StoredValue { page, at, length } ──► page: │ value │ value │ value │ …
  * ```
  *
- * A single value keeps its whole page. So if the values of the keys occupy less than half of their
- * pages, each change looks at some of them, in turn, and copies those from sparse pages to the
- * present one. All references to a value see its new place.
+ * A single value in use prevents its whole page from being freed. So when the pages are less than
+ * half used, each change of a key checks a few values, and moves those in sparse pages to the page
+ * that is being filled. All references to a value see its new place.
  *
  * As strings in the heap, values took more memory and about a microsecond of each put, because the
  * garbage collector copied each of them twice.
@@ -58,7 +58,7 @@ class Placed implements StoredValue {
 /** Stands for a value that is not known yet. */
 export const unknown: StoredValue = new Placed(makePage(0), 0, 0)
 
-/** The values of all keys, by number. */
+/** The values of all keys, indexed by slot (see `KeyTable`). */
 interface Slots {
   readonly slots: number
   readonly valueAt: (slot: number) => StoredValue | undefined
