@@ -21,7 +21,10 @@ export interface WindowOptions {
   readonly limit: number | undefined
 }
 
-/** Shortens a window that began under other options, if the caller's would end it earlier. */
+/**
+ * Shortens a window that began under other options, if it would end earlier under the options of
+ * the present caller.
+ */
 const shortened = (present: Present<Window>, { limit, refillMs }: WindowOptions): Present<Window> => {
   const { expiresMs, nowMs, state } = present
   if (state === undefined) return present
@@ -47,8 +50,9 @@ export const takeFromWindow =
     const isOpen = state !== undefined
     if (limit !== undefined && taken > limit) {
       const result = [taken, expiresMs - nowMs] as const
-      // Store the window's beginning if it lacks one. Otherwise, the shortened window would begin
-      // again with each refusal.
+      // A state from an earlier version of Titan has no `sinceMs`. If its window was shortened,
+      // store the state even though the request is refused. Otherwise, each refusal would begin the
+      // shortened window again.
       return isOpen && state.sinceMs === undefined && expiresMs < found.expiresMs
         ? { result, next: { state: { ...state, ...terms }, expiresMs } }
         : { result }

@@ -23,7 +23,7 @@ export interface Member {
   /** The job's key below `blocked/`, until the job may begin. */
   readonly blocked?: string | undefined
   readonly dueMs?: number | undefined
-  /** True if the job's record exists only for its parent. */
+  /** True if the record of the completed job is kept only until its parent has got the result. */
   readonly isBrief?: boolean | undefined
   /** The job's option `onChildFailure`. It applies from feature level 4 on. */
   readonly onChildFailure?: OnChildFailure | undefined

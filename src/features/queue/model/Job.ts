@@ -152,7 +152,7 @@ export interface StoredOptions {
   readonly backoff?: Backoff | undefined
   readonly jitterMs?: number | undefined
   readonly maxDelayMs?: number | undefined
-  /** The time beyond which a debounced job is not postponed, until it begins. */
+  /** For a debounced job that has not begun: the time beyond which new calls can't postpone it. */
   readonly latestMs?: number | undefined
   readonly timeLimitMs?: number | undefined
   readonly onChildFailure?: OnChildFailure | undefined
@@ -178,7 +178,7 @@ export interface StoredOptions {
   readonly shortKeepMs?: number | undefined
   /** The number of attempts in a row during which its worker has died. */
   readonly crashes?: number | undefined
-  /** The W3C `traceparent` of the span that has added the job. The rules only pass it on. */
+  /** The W3C `traceparent` of the span that has added the job. The servers only pass it on. */
   readonly trace?: string | undefined
 }
 

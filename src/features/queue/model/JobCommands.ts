@@ -48,7 +48,7 @@ export const toCommands = <A>(
   return parts
 }
 
-/** `element` is the payload, and `ticket` the header. `titan inspect` shows these names. */
+/** `element` is the payload, and `ticket` the header. Users see these names in `titan inspect`. */
 const newJob = struct({ id: text, element: bytes, ticket: bytes }, {
   dueMs: count,
   /** The job replaces one with the same id that has ended. */
@@ -60,9 +60,15 @@ const outcome = union({
   /** Without a result, the record of the job only reserves its id. */
   Completed: struct({}, { result: bytes }),
   Failed: struct({ error: text }),
-  /** Without `delayMs`, `dueMs` is not corrected when the leader's clock is set back. */
+  /**
+   * Delays the job until `dueMs`. If the leader's clock is set back, the servers restart the delay
+   * from `delayMs`. Without `delayMs`, they leave `dueMs` as it is.
+   */
   Delayed: struct({ dueMs: count, isCounted: flag }, { delayMs: decimal, error: text, isDeclined: flag }),
-  /** The job goes behind the jobs that were waiting when it began, so it can't block them. */
+  /**
+   * The job waits for a worker again. It goes behind the jobs that were waiting when it began, so
+   * that it can't block them.
+   */
   Released: struct({ isCounted: flag }),
   /** The worker gives back a job that it has not begun. The job is the next to run again. */
   Returned: struct({}),
@@ -126,7 +132,10 @@ const flowStep = union({
   /** Removes a flow that still lacks a part. */
   Abort: struct({ id: text, token: text }),
   Follow: struct({ jobs: shortList(() => followed) }),
-  /** Adds children of one step to a job, if the attempt that began at `revision` still counts. */
+  /**
+   * Adds the children of one step to a job, if the worker still holds the job from the attempt that
+   * began at `revision`.
+   */
   Children: struct({ id: text, worker: text, revision: count, range, jobs: shortList(() => flowJob) })
 })
 export type FlowStep = TypeOf<typeof flowStep>
@@ -177,7 +186,10 @@ const action = union({
     /** The store's revision on the sender just before it read its clock for `timeMs`. */
     seen: count
   }),
-  /** Adds lines to the log of a job, if the attempt that began at `revision` still counts. */
+  /**
+   * Adds lines to the log of a job, if the worker still holds the job from the attempt that began
+   * at `revision`.
+   */
   Log: struct({ worker: text, id: text, revision: count, lines: bytes }),
   Flow: struct({ step: flowStep }),
   Bulk: bulk,
@@ -188,8 +200,8 @@ const action = union({
   /** Adds the next job of each schedule. */
   Fire: struct({ schedules: shortList(() => firing) }),
   /**
-   * Stores each new step if its attempt still counts. `isShortOfRoom` lets the steps use the larger
-   * reserve of a full store.
+   * Stores each step that is new, if the worker still holds its job. A full store keeps some room
+   * in reserve, and `isShortOfRoom` lets the steps use a larger part of it (`QueueGrowth.ts`).
    */
   Steps: struct({ steps: shortList(() => step), isShortOfRoom: flag }),
   /** Removes a job that has not ended, and lets the leader remove all its descendants. */

@@ -59,7 +59,7 @@ export const stepAttemptsMax = 1000
 export const cachedStepBytesMax = 32 << 20
 /** The time for which a replay waits for the handler to make a call that its history has. */
 export const missingCallMs = 1000
-/** The shorter wait that applies if the handler asks only for steps that have not run yet. */
+/** Replaces `missingCallMs` if the handler asks only for steps that have not run yet. */
 export const changedWorkMs = 50
 /**
  * A timer that interrupted a step in an earlier run takes as long in a replay, so the replay waits
@@ -69,17 +69,21 @@ export const changedWorkMs = 50
 export const rivalMsMax = 60_000
 /** The most calls that one note in a job's history lists, and the most jumps. */
 export const noteCallsMax = 100
-/** A job remembers so many lines of its log, so that later runs don't repeat them. */
+/** The most log lines that a job remembers, so that later runs don't repeat them. */
 export const loggedLinesMax = 30_000
-/** A failed attempt asks its steps to stop after this time. It also limits each clean-up. */
+/**
+ * After an attempt has failed, its running steps get this long before they are asked to stop. It is
+ * also the time limit of each clean-up.
+ */
 export const unfinishedMs = 30_000
 /** The longest name of a step or a schedule, in characters. */
 export const nameMax = 200
 /** The number of scheduler turns that concurrent fibers may need to decide a race. */
 export const settleTurns = 3
 /**
- * The next outcome is held back until pending log lines and progress reports are stored, but at
- * most this many times in a row, because a loop can report for ever.
+ * A handler gets the outcome of its next call only once its pending log lines and progress reports
+ * are stored. It waits for them at most this many times in a row, because a loop can report for
+ * ever.
  */
 export const reportsMax = 16
 /**
@@ -106,7 +110,10 @@ export const briefWaitMs = 100
  * job has become idle.
  */
 export const overlapMs = 1000
-/** A worker keeps so many jobs whose steps pause, beside those of its `concurrency`. */
+/**
+ * The most jobs that a worker keeps while their steps pause between attempts. They don't count
+ * towards its `concurrency`.
+ */
 export const pausingJobsMax = 256
 /** The longest time that a step waits for a slot of its worker. Its job then leaves the worker. */
 export const slotWaitMs = 60_000
@@ -148,16 +155,22 @@ export const logBytesMax = 64 << 10
 export const latestLogBytesMax = 4 << 10
 /** If a delay seems to begin more than this far in the future, the clock was set back. */
 export const clockStepMs = 10_000
-/** A schedule treats the clock as right if it is off by less than this time. */
+/**
+ * If a schedule's next time and the clock disagree by less than this, the clock counts as right,
+ * and not as having jumped.
+ */
 export const clockJumpMs = 86_400_000
-/** The number of rate limits that the rules read, beside those in force. */
+/**
+ * The number of a queue's stored rate limits that a command reads at first. From feature level 4
+ * on, it also looks up any further ones that a worker uses (`RateLimitRules.ts`).
+ */
 export const rateLimitsReadMax = 16
 /** The number of different rate limits that a queue obeys, from feature level 4 on. */
 export const rateLimitsMax = 256
 /**
- * Only the jobs of a group that have a *turn* may run (`GroupRules.ts`). `holdersMax` is the number
- * of those that an urgent job is compared with to take one's turn. `turnsMax` is the most turns
- * that the rules read.
+ * Only the jobs of a group that have a *turn* may run (`GroupRules.ts`). An urgent job can take the
+ * turn of a job that has not begun. The rules compare it with about `holdersMax` such jobs, and
+ * read at most `turnsMax` turns to find them.
  */
 export const holdersMax = 16
 export const turnsMax = 1024
@@ -172,7 +185,7 @@ export const marksMax = 16
  * limit, a suspect that waits for one of them would never end.
  */
 export const markMs = 300_000
-/** The rules look at so many of the newest jobs of a debounce key at once. */
+/** The most jobs of one debounce key that the rules read at once, the newest first. */
 export const seriesReadMax = 16
 /** A debounced job has a record for at least this time if older ones need its result. */
 export const answerKeepMs = 60_000
@@ -184,16 +197,19 @@ export const flowTokenMax = 64
 export const flowChangesMax = 192
 /** Copying this many bytes counts as one change towards `flowChangesMax`. */
 export const flowChangeBytes = 2048
-/** The leader removes a flow that has waited so long for its next part. */
+/**
+ * A large flow is added in several commands. The leader removes an incomplete flow if its next
+ * command doesn't come within this time.
+ */
 export const flowOpenMs = 15_000
 /**
  * The least `keep` of a child, so that its parent can get the result. The record may be deleted
  * earlier once the parent has it.
  */
 export const childKeepMs = 60_000
-/** At feature level 4, a job takes no further message once it has so many keys of steps. */
+/** At feature level 4, a job takes no further message once it has this many keys below `steps`. */
 export const stepKeysMax = 4000
-/** From feature level 5 on, a job takes so many messages. */
+/** The most messages that one job takes, from feature level 5 on. */
 export const messagesMax = 10_000
 /** The most refused messages that `send` examines to find one that it can replace. */
 export const refusalsMax = 16

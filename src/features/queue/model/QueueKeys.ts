@@ -60,7 +60,10 @@ const priorityOf = (priority: number): string => {
 
 let latest = { revision: 0, text: `${padded(0)}-` }
 
-/** Reuses the latest text, because all jobs of a command have the same revision. */
+/**
+ * Formats a revision for a place. It caches the latest result, because all jobs of a command have
+ * the same revision.
+ */
 const revisionPart = (revision: number): string => {
   if (latest.revision !== revision) latest = { revision, text: `${padded(revision)}-` }
   return latest.text
@@ -185,7 +188,7 @@ export const splitKey = (prefix: string, key: string): { readonly part: string; 
  */
 export const rankOf = (keys: QueueKeys, key: string): string => splitKey(keys.waiting, key).part.replace(/[!-]/g, "")
 
-/** Returns the id in a key below a prefix that stands for a state. */
+/** Returns the job's id in a key below `prefix`, which is that of a state, such as `waiting`. */
 export const idIn = (keys: QueueKeys, prefix: string, key: string): string => {
   if (prefix === keys.ended) return key.slice(prefix.length)
   const { id, part } = splitKey(prefix, key)

@@ -221,7 +221,10 @@ export const resultOf = (value: Uint8Array): Uint8Array | undefined => {
   return start === 0 ? undefined : value.subarray(start, endOfJson(value, start))
 }
 
-/** Two jobs of a debounce key, by the digits at the end of their ids. Either can be empty. */
+/**
+ * Records the order in which the jobs of one debounce key run (`DebounceOrder.ts`). Each field
+ * names a job by the digits at the end of its id, or is empty.
+ */
 export interface SeriesOrder {
   /** The job that has run last. */
   readonly last: string
@@ -246,7 +249,7 @@ export const decodeReceiver = (text: string): Receiver | undefined => {
   return worker === undefined ? undefined : { worker, capacity: Number(capacity), attempts: Number(attempts) }
 }
 
-/** Returns the worker that a receiver names, also if the rest is damaged. */
+/** Returns the worker's name in an encoded `Receiver`, even if the rest of the text is damaged. */
 export const workerOfReceiver = (text: string): string => text.slice(0, Math.max(0, text.indexOf(" ")))
 
 export const encodeHost = (pid: number, host: string): string => `${pid} ${host}`
@@ -265,8 +268,9 @@ export const isAsleep = (idle: Uint8Array): boolean => !idle.includes(10)
 export const givesTurns = (coordinator: Uint8Array | undefined): boolean => textOf(coordinator).endsWith(" groups")
 
 /**
- * Encodes a turn: the job's place in its group, and `borrowed` if the turn was given under a
- * worker's `groupLimit` instead of the job's own.
+ * Encodes a *turn*, the right of a job in a group to run (`GroupRules.ts`). The value is the job's
+ * place in its group, followed by `borrowed` if the turn was given under a worker's `groupLimit`
+ * instead of the job's own.
  */
 export const encodeTurn = (place: string, isBorrowed: boolean): string => isBorrowed ? `${place} borrowed` : place
 

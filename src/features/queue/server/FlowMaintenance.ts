@@ -85,7 +85,10 @@ class Maintainer {
     return waitedMs > flowOpenMs
   }
 
-  /** Tries the rules on a job, and returns it if they change something. */
+  /**
+   * Tests whether `Follow` would change anything for a job, and returns the job as `due` if so.
+   * `isOpen` is true if the job's flow is still being added.
+   */
   #try(job: JobRef, timeMs: number): { readonly due: Followed | undefined; readonly isOpen: boolean } {
     const { state } = this.#store
     const found = new FlowRules(keysIn(state), timeMs).find(job)
@@ -101,7 +104,7 @@ class Maintainer {
     return { due: isDue ? followed : undefined, isOpen: open !== undefined }
   }
 
-  /** Checks a job, and its descendants on so many levels. */
+  /** Checks a job, and its descendants down to `levels` levels below it. */
   *#check(job: JobRef, levels: number, timeMs: number): Generator<Followed | undefined, void> {
     // A damaged value must not stop the other flows.
     const { due, isOpen = false } = Result.getOrUndefined(Result.try(() => this.#try(job, timeMs))) ?? {}

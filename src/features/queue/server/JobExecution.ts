@@ -31,7 +31,7 @@ type Queues = FlowRules["queues"]
 
 const scratch = new Uint8Array(shortTextMax)
 
-/** Returns bytes that are valid until the next call. */
+/** Converts a value to bytes. The result may lie in a buffer that the next call overwrites. */
 const toBytes = (value: string | Uint8Array): Uint8Array =>
   typeof value !== "string"
     ? value

@@ -31,7 +31,7 @@ const checkCommand = (check: KeyCheck, { action, queue }: JobCommand): void => {
     case "Fire":
       return check.refuse()
     case "Flow":
-      // Only leaders follow flows.
+      // Refuse `Follow` from a client. Only the leader proposes it, to update a flow's records.
       if (action.step._tag === "Follow") return check.refuse()
       for (const { parent, queue: name } of addedBy(action.step)) {
         checkWrite(name)

@@ -124,8 +124,9 @@ const changesOfJobs = (state: State, { action, queue }: JobCommand): ReadonlyArr
       return [added(key, action.message.length + recordBytes), added(key + action.key, 0)]
     }
     case "Steps": {
-      // Steps first use the smaller reserve of logs. A refusal then warns the worker while the
-      // larger reserve still has room for the jobs that have begun.
+      // A full store still accepts writes up to a reserve, which is smaller for logs than for
+      // steps. Count steps as logs until the worker sets `isShortOfRoom`. The first refusal then
+      // warns the worker while the larger reserve still has room for the jobs that have begun.
       const prefixOf = keysOf(queue)[action.isShortOfRoom ? "stepsOf" : "log"]
       return action.steps.map(({ id, name, value }) => added(prefixOf(id) + name, value.length))
     }

@@ -36,8 +36,8 @@ interface Maintainer {
   readonly leader: Leader
   readonly queues: Map<string, Chores>
   /**
-   * Queues hold this in turn while they yield, so that the server's other work still runs when
-   * thousands of queues are due at the same moment.
+   * A queue's fiber holds a permit of this semaphore while it yields. That limits how many of them
+   * run at once, so the server's other work goes on when thousands of queues are due together.
    */
   readonly pace: Semaphore.Semaphore
 }
@@ -116,7 +116,10 @@ function* expand({ workers, store }: Maintainer, keys: QueueKeys, toCheck: Itera
   }
 }
 
-/** Wakes the queues whose time is near. A timer for each would keep the leader busy. */
+/**
+ * Reads the clock at intervals, and wakes the queues that are about to be due. One loop serves all
+ * queues, because a timer for each would keep the leader busy.
+ */
 const watchClock = Effect.fnUntraced(function*({ queues }: Maintainer) {
   const clock = yield* Clock.Clock
   const hooks = yield* TestHooks.Current
@@ -149,7 +152,7 @@ const savingResults = (store: LocalStore, { expiring, name }: QueueKeys, timeMs:
   return jobs.length === 0 ? undefined : { queue: "", timeMs, action: { _tag: "Flow", step: { _tag: "Follow", jobs } } }
 }
 
-/** Proposes commands until nothing is due, and these keys need no change. */
+/** Proposes commands until nothing in the queue is due, and `keys` need no more correction. */
 const maintain = Effect.fnUntraced(function*(maintainer: Maintainer, queue: QueueKeys, keys: ReadonlyArray<string>) {
   const { name, receiver } = queue
   const seen = maintainer.store.state.revision
@@ -173,8 +176,9 @@ const maintain = Effect.fnUntraced(function*(maintainer: Maintainer, queue: Queu
 })
 
 const correctSchedules = Effect.fnUntraced(function*({ leader, pace, store }: Maintainer, keys: QueueKeys) {
-  // Wait first, because this server's clock may be the one that is wrong, as after a boot.
-  // Correcting the schedules by it would add a second job for a time that has had one.
+  // Wait before correcting schedules, because this server's clock may be the one that is wrong, as
+  // after a boot. A correction by a wrong clock would make a schedule add a second job for a time
+  // for which it has already added one.
   yield* Effect.sleep("5 minutes")
   for (const { key } of keysBelow(store, keys.due)) {
     const command = correction(keysIn(store.state), keys, yield* Clock.currentTimeMillis, key)
@@ -218,7 +222,10 @@ export const maintainQueues = (store: LocalStore, workers: WorkerConnections, le
     const maintainer: Maintainer = { store, workers, leader, queues: new Map(), pace: Semaphore.makeUnsafe(16) }
     const fibers = yield* FiberSet.make<void, never>()
     const fork = yield* FiberSet.runtime(fibers)()
-    /** Lets the queue of a key check some of its keys soon. */
+    /**
+     * Wakes the maintenance of the queue that `key` belongs to. `toCheck` chooses the keys that it
+     * then checks.
+     */
     const check = (key: string, toCheck = toCheckAfter): void => {
       const root = rootOf(key)
       const known = maintainer.queues.get(root)

@@ -38,7 +38,10 @@ interface Workers {
   readonly woken: Map<string, { readonly room: number }>
 }
 
-/** An older worker is woken only if it can run one of this many next jobs. */
+/**
+ * A worker of an earlier version is woken only if it can run one of the next waiting jobs. This is
+ * the number of jobs that are looked at.
+ */
 const lookAhead = 16
 
 /**

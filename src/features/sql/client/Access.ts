@@ -40,9 +40,15 @@ import { type Revise, WriteBatching } from "./WriteBatching.ts"
 
 /** A database of the server that runs in the client's own process. */
 export interface OwnDatabase {
-  /** Returns the wait for this server's migrations, or `undefined` once they are applied. */
+  /**
+   * Returns an effect that waits for this server's migrations, or `undefined` once they are
+   * applied.
+   */
   readonly migrating: () => Effect.Effect<void, DatabaseError | DeadlineExceeded> | undefined
-  /** Reads the server's file, unless that is too old. Returns the outcome or the reply. */
+  /**
+   * Reads from this server's own database file. Returns `undefined` if the file is too far behind.
+   * The result is either a decoded `Outcome` or an encoded reply.
+   */
   readonly readStale: (statement: Statement, minIndex: number) => Effect.Effect<Outcome | Uint8Array> | undefined
 }
 
@@ -191,9 +197,9 @@ const direct = (client: Client, name: string): Access => {
       const asked = local === undefined
         ? SlowQueries.ask((one) => read(one, reading), query)
         : Effect.flatMapEager(local, (answer) => answer instanceof Uint8Array ? decode(answer) : Effect.succeed(answer))
-      // If the server can't use its file, ask the leader. Its answer satisfies every consistency
-      // level. Its own file should be usable, because a leader with a full disk hands its
-      // leadership over.
+      // If the server can't use its database file, ask the leader, whose answer satisfies every
+      // consistency level. The leader's file should be usable, because a leader with a full disk
+      // hands its leadership over.
       return Effect.catchEager(
         asked,
         (error) =>

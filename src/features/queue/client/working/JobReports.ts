@@ -15,8 +15,9 @@ import * as Logs from "./JobLogs.ts"
 import type { QueueWorker } from "./QueueWorker.ts"
 
 /**
- * The most log lines that a run remembers before its first step. They are hashed only then, because
- * most jobs have no steps.
+ * The most log lines that a run remembers before its first step. A job with steps stores hashes of
+ * its lines, so that later runs don't repeat them. Most jobs have no steps, so the hashing waits
+ * until the first step.
  */
 const earlyLinesMax = 100
 

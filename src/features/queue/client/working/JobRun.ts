@@ -66,7 +66,7 @@ export class JobRun {
     })
   }
 
-  /** Returns the end of an attempt that has failed. */
+  /** Returns the outcome to report to the servers for an attempt that has failed with `cause`. */
   fail(cause: Cause.Cause<unknown>, restore: Restore): Effect.Effect<Ending> {
     const steps = this.#steps
     const { header } = this.#job

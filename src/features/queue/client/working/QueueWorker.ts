@@ -1,6 +1,6 @@
 /**
  * Starts and stops one worker, and connects its parts: the lease receives jobs, `HeldJobs` hands
- * them to fibers, and the reporter sends their ends to the servers.
+ * them to fibers, and the reporter tells the servers how each attempt has ended (its *end*).
  */
 import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
@@ -20,7 +20,10 @@ import { type Holder, WorkerLease } from "../WorkerLease.ts"
 import { WorkReporter } from "./WorkReporter.ts"
 import { isOfYoungerFlow } from "./YoungerFlows.ts"
 
-/** A `Stopping` worker begins no more jobs. A `Closing` one also stops waiting for room. */
+/**
+ * A `Stopping` worker begins no more jobs. A `Closing` one also no longer waits for a full store to
+ * have room for its results.
+ */
 type Phase = "Running" | "Stopping" | "Closing"
 
 export class QueueWorker {
@@ -88,10 +91,10 @@ export class QueueWorker {
   }
 
   /**
-   * Runs an attempt, unless a full store has stalled this worker and the job is a child in a flow
-   * other than the oldest. Such a job is delayed instead, so that the worker reaches the jobs of
-   * the oldest flow. The delay grows with the stall, so that the worker also reaches those of a low
-   * priority.
+   * Runs an attempt, or delays the job instead. It delays a job only if the worker is stalled,
+   * because a full store refuses its results, and the job is a child in a flow other than the
+   * oldest. The worker thus gets to the jobs of the oldest flow, for which the store keeps the most
+   * room. The delay grows with the stall, so that the worker gets even to those of a low priority.
    */
   unlessPassedOver<E, R>(job: HeldJob, attempt: () => Effect.Effect<Ending, E, R>): Effect.Effect<Ending, E, R> {
     const { stalledMs } = this.#reporter

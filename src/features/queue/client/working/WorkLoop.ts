@@ -58,7 +58,10 @@ export interface RunningJob {
   readonly children: ReadonlyArray<unknown>
   /** Shows others how far the job is, with any value that JSON has. */
   readonly progress: (value: unknown) => Effect.Effect<void, KeyValueClient.WriteError>
-  /** Adds a line to the log of the job, while this attempt counts. The latest 64 KiB stay. */
+  /**
+   * Adds a line to the job's log, unless this attempt has ended or lost the job. The log keeps its
+   * latest 64 KiB.
+   */
   readonly log: (text: string) => Effect.Effect<void, RequestError>
   /**
    * Completes the job although its worker is being interrupted.
@@ -97,8 +100,9 @@ export interface JobWithSteps extends RunningJob, Steps {
  */
 export interface DurableJob extends JobWithSteps {
   /**
-   * Runs `cleanUp` when this run ends for any reason, also for a wait: after its running steps, and
-   * the last one first. It can't begin steps, and its errors are logged.
+   * Registers `cleanUp` to run when this run ends for any reason, even if the job only leaves its
+   * worker to wait. Clean-ups run after the steps in progress have ended, in reverse order of their
+   * registration. A clean-up can't begin steps, and its errors are logged.
    *
    * Each clean-up has 30 seconds, or 5 while the worker stops.
    */
@@ -220,7 +224,8 @@ const attempt = <A, B, E, R>(
       if (all === "missing") {
         return Effect.fail(withoutStack(new Unrecoverable("the results of the children are gone; add the flow again")))
       }
-      // The parent failed because of one child, and was retried before the others have ended.
+      // Some children are still pending if this job failed because of one child, and was retried
+      // before the others ended. Wait for them.
       return all === "pending" ? steps().suspend([{ dueMs: timeMax, isForChildren: true }]) : begin(all)
     })
   const guarded = rules.around<B, unknown, R>?.(steps(), working) ?? working

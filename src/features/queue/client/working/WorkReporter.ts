@@ -1,6 +1,6 @@
 /**
- * Tells the servers, in one command after the other, how a worker's attempts have ended and how
- * many jobs it can hold.
+ * Tells the servers how a worker's attempts have ended, and how many jobs it can hold. The report
+ * on one attempt is called an *end*. Only one command is under way at a time.
  */
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
@@ -39,8 +39,8 @@ export class WorkReporter {
   #reported: number | "MustAsk" = 0
   #attempts = 1
   /**
-   * The time at which this worker first held more than `parkedMax` results that the full store
-   * refused, some of them of flows. It is reset when one of them is stored.
+   * The time since which the full store has been refusing more than `parkedMax` results of this
+   * worker, at least one of them from a job in a flow. It is reset when one of them is stored.
    */
   #fullSinceMs: number | undefined
 

@@ -68,8 +68,8 @@ const isSuspect = ({ store }: RuleContext, { options }: JobHeader): boolean =>
   options?.crashes !== undefined && hasFeature(store, "suspects")
 
 /**
- * Returns true if an outcome shows that the job doesn't crash its process. An attempt that a
- * deployment has interrupted proves nothing.
+ * Returns true if an outcome shows that the job doesn't crash its process, so that it is no longer
+ * suspected of that (`CrashRules.ts`). An attempt that a deployment has interrupted proves nothing.
  */
 const clearsSuspect = (outcome: Outcome): boolean =>
   ["Delayed", "Suspended", "Stuck"].includes(outcome._tag) || (outcome._tag === "Released" && outcome.isCounted)

@@ -11,7 +11,7 @@ import { decodeHeader, decodeIfSound, decodeOutcome, encodeHeader } from "../Que
 import type { Keys, Moves, Stored } from "./JobMoves.ts"
 import * as Logs from "./LogRules.ts"
 
-/** Reading so many bytes of a record counts as one more job. */
+/** In the limit on the jobs of one command, reading this many bytes of a record counts as a job. */
 const jobBytes = 4096
 
 const retry = (store: Keys, keys: QueueKeys, moves: Moves, id: string, { key, value }: Stored): boolean => {
@@ -34,7 +34,7 @@ interface Changing extends Bulk {
   readonly hasTurns: boolean
 }
 
-/** Returns false if the command leaves this job alone. */
+/** Removes or retries one job. Returns false if the command leaves this job alone. */
 const change = (store: Keys, keys: QueueKeys, moves: Moves, bulk: Changing, place: Stored): boolean => {
   const { addedUpTo, isRetry, placedUpTo, state } = bulk
   const id = idIn(keys, keys[state], place.key)

@@ -37,7 +37,8 @@ export const cancel = (store: Keys, keys: QueueKeys, moves: Moves, { place, revi
   if (state === undefined || stored?.createRevision !== revision) return { count: 0 }
   const id = idIn(keys, state, place)
   const hasChildren = markFlow(store, { queue: keys.name, id })
-  // Delete the payload first. In the other order, listeners would report a completed job.
+  // Delete the payload before the key of the job's state. In the other order, clients that watch
+  // the queue would report the job as completed.
   store.delete(keys.job(id))
   store.delete(place)
   moves.endTurn(id, decodeHeader(stored.value))

@@ -40,7 +40,10 @@ const marksOf = (store: Keys, keys: QueueKeys, worker: string): string =>
 const markOf = (store: Keys, keys: QueueKeys, worker: string, revision: number, id: string): string =>
   `${marksOf(store, keys, worker)}${revision}/${id.slice(-200).toWellFormed()}`
 
-/** Reads a mark. It is not live if its attempt's running key is gone, as after a removal. */
+/**
+ * Reads a mark. The mark counts (`isLive`) only while the key of its running attempt exists. That
+ * key is gone if the job was removed, for example.
+ */
 const readMark = (store: Keys, { createRevision, key, value }: Stored) => {
   const { company, running } = decodeMark(value)
   return { key, company, running, isLive: store.get(running)?.createRevision === createRevision }

@@ -107,7 +107,8 @@ export const holdBack = (context: RuleContext, job: Placed): boolean => {
   const series = seriesOfJob(store, job)
   if (series === undefined) return false
   const prefix = isReplaced(context, series, job) ? keys.replaced : isRunning(context, series) ? keys.held : undefined
-  // Its key may be gone, because its group may have taken its turn back in this command.
+  // The job's key may be gone, because this command may have moved the job back into its group's
+  // queue (`GroupRules.ts`).
   if (prefix !== undefined && store.get(job.stored.key) !== undefined) moveTo(context, prefix, series, job)
   return prefix !== undefined
 }
@@ -121,8 +122,9 @@ export const begin = (context: RuleContext, job: Placed): JobHeader => {
   const series = seriesOfJob(store, job)
   if (series === undefined) return job.header
   const options = job.header.options && { ...job.header.options, latestMs: undefined }
-  // A job that pauses between the attempts of a step is delayed, not suspended, so that a newer job
-  // can replace it. So its stored attempts are what shows that it has waited.
+  // Set `hasWaited` if the job has paused between the attempts of a step. Only its stored attempts
+  // show that. During the pause it was delayed and not marked as suspended, so that a newer job
+  // could replace it.
   const hasPaused = store.count(`${keys.stepsOf(job.id)}attempt/`) > 0
   const header: JobHeader = { ...job.header, options: hasPaused ? { ...options, hasWaited: true } : options }
   if (sizeOf(store, keys, series) === 1 && store.get(keys.orderOf(series)) === undefined) return header

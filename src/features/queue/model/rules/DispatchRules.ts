@@ -127,7 +127,10 @@ const admitInGroup = (
   return false
 }
 
-/** Begins an attempt. Returns nothing if the job is gone, or fails because it has none left. */
+/**
+ * Begins an attempt. Returns `undefined` if the job is gone. If the job has no attempts left, this
+ * fails it, and also returns `undefined`.
+ */
 const begin = (context: RuleContext, worker: string, candidate: Candidate): DispatchedJob | undefined => {
   const { keys, moves, store, timeMs } = context
   const { header, id, isSuspect, maxAttempts, stored } = candidate

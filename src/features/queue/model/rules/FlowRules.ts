@@ -267,7 +267,8 @@ export class FlowRules {
     const [below] = passesOn ? store.first(flowKeysOf(job).failed, 1) : []
     const failed = job.ended === undefined ? textOf(below?.value) : encodeChild({ queue: job.queue, id: job.id })
     const known = store.get(key)
-    // A job can fail again before the leader has followed its retry.
+    // Notice a new failure even if an earlier one is still recorded. A retried job can fail again
+    // before the leader has updated the flow for the retry.
     const isRepeated = hasFeature(store, "repeatedFailures") &&
       ((job.ended ?? below)?.revision ?? 0) > (known?.revision ?? 0)
     if (failed === textOf(known?.value) && !isRepeated) return
@@ -277,8 +278,8 @@ export class FlowRules {
   }
 
   /**
-   * Deletes a child's failure. If other children have failed too, the parent is woken, so that its
-   * steps can decide whether those matter. They may only have lost a race.
+   * Deletes a child's failure. If other children have failed too, this wakes the parent, so that
+   * its handler can decide whether they matter. The steps that added them may have lost a race.
    */
   #clearFailure({ member }: Found, parent: JobRef, index: number): void {
     const store = this.#store
@@ -367,7 +368,8 @@ export class FlowRules {
     if (key === undefined) return
     const stored = key.startsWith(keys.root) && key.endsWith(`/${id}`) ? store.get(key) : undefined
     if (stored === undefined) return
-    // Delete the payload first. In the other order, listeners would report a completed job.
+    // Delete the payload before the key of the job's state. In the other order, clients that watch
+    // the queue would report the job as completed.
     if (key.startsWith(keys.running)) store.delete(keys.job(id))
     store.delete(stored.key)
     store.delete(keys.job(id))
@@ -404,7 +406,8 @@ export class FlowRules {
       store.delete(ended.key)
       store.delete(keys.expiringAt(decodeOutcome(ended.value).at + childKeepMs, id))
     } else if (ended !== undefined && children > 0) return
-    // The keys below `done` are deleted first, so a reader notices that results are missing.
+    // Delete the job's remaining flow keys in sorted order. Those below `done` then go before those
+    // below `results`, so a reader can tell from `done` that results are missing.
     const rest = store.first(own.all, Math.max(2, Math.ceil(this.#left))).filter(({ key }) => key !== own.member)
     for (const { key } of rest) store.delete(key)
     if (store.count(own.all) === 1) store.delete(own.member)

@@ -19,7 +19,7 @@ export interface Rate {
   readonly perMs: number
 }
 
-/** Returns the lowest rate that a worker has. */
+/** Returns the lowest `groupRate` among the queue's workers, which applies to all of them. */
 export const inForce = (store: Keys, keys: QueueKeys): Rate | undefined => {
   const rates: Array<Rate> = []
   let [next] = hasFeature(store, "groupRates") ? store.first(keys.groupRates, 1) : []

@@ -24,7 +24,7 @@ export interface Holder {
   readonly place: string
 }
 
-/** Returns the lowest limit for groups that a worker has. It replaces those of the jobs. */
+/** Returns the lowest `groupLimit` among the queue's workers. It overrides the jobs' own limits. */
 export const limitOfWorkers = (store: Keys, keys: QueueKeys): number | undefined => {
   const [first] = hasFeature(store, "workerGroupLimits") ? store.first(keys.groupLimits, 1) : []
   return first === undefined || hasCoordinator(store, keys)

@@ -10,7 +10,9 @@ import { asSuspect, fits, longestKey, placeAfter, type QueueKeys } from "../Queu
 import { encodeFailure, encodeHeader, encodeOutcome } from "../QueueRecords.ts"
 
 export interface Writer {
-  /** The feature level whose rules apply. The transactions of clients have none. */
+  /**
+   * The feature level whose rules apply. It is absent if a client's transaction does the writes.
+   */
   readonly level?: number
   readonly put: (key: string, value: string | Uint8Array, lease?: number) => void
   readonly delete: (key: string) => void
@@ -45,9 +47,11 @@ export class Moves {
   readonly #writer: Writer
   readonly #keys: QueueKeys
   readonly #revision: number
-  /** Orders the jobs that wait behind the same revision. */
+  /** The sequence number for the next job's place. It orders jobs that have the same revision. */
   next: number
-  /** The groups in which a job may get a turn now. */
+  /**
+   * The groups that these writes have changed, so that another of their jobs may be able to run.
+   */
   readonly groups = new Set<string>()
   /** The number of jobs that have begun to wait for a worker. */
   waiting = 0

@@ -55,7 +55,8 @@ export class Rules {
         break
     }
     Groups.giveTurns(context)
-    // A `Bulk` command carries no time to record as a job's start, so the worker has to ask.
+    // A job that begins needs a start time, and a `Bulk` command carries none. So after such a
+    // command, dispatch nothing, and let the worker ask for the jobs.
     if (moves.waiting > 0 && action._tag !== "Bulk") Dispatch.toReceiver(context)
     return result
   }

@@ -26,7 +26,10 @@ export const maintain = (context: RuleContext, toCheck: ReadonlyArray<string>, s
   for (const key of toCheck) if (context.budget > 0) correct(context, key)
 }
 
-/** Takes the due keys below `prefix`. It uses about half of the budget at most. */
+/**
+ * Deletes the keys below `prefix` whose time has come, and returns them. It uses at most about half
+ * of the work that the command has left (`context.budget`).
+ */
 const takeDue = (context: RuleContext, prefix: string): ReadonlyArray<Stored> => {
   const { store, timeMs } = context
   const rest = Math.ceil(context.budget / 2)

@@ -81,7 +81,7 @@ class Inbox {
   }
 }
 
-/** Returns the place of a new message, or nothing if it is repeated or late. */
+/** Returns the place for a new message, or `undefined` if it is a repetition or comes too late. */
 const admit = (inbox: Inbox, { key, name }: Message): number | undefined => {
   const sent = key === undefined ? undefined : pathOf("sent", `${escape(name)}/${key}`)
   if (sent !== undefined && inbox.has(sent)) return undefined

@@ -32,7 +32,10 @@ export const countsMs = (perMs: number): number => perMs + Math.min(25, Math.cei
 
 const sum = (list: ReadonlyArray<Starts>): number => list.reduce((total, [, count]) => total + count, 0)
 
-/** Adds starts at the end of a list, or to its last entry. */
+/**
+ * Appends a count of starts to a list. If `joins` returns true for the time or revision of the last
+ * entry, it merges them into that entry instead.
+ */
 const extended = (list: ReadonlyArray<Starts>, [at, count]: Starts, joins: (lastAt: number) => boolean) => {
   const last = list.at(-1)
   return last !== undefined && joins(last[0])
@@ -71,7 +74,10 @@ const isUsed = (store: Keys, keys: QueueKeys, key: string): boolean => store.cou
 export const inForce = (store: Keys, keys: QueueKeys): ReadonlyArray<Limit> =>
   limitsOf(store, keys).filter(({ key }) => isUsed(store, keys, key))
 
-/** Returns the number of jobs that may begin now, also by the lowest `totalConcurrency`. */
+/**
+ * Returns the number of jobs that may begin now, under both the rate limits and the lowest
+ * `totalConcurrency` of the workers.
+ */
 export const allowance = (store: Keys, keys: QueueKeys, limits = inForce(store, keys)): number => {
   const [total] = hasFeature(store, "totalConcurrency") ? store.first(keys.runningLimits, 1) : []
   const free = total === undefined ? Infinity : timeIn(keys.runningLimits, total.key) - store.count(keys.running)
@@ -84,7 +90,10 @@ export const count = (store: Keys, limits: ReadonlyArray<Limit>, jobs: number): 
   }
 }
 
-/** Gives `timeMs` to the starts up to the revision `seen`, and drops those that no longer count. */
+/**
+ * Records `timeMs` as the time of the starts that have none yet, up to the revision `seen`. Also
+ * drops the starts that are too old to count.
+ */
 export const maintain = (store: Keys, keys: QueueKeys, timeMs: number, seen: number = Infinity): void => {
   for (const { fresh, key, perMs, timed } of limitsOf(store, keys)) {
     const isSeen = ([revision]: Starts): boolean => revision <= seen || revision > store.revision

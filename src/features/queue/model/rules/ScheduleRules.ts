@@ -81,7 +81,8 @@ export const fire = (
     store.put(keys.schedules + name, moved)
     if (progress.nextMs < timeMax) store.put(keys.dueAt(progress.nextMs, name), "")
     const id = scheduledId(name, dueMs)
-    // A schedule that was stored anew, or a clock that was set back, can repeat a time.
+    // Add no job if its id is taken. The same time can come up twice if the schedule was stored
+    // anew, or the clock was set back.
     if (!addsJob || store.get(keys.job(id)) || store.get(keys.endOf(id))) return []
     return [{ id, element: Buffer.from(schedule.payload), ticket: Buffer.from(schedule.header) }]
   })

@@ -79,8 +79,8 @@ export const leaveToNewer = (
   { header, id, stored }: { readonly header: JobHeader; readonly id: string; readonly stored: Stored }
 ): boolean => {
   if (!wouldMisread(store, keys, worker, id)) return false
-  // Its key may be gone: while checking an earlier job, this command can have moved this one back
-  // into its group's queue.
+  // The job's key may be gone: while checking an earlier job, this command can have moved this one
+  // back into its group's queue.
   if (store.get(stored.key) === undefined) return true
   store.delete(stored.key)
   const reason = "a worker of an earlier version can't read the history of this job; start a worker of this version"

@@ -43,6 +43,9 @@ export const delay = (context: RuleContext, id: string, header: JobHeader, { act
   mark(context, id, next)
 }
 
-/** After its first pauses, a stuck job has the lowest priority, so that it blocks no others. */
+/**
+ * Returns a place at the very end of the queue for a job that is still stuck after its first
+ * pauses, so that it blocks no others. Returns `undefined` for any other job.
+ */
 export const lastPlace = (context: RuleContext, header: JobHeader): string | undefined =>
   runsOf(context, header) > stuckPauses.firstMs.length ? placeAfter(context.store.revision, 0, -priorityMax) : undefined

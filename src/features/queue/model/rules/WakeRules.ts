@@ -24,6 +24,9 @@ export const originalPlace = (store: Keys, keys: QueueKeys, id: string, header: 
   return placeAfter(Math.max(0, added - 2), Math.min(jobsMax + begun - added, positionMax), priorityOf(header))
 }
 
-/** Returns the place of a woken job. Other jobs have none, and go to the end. */
+/**
+ * Returns the place in the queue for a job whose wait in a step has ended. Returns `undefined` for
+ * other jobs, which go to the end of the queue.
+ */
 export const wokenPlace = (store: Keys, keys: QueueKeys, id: string, header: JobHeader): string | undefined =>
   continuesAttempt(store, header) ? originalPlace(store, keys, id, header) : undefined

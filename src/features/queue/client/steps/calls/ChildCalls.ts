@@ -81,7 +81,10 @@ const resultsOf = Effect.fnUntraced(function*(run: JobSteps, name: string, range
   return all
 })
 
-/** Waits for children. A failed one fails only the step, which may have lost a race. */
+/**
+ * Waits for the children to end. A failed child fails only this step, and not the job, because the
+ * step may have lost a race, and the handler then no longer needs it.
+ */
 const awaitEnd = Effect.fnUntraced(
   function*(run: JobSteps, { failures, sequencer }: CallScope, call: Call, range: Range) {
     const { clock, job, journal, queue } = run

@@ -44,13 +44,17 @@ export interface RunRules extends ScopeRules {
    * Returns a step's retry policy, or `undefined` if its first error goes straight to the handler.
    */
   readonly retriesOf: (own: StepRetries, around: StoredOptions | undefined) => RetryPolicy | undefined
-  /** With promises, a job stays in its worker for a step's pause of up to this length. */
+  /**
+   * If the handler uses promises, the job stays in its worker while a step pauses between two
+   * attempts, provided that the pause is at most this long.
+   */
   readonly pauseInWorkerMs: number
   /** True if the handler sees only stored outcomes. Any other error of a call then ends the run. */
   readonly hidesOwnErrors: boolean
   /**
-   * Runs when a wait for a message begins while an earlier one with its name is open, which may
-   * have lost a race. `refuse` fails the job.
+   * Runs when a `waitFor` begins while an earlier one for the same message name is still open. The
+   * earlier wait may have lost a race, and would then take the new one's message. Running `refuse`
+   * fails the job.
    */
   readonly onLostWait: (refuse: Effect.Effect<never>) => Effect.Effect<void>
 }
@@ -98,16 +102,19 @@ export class JobSteps implements RunOfScopes {
   readonly isDrained = Latch.makeUnsafe(true)
   /** Opens when the run no longer waits for its steps. */
   readonly hasEnded = Latch.makeUnsafe()
-  /** The names of the outermost steps that have failed, by their errors. */
+  /** Maps each error with which a step has failed to the name of the outermost such step. */
   readonly failed = new Map<unknown, string>()
   #timelines: ReadonlyMap<string, History.Timeline> | undefined
   readonly #usedScopes = new Set<string>()
   /** The time at which the job left to wait. `wentOn` clears it. */
   #leftMs: number | undefined
 
-  /** The position of the next child among those of the job. */
+  /** The index that the next added child gets among all children of the job. */
   nextChild: number | undefined
-  /** By message name: the message numbers that interrupted waits have left to the next wait. */
+  /**
+   * The Nth wait for a message name reads the Nth message of that name. For each name, this has the
+   * numbers of the messages whose waits were interrupted. The next wait reads those first.
+   */
   readonly sparePlaces = new Map<string, ReadonlyArray<number>>()
   readonly messageWaits = new MessageWaits()
   /** Set once the job leaves its worker, to wait or to begin again. */
@@ -120,7 +127,10 @@ export class JobSteps implements RunOfScopes {
   isPostponed = false
   /** True if `evict` has ended the run. */
   isEvicted = false
-  /** True once two calls were under way together, or the job has left with a timer. */
+  /**
+   * True once two calls were open at the same time, or the job has left its worker while a timer of
+   * the handler was pending.
+   */
   hasOverlap = false
   host: Host = {
     settle: Effect.yieldNow,
@@ -329,7 +339,7 @@ export class JobSteps implements RunOfScopes {
     return Effect.interrupt
   }
 
-  /** Interrupts the work, whose job then leaves its worker. */
+  /** Interrupts the handler, and lets the job leave its worker until one of `waits` ends. */
   suspend(waits: ReadonlyArray<Wait>): Effect.Effect<never> {
     if (this.#isOver) return Effect.interrupt
     const dueMs = Math.min(timeMax, ...waits.map((wait) => wait.dueMs))
@@ -405,14 +415,15 @@ export class JobSteps implements RunOfScopes {
    */
   get #stayMs(): number {
     const stayMs = Number(this.journal.known(pathOf("message", overrun))?.text ?? 0) || 0
-    // `stayMs` is twice what the work needs. Shorten it to fit the time limit, but at most by half.
+    // `wentOn` has stored twice the time that the handler needed. Shorten that to fit the run's
+    // time limit, but at most by half.
     return Math.min(stayMs, Math.max(stayMs / 2, this.limitAtMs - this.job.sinceMs - 2 * overlapMs))
   }
 
   /**
-   * Wakes a job whose handler has ended or reached a step after the job left to wait. That shows
-   * that the handler did not need its open waits, such as the losers of a race. The next run stays
-   * in its worker long enough to get as far.
+   * Call this when the handler has ended or reached a step. If the job has already left its worker
+   * to wait, the handler evidently didn't need those waits, which may have lost a race. This then
+   * wakes the job, and makes its next run stay in the worker long enough to get as far.
    */
   readonly wentOn: Effect.Effect<void> = Effect.gen({ self: this }, function*() {
     if (this.#leftMs === undefined) return

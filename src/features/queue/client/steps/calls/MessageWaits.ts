@@ -10,7 +10,7 @@ export interface OpenWait {
   readonly moment: number
   /** True if a call that began together with it has ended first. Only `work` needs this. */
   mayHaveLost: boolean
-  /** True if another wait with its name has begun since then. */
+  /** True if a later wait for the same message name has begun after `mayHaveLost` was set. */
   isReplaced: boolean
 }
 

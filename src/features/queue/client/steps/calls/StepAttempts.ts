@@ -36,7 +36,10 @@ const storeAttempt = (
     : journal.replace([], new Map([[path, text]]))
 }
 
-/** Returns the time that a run may still spend idle. Half of its time limit is left for work. */
+/**
+ * Returns how much longer a run may sit idle in its worker. It may do so only in the first half of
+ * its time limit, so that the second half is left for work.
+ */
 const spareMs = ({ clock, job, limitAtMs }: JobSteps): number => (job.sinceMs + limitAtMs) / 2 - clock.elapsedMs
 
 /**
@@ -48,7 +51,8 @@ const staysFor = (run: JobSteps, { jitterMs = 0 }: RetryPolicy, ms: number): boo
   run.pausesInWorker && Math.floor(ms) <= run.rules.pauseInWorkerMs + jitterMs && ms <= spareMs(run)
 
 /**
- * Suspends a job that has waited too long for a slot, because the step that has the slot may need
+ * Runs while a step waits for one of its worker's `concurrency` slots. If that takes too long, it
+ * ends the run and lets the job start again. The step that occupies the slot may be waiting for
  * something that this run holds.
  */
 const evictLater = Effect.fnUntraced(function*(run: JobSteps): Effect.fn.Return<never> {

@@ -1,4 +1,4 @@
-/** The calls that run work: steps and transactions, each with the attempts that it has. */
+/** The calls that run work: steps and transactions, including their retries. */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"

@@ -106,7 +106,7 @@ class MessageWait {
     return text === timedOut ? Effect.succeedNone : Effect.asSome(decode(this.#name, format, text))
   }
 
-  /** Leaves the places that this call has not used to the next one. */
+  /** Ends this wait. The message places that it has not used go to the next wait of this name. */
   end(isInterrupted: boolean): void {
     this.#run.messageWaits.end(this.#wait)
     const used = isInterrupted ? undefined : this.#place

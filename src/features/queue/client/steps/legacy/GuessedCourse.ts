@@ -15,8 +15,9 @@ export class GuessedCourse implements Course {
   readonly #scope: CallScope
   #hasJumped = false
   /**
-   * The steps that changed code has added. All other calls wait until these have ended, or a rival
-   * branch could overtake them and win a race that it had lost.
+   * The steps that changed code has added. All other calls wait until these have ended. Otherwise
+   * another branch of the handler could overtake the branch with the new steps, and win a race that
+   * it lost in an earlier run.
    */
   #added: ReadonlyArray<string> = []
 
@@ -53,7 +54,8 @@ export class GuessedCourse implements Course {
     const { journal, title } = this.#run
     if (this.#hasJumped || missing === undefined) return Effect.void
     this.#hasJumped = true
-    // After a reopened failure, the work can take another branch.
+    // Don't warn if a failed step was allowed to run again. Its new outcome may rightly lead the
+    // handler into another branch.
     if ([...journal.records.keys()].some((path) => path.startsWith("retried/"))) return Effect.void
     const name = JSON.stringify(parsePath(missing).name)
     return Effect.logWarning(

@@ -1,6 +1,7 @@
 /**
- * Decides how long a replay waits for the calls that earlier runs had begun. Either code outside of
- * steps is still on its way to them, or the work has changed and never makes them.
+ * Decides how long a replay waits for the handler to make a call that an earlier run made. A call
+ * can be missing because slow code outside of steps comes before it, or because the handler has
+ * changed and will never make it.
  */
 import { changedWorkMs, missingCallMs } from "../../../model/Limits.ts"
 import type { Blocked } from "../order/Replay.ts"

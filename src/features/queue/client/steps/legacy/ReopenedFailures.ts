@@ -33,8 +33,9 @@ interface Given {
 }
 
 /**
- * Returns true if the handler has looked at a part that the stored error lacks. Programs that use
- * neither `attempts` nor `errors` may rely on getting the original error.
+ * Returns true if the handler may have treated a stored error differently from the original,
+ * because it has looked at a part that the copy lacks. That counts only if the program uses neither
+ * a step's `attempts` nor the option `errors`, since it may then rely on the original.
  */
 const mayBeMisread = ({ copy, failure }: Given): boolean =>
   copy !== undefined && copy.missed.size > 0 && !copy.isListed && failure.isLast !== true
@@ -79,7 +80,7 @@ export class ReopenedFailures implements Failures {
     })
   }
 
-  /** Fails with a stored error, which has the type of the original one. */
+  /** Fails with a copy of a stored error, where an earlier run failed with the original. */
   replay({ path, position }: Entry, failure: Failure): Effect.Effect<never> {
     const copy = new WatchedCopy(failure.error, this.#run.worker.steps.errors)
     const { callCount } = this.#sequencer
@@ -128,7 +129,7 @@ export class ReopenedFailures implements Failures {
     )
   }
 
-  /** Returns true if the work throws only errors of earlier attempts. */
+  /** Returns true if all step errors in `cause` were stored by earlier attempts of the job. */
   #isStale(cause: Cause.Cause<unknown>): boolean {
     const thrown = this.#thrownBy(cause)
     return thrown.length > 0 &&
@@ -183,8 +184,8 @@ export class ReopenedFailures implements Failures {
     // So an error that an earlier attempt has stored doesn't use up another attempt.
     const isFree = this.#isStale(cause) && !find(cause, Unrecoverable) && !find(cause, RetryLater)
     if (!isFree) return Effect.tap(ending, ({ _tag }) => this.#tryReopening(cause, _tag === "Failed", restore))
-    // Spare the attempt only if the failures were reopened. Otherwise, the job would restart and
-    // get the same error for ever.
+    // Leave this attempt uncounted only if the failures were really reopened. Otherwise, the job
+    // would restart and get the same error for ever.
     return Effect.flatMap(
       this.#tryReopening(cause, false, restore),
       (isDone) => isDone ? Effect.succeed(released) : ending

@@ -10,7 +10,10 @@ import type { StepError } from "../records/StepJournal.ts"
 import type { Blocked, Next, Replay } from "./Replay.ts"
 
 export interface Course {
-  /** True if steps store their beginning, and all calls their end, even when they run alone. */
+  /**
+   * True if the history records the start of every step and the end of every call, even when no
+   * other call is open at the time.
+   */
   readonly recordsAll: boolean
   /**
    * Decides what comes next: `Entry` hands over a stored outcome, `Live` lets new calls start, and

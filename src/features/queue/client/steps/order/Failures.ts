@@ -31,7 +31,7 @@ export interface RunOfFailures {
 export interface Failures {
   /** Stores the failure of a call, and then fails. */
   store<E>(call: Call, cause: Cause.Cause<E>, more?: Partial<Failure>): Effect.Effect<never, E | StepError>
-  /** Fails with a stored error, which has the type of the original one. */
+  /** Fails with a copy of a stored error, where an earlier run failed with the original. */
   replay(entry: Entry, failure: Failure): Effect.Effect<never>
   /**
    * Returns true if `cause` has the error of a step that won't run again, so that retrying the code

@@ -156,7 +156,8 @@ export class HistoryWriter {
 
   /**
    * Stores the period that later runs must replay at its original pace (`Pacing.ts`). The note
-   * lists no calls, because a late outcome may have led this run off the recorded path.
+   * lists no calls: an outcome that was held back may have made this run begin other calls than the
+   * history has.
    */
   notePace(paced: Note["paced"]): Effect.Effect<unknown, StepError> {
     const note: Note = { scope: this.#scope, paced, isWorkflow: this.#isWorkflow }

@@ -40,7 +40,8 @@ export class OpenWaits<C> {
   readonly #journal: StepJournal
   readonly #waiting: Waiting<C>
   /**
-   * The result of `journal.look` at each wait's last check. If it is unchanged, no message is new.
+   * For each wait, the number that `journal.look` returned when the wait was last checked. While
+   * `look` returns the same number, no new message has arrived.
    */
   readonly #checked = new WeakMap<Wait, number>()
 

@@ -1,8 +1,8 @@
 /**
- * Chooses the next stored outcome to give to a run. It follows the order of the timeline
- * (`History.ts`), including its *jumps*: the points at which an earlier run of `work` went on in
- * another order. The replay is *blocked* if the handler has not yet made a call that the next
- * outcome needs. The run's `Course` decides what happens then.
+ * Chooses the next stored outcome to give to a run. It follows the order of the job's history
+ * (`History.ts`), including its *jumps*: the points at which an earlier run of `work` handed over
+ * an outcome out of that order. The replay is *blocked* if the handler has not yet made a call that
+ * must come before the next outcome. The run's `Course` decides what happens then.
  */
 import type { Entry, Gate, Jump, Timeline } from "../records/History.ts"
 import type { Call, CallStates } from "./CallStates.ts"
@@ -216,7 +216,9 @@ export class Replay {
     this.#hasJumpedToEnd = true
   }
 
-  /** Leaves the stored order for an entry, or for the end of the history. */
+  /**
+   * Jumps out of the stored order: to `entry`, or to the end of the history if it is `undefined`.
+   */
   jumpTo(entry: Entry | undefined): void {
     if (entry !== undefined) return void this.jumps.push([this.#latest, entry.call])
     this.#cursor = this.timeline.entries.length

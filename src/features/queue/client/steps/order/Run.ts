@@ -7,7 +7,7 @@ import type { Wait } from "./OpenWaits.ts"
 export interface Run {
   readonly journal: StepJournal
   readonly clock: LeaderClock
-  /** The time of this machine at which the run reaches its time limit. */
+  /** The time, by this machine's clock, at which the run reaches its time limit. */
   readonly limitAtMs: number
   /** Yields, so that the handler can run until it next awaits something. */
   readonly settle: Effect.Effect<void>
@@ -23,7 +23,7 @@ export interface Run {
   readonly runAgain: () => Effect.Effect<never>
 }
 
-/** The parts of a run in which promises differ from effects. */
+/** The behavior that differs between a handler with promises and one with Effect. */
 export interface Host {
   /**
    * The abort signal, present only for a handler with promises. Such a handler runs no `finally`

@@ -136,7 +136,8 @@ export class Sequencer {
    */
   patched(name: string): Effect.Effect<boolean, StepError> {
     if (this.#isClosed) return Effect.interrupt
-    // A workflow fixes the answer now, because the wait for the turn below may be interrupted.
+    // In a workflow, record the answer right away, because the wait for the turn below may be
+    // interrupted.
     if (this.#replay !== undefined && this.#course.recordsAll) this.writer.patched(this.#replay, name)
     if (this.timeline?.patchesAtOnce.has(name)) return Effect.succeed(false)
     const call: Call = { id: `patch/${++this.#probeCount}`, isWait: true }
@@ -296,7 +297,8 @@ export class Sequencer {
     const starting = next._tag === "Live" ? replay.asking.filter(({ id }) => next.only?.includes(id) ?? true) : []
     const mayStart = starting.length > 0
     // Wait for pending log lines first. Storing a line takes time in the first run, but none in a
-    // replay, which skips it. That difference must not decide a race, or start its loser again.
+    // replay, which skips it. That difference must not change which branch wins a race, or let a
+    // step that lost a race in an earlier run start again.
     const mayBeLoser = (id: string): boolean => replay.timeline.begunAt.has(id)
     const needsReports = this.#reportsLeft > 0 && (!mayStart || [...this.#asking.keys()].some(mayBeLoser))
     const reports = needsReports ? this.#run.reports : undefined

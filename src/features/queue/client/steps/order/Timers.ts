@@ -150,14 +150,17 @@ export class Timers {
     this.#unnoted.delete(timer)
   }
 
-  /** Returns the time of this machine at which a timer is due. */
+  /** Returns the time, by this machine's clock, at which a timer is due. */
   dueMs(timer: Timer | undefined): number {
     if (timer === undefined) return Infinity
     const storedMs = this.#timeline.timers.get(timer.name)?.due
     return storedMs === undefined ? timer.sinceMs + timer.ms : storedMs - this.#offsetMs
   }
 
-  /** Returns the timer that is due first. `"Unknown"` skips those that the history will fire. */
+  /**
+   * Returns the timer that is due first. With `"Unknown"`, it looks only at the timers that the
+   * history doesn't list.
+   */
   first(among: "All" | "Unknown" = "All"): Timer | undefined {
     let first: Timer | undefined
     for (const timer of this.#pending.values()) {
@@ -251,15 +254,16 @@ export class Timers {
     if (this.size > 0 && this.#clock.elapsedMs < Math.min(this.requests.untilMs, halfMs)) return true
     const last = wakes.at(-1)
     if (last === undefined) return this.dueMs(this.first()) <= Math.min(atMs + timerStayMs, halfMs)
-    // A timer whose duration differs in each run counts as a new one each time. If the job left for
-    // it again, it would never fire, so the job stays until it has.
+    // A timer whose duration differs in each run looks like a new timer to each run. If the job
+    // left its worker to wait for such a timer, the next run would start it anew, and it would
+    // never fire. So the job stays until the timer has fired.
     const isRenamed = last.some((name) => !this.#resumed.has(name))
     return isRenamed && !this.#hasNewFiring && this.first("Unknown") !== undefined
   }
 
   /**
-   * Returns the least pause for a repeating timer, such as a heartbeat. The pause grows, because
-   * the timer would otherwise keep waking its job for as long as that waits.
+   * Returns the shortest time for which a repeating timer, such as a heartbeat, lets its job sleep.
+   * That time grows, because the timer would otherwise keep waking the job throughout a long wait.
    */
   #pauseMs({ ms }: Timer, wakes: Timeline["wakes"]): number {
     const isLikeIt = (name: string): boolean => isSimilar(this.#timeline.timers.get(name)?.ms ?? 0, ms)

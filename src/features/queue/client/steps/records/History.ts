@@ -95,7 +95,7 @@ export interface Failure {
   readonly call: string
   readonly scope?: string | undefined
   readonly error: StoredError
-  /** The attempt of the job in which it has happened. */
+  /** The number of the job's attempt in which the call failed. */
   readonly attempt?: number
   /** True if it is the last failure of a step with its own attempts. */
   readonly isLast?: boolean | undefined
@@ -103,7 +103,11 @@ export interface Failure {
   readonly isFinal?: boolean | undefined
   /** The end of the pause before the step's next attempt. */
   readonly dueMs?: number | undefined
-  /** The record that lets `send` replace a refused message, once the failure is reopened. */
+  /**
+   * Set if the call failed because its schema refused a message. It is the path of a record that
+   * lets `send` replace that message. The record is written when the failure is removed from the
+   * history, so that the call runs again.
+   */
   readonly refused?: string | undefined
   /** True if the work has treated the stored error differently from the original one. */
   readonly isMisread?: boolean | undefined
@@ -129,7 +133,10 @@ export interface Gate {
    */
   isGuessed?: boolean
   slowMs: number
-  /** True if the steps that were too slow for a timer at this point get another chance. */
+  /**
+   * True if steps lost against a timer of the handler at this point, but may run again, because the
+   * attempt has failed since (`ownFailure` in `StepRecords.ts`).
+   */
   isLifted?: boolean
   atMs: number
   revision: number
@@ -156,11 +163,14 @@ export class Timeline {
    * a failed step again.
    */
   readonly entryOf = new Map<string, Entry>()
-  /** The number of entries that there were when a call began. */
+  /** For each call, the number of entries that the timeline had when the call began. */
   readonly begunAt = new Map<string, number>()
-  /** The calls that notes list. Their outcomes count only if they are entries. */
+  /** The calls that a `Note` lists as begun. Such a call has an outcome only if it has an entry. */
   readonly noted = new Set<string>()
-  /** The number of entries that there were when the failure of a call was reopened. */
+  /**
+   * For each call whose failure was *reopened*, that is, removed so that the call runs again: the
+   * number of entries that the timeline had then.
+   */
   readonly reopenedAt = new Map<string, number>()
   readonly jumps = new Map<string, string>()
   readonly patches = new Map<string, boolean>()
@@ -195,7 +205,10 @@ export class Timeline {
   readonly begunAtMs = new Map<string, number>()
   /** The calls that a workflow must make again, in their order: all since the last jump. */
   readonly required = new Set<string>()
-  /** The transactions that have committed. In `work`, a lone one has no other record. */
+  /**
+   * The transactions that have committed. In `work`, a transaction that ran while no other call was
+   * open has no entry or note, so only this set shows it.
+   */
   readonly sealed = new Set<string>()
   /** The gate behind the last entry. */
   tail: Gate = newGate()

@@ -17,7 +17,7 @@ import * as StepLookup from "./StepLookup.ts"
 import type { StepWorker } from "./WorkerSteps.ts"
 
 /**
- * The errors of steps, apart from those of their own work.
+ * The errors that Titan raises for a step, as opposed to those of the step's own function.
  *
  * @category errors
  * @since 0.2.0
@@ -62,7 +62,7 @@ export class StepJournal {
   #paths = 0
   readonly lines = new LoggedLines()
 
-  /** `postpone` lets the job leave its worker for `roomMs`. */
+  /** The effect `postpone` makes the job leave its worker, and delays it for `roomMs`. */
   constructor(worker: StepWorker, job: HeldJob, postpone: Effect.Effect<never, RequestError>) {
     this.#postpone = postpone
     this.#worker = worker
@@ -77,8 +77,9 @@ export class StepJournal {
     let fullMs: number | undefined
     const passes = (error: RequestError) =>
       isFull(error) ? Effect.as(this.#lackRoom(error, fullMs ??= this.#queue.clock.elapsedMs), true) : isPassing(error)
-    // Stop retrying once the attempt has ended, which sets `isCompleted`. Check for a tag, because
-    // a transaction can fail with any value.
+    // Stop retrying once the attempt has ended, which sets `isCompleted`. Check that the error has
+    // a `_tag` before treating it as a `RequestError`, because a transaction can fail with any
+    // value.
     return retrying(
       request,
       (error: unknown) => this.#job.isCompleted === undefined && isTagged(error) && passes(error as RequestError)
@@ -140,7 +141,10 @@ export class StepJournal {
     return this.#loading.withPermit(Effect.map(read, (stored) => void (this.#stored = stored)))
   }
 
-  /** Reads new messages. Returns a number that changes with them, and with the end of children. */
+  /**
+   * Reads new messages. Returns a number that changes whenever a message arrives or children end.
+   * Fails with `JobLost` if this worker no longer holds the job.
+   */
   readonly look = Effect.fnUntraced(function*(this: StepJournal): Effect.fn.Return<number, StepError> {
     const { keys, store } = this.#queue
     const marker = StepLookup.revisionOf(unreadKey(keys, this.#job.id))
@@ -188,7 +192,10 @@ export class StepJournal {
     return `${kind}/${this.#job.revision}-${++this.#paths}`
   }
 
-  /** Returns a text that is the same in all attempts, and differs for a later job with this id. */
+  /**
+   * Returns the idempotency key of the step `name`. It is the same in all attempts of this job, and
+   * differs for a later job with the same id.
+   */
   idempotencyKey(name: string): string {
     const parts = JSON.stringify([this.#queue.keys.name, this.#job.id, this.#since, name])
     return createHash("sha256").update(parts).digest("hex").slice(0, 32)

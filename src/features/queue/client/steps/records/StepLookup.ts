@@ -17,7 +17,7 @@ export interface EndedChildren {
 export interface StoredSteps {
   /** The revision at which the job was added. Older steps belong to an earlier job with its id. */
   readonly since: number
-  /** Changes when a message or the end of children reaches the running job. */
+  /** A number that changes when a message arrives, or children end, while the job is running. */
   readonly news: number
   readonly records: Records
   /** The children whose end a worker has read, by the name of their step. */

@@ -45,7 +45,10 @@ export class WorkerSteps {
   /** True from the refusal of a step until there is room for the steps of new jobs again. */
   isShortOfRoom = false
 
-  /** Stores records in one command, with those of other jobs. Returns true if the first is new. */
+  /**
+   * Stores some records of one job. They share a command with the records of other jobs. Returns
+   * true if the first of the given records was not stored before.
+   */
   readonly add = shared<ReadonlyArray<NewStep>>(
     (groups) =>
       Effect.map(
