@@ -11,7 +11,9 @@ import { prefixOf } from "../../layers/kv/ReservedPrefixes.ts"
  * @since 0.2.0
  */
 export interface Contender {
-  /** The fencing token that the program has if it holds the lock. Lower ones come first. */
+  /**
+   * The program's fencing token once it holds the lock. Programs with lower tokens get it first.
+   */
   readonly token: number
   /** The `label` that the program gave in its options. */
   readonly label: string
@@ -31,7 +33,9 @@ export const toContender = ({ createRevision, key, lease, value }: Entry): Conte
   kind: key.split("/").at(-2) === "read" ? "read" : "write"
 })
 
-/** Returns all contenders below a prefix, in the order of their arrival. */
+/**
+ * Returns all holders and waiters whose keys begin with `prefix`, in the order of their arrival.
+ */
 export const listContenders = (store: Service, prefix: string): Effect.Effect<ReadonlyArray<Contender>, RangeError> =>
   Effect.map(
     Stream.runCollect(store.scan(prefix)),

@@ -63,7 +63,7 @@ export const whileElected: {
     name: string,
     options?: Request.WorkOptions
   ): <A, E, R>(work: Effect.Effect<A, E, R>) => Effect.Effect<A, E | LockError, R | KeyValueClient>
-  // Repeated, because `Parameters` and `ReturnType` see only the last signature.
+  // The first overload is repeated, because `Parameters` and `ReturnType` see only the last one.
   <A, E, R>(
     name: string,
     work: (term: Held) => Effect.Effect<A, E, R>,
@@ -85,7 +85,8 @@ export const whileElected: {
       token = held.token
       return Effect.andThen(leadsAgain, work(held))
     })
-    // Retry only if this election was lost. The work may fail with another lock's `LockLost`.
+    // Take part again only after this leadership was lost. A `LockLost` can also come from another
+    // lock that the work has taken, and is then an error of the work.
     const isOwn = (error: unknown): error is LockLost => error instanceof LockLost && error.token === token
     const reported = Effect.tapError(term, (error) =>
       isOwn(error)

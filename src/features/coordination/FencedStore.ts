@@ -28,8 +28,9 @@ interface Fenced extends Fence {
 }
 
 /**
- * Runs an operation if the lock is held, and returns its result. The operation is still sent in the
- * grace period (shortly before the lease ends), because the lease can still be renewed.
+ * Runs an operation if the lock is held, and returns its result. The operation is sent even in the
+ * grace period, when the lease is about to end and the work is told to stop, because the lease can
+ * still be renewed.
  */
 const held = Effect.fnUntraced(function*<A>({ fail, isHeld, remainingMs, store }: Fenced, operation: Txn.Operation<A>) {
   if ((yield* remainingMs) <= 0) return yield* fail("not-applied")

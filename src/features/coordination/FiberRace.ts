@@ -10,7 +10,10 @@ import { Trigger } from "./Trigger.ts"
 /** A fiber or a `Trigger`. */
 type Rival<A, E> = Pick<Fiber.Fiber<A, E>, "addObserver">
 
-/** Waits until `fiber` has ended, and fails if `failure` does before. Never interrupts `fiber`. */
+/**
+ * Waits until `fiber` has ended. If `failure` fails first, fails with its error. Never interrupts
+ * `fiber`.
+ */
 export const awaitUnless = <E>(
   fiber: Fiber.Fiber<unknown, unknown>,
   failure: Effect.Effect<never, E>
@@ -28,8 +31,9 @@ export const awaitUnless = <E>(
 }
 
 /**
- * Runs `effect`. If `rival` ends first, interrupts `effect`, waits for its end, and goes on with
- * the result of `instead`. If that is `undefined`, `effect` goes on. Never interrupts `rival`.
+ * Runs `effect`. If `rival` ends first, calls `instead` with its exit. If `instead` returns an
+ * effect, that one runs after `effect` has been interrupted and has ended. If it returns
+ * `undefined`, `effect` goes on. Never interrupts `rival`.
  */
 export const raceFiber = <A, E, R, X, XE, B, E2>(
   effect: Effect.Effect<A, E, R>,

@@ -80,7 +80,10 @@ export interface HoldOptions {
   readonly graceMs: number
 }
 
-/** Waits until the key may have been deleted since revision `from`. The caller must check. */
+/**
+ * Waits until the lock's key may have been deleted since revision `from`. This can be a false
+ * alarm, so the caller must read the key.
+ */
 const untilSuspicious = Effect.fnUntraced(function*({ key, lease, shared, store }: HoldOptions, from: number) {
   const keys = Effect.suspend(() => shared?.keys(lease.id, lookMs) ?? Effect.undefined)
   const hasManyUsers = () => (shared?.users ?? 0) > watchesMax
@@ -149,7 +152,7 @@ export const hold = Effect.fnUntraced(function*(options: HoldOptions): Effect.fn
     Effect.runForkWith(context)(fail("unknown")).addObserver((exit) => lost.fire(exit))
   }
   const guard = yield* Effect.forkIn(Effect.map(unwatched(untilLost(options, keys)), announce), scope)
-  // A lost lock needs no watch.
+  // Stop watching for a loss once the lock is lost.
   lost.addObserver(() => guard.interruptUnsafe())
   yield* Effect.acquireRelease(
     Effect.sync(() => onLeaseLoss(options, context, (reason) => announce(reason === "Ended" ? "Deleted" : reason))),
@@ -178,7 +181,8 @@ export const hold = Effect.fnUntraced(function*(options: HoldOptions): Effect.fn
 
 /** Warns if the work goes on although others may hold the lock by now. */
 const warnIfLate = Effect.fnUntraced(function*({ name, remainingMs, store }: Held) {
-  // A deleted lock has no time left at once. Give the work a moment to end before warning.
+  // If the lock's key was deleted, the remaining time drops to 0 without a grace period. Give the
+  // work a moment to end before warning.
   if ((yield* remainingMs) === 0) yield* Effect.sleep(lookMs)
   yield* untilLeft(store, remainingMs, 0)
   yield* Effect.logWarning(

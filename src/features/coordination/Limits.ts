@@ -9,7 +9,7 @@ export const graceDivisor = 5
 /** The shortest time to live. A shorter lease could end before its renewal arrives. */
 export const ttlMsMin = 1000
 
-/** The longest name with its prefix. It leaves room in a key for the id. */
+/** The most bytes of a name together with its key prefix. The rest of a key is left for an id. */
 export const nameBytesMax = 2048
 
 /** The most locks of one request. One transaction takes them all, and may have 128 operations. */

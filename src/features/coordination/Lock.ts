@@ -124,7 +124,7 @@ export const withLock: {
     name: Names,
     options?: Request.WorkOptions
   ): <A, E, R>(work: Effect.Effect<A, E, R>) => Effect.Effect<A, E | LockError, R | KeyValueClient>
-  // Repeated, because `Parameters` and `ReturnType` see only the last signature.
+  // The first overload is repeated, because `Parameters` and `ReturnType` see only the last one.
   <A, E, R>(
     name: Names,
     work: (lock: Held) => Effect.Effect<A, E, R>,
@@ -197,7 +197,7 @@ export const tryLock: {
   ): <A, E, R>(
     work: Effect.Effect<A, E, R>
   ) => Effect.Effect<Option.Option<A>, E | Exclude<LockError, LockTimeout>, R | KeyValueClient>
-  // Repeated, because `Parameters` and `ReturnType` see only the last signature.
+  // The first overload is repeated, because `Parameters` and `ReturnType` see only the last one.
   <A, E, R>(
     name: Names,
     work: (lock: Held) => Effect.Effect<A, E, R>,

@@ -39,8 +39,8 @@ export interface Options {
    */
   readonly wait?: Durations.Input
   /**
-   * The time that interrupted work has to end, before others can go on. At most half of `ttl`.
-   * Default: a fifth of it.
+   * The time that work gets to stop if the lease can't be renewed: the work is interrupted this
+   * long before others can get the lock. At most half of `ttl`. Default: a fifth of it.
    */
   readonly grace?: Durations.Input
   /**
@@ -64,7 +64,9 @@ export interface WorkOptions extends Options {
   readonly finishWithin?: Durations.Input
 }
 
-/** A request for a place in a queue. */
+/**
+ * A request to join the queue of programs that hold or wait for a lock, a leadership or permits.
+ */
 export interface Request {
   readonly store: Service
   /** The word for the requested thing, such as "lock". */
@@ -73,13 +75,16 @@ export interface Request {
   readonly label: string
   readonly ttlMs: number
   readonly graceMs: number
-  /** `Infinity` without a limit. */
+  /** The longest time to wait for others, or `Infinity` without a limit. */
   readonly waitMs: number
   /** The prefix of the request's key. */
   readonly prefix: string
-  /** The prefix of the keys that the request waits for. */
+  /** The prefix of the keys that block this request. It waits until the earlier ones are gone. */
   readonly rivals: string
-  /** Further queues in which the request takes a place at the same moment. */
+  /**
+   * For a request for several locks: the queues of the other locks, which it joins at the same
+   * moment.
+   */
   readonly others?: ReadonlyArray<Pick<Request, "prefix" | "rivals">>
   /** Conditions that must hold for the request to get a place. */
   readonly conditions?: ReadonlyArray<Txn.Condition>

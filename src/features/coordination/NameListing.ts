@@ -5,7 +5,7 @@ import * as Stream from "effect/Stream"
 import type { Key, RangeError, Service } from "../../layers/kv/KeyValueClient.ts"
 import { escape, nameIn } from "../../layers/kv/ReservedPrefixes.ts"
 
-/** Returns the first key behind everything that begins with `prefix`, which ends with "/". */
+/** Returns the first key that sorts after all keys with `prefix`, which must end with "/". */
 const behind = (prefix: string): string => `${prefix.slice(0, -1)}0`
 
 /** The keys that are not read yet, and the size of the next page. */

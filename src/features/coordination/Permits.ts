@@ -120,8 +120,9 @@ export class Seats {
   }
 
   /**
-   * Takes permits if there are enough for all waiters and for this program. It writes its key only
-   * if nobody waits, and nobody has taken permits since the count. Otherwise, it counts again.
+   * Takes permits without queuing, if there are enough for all waiters and for this program. It
+   * writes its key only once the queue is empty, and only if nobody has taken permits since it
+   * counted them. Otherwise, it pauses and counts again.
    */
   readonly #joinAtOnce = Effect.fnUntraced(
     { self: this },

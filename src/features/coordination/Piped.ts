@@ -1,4 +1,6 @@
-/** Lets locks, semaphores and elections take their work from a pipe. */
+/**
+ * Lets the functions of locks, semaphores and elections be used in `pipe`, as in `work.pipe(…)`.
+ */
 import * as Effect from "effect/Effect"
 
 /**

@@ -110,7 +110,7 @@ export const withPermits: {
     permits: Permits,
     options?: Request.WorkOptions
   ): <A, E, R>(work: Effect.Effect<A, E, R>) => Effect.Effect<A, E | LockError | SizeMismatch, R | KeyValueClient>
-  // Repeated, because `Parameters` and `ReturnType` see only the last signature.
+  // The first overload is repeated, because `Parameters` and `ReturnType` see only the last one.
   <A, E, R>(
     name: string,
     permits: Permits,

@@ -24,10 +24,13 @@ type GrantError = Effect.Error<ReturnType<Service["lease"]>>
 /** A request is assumed to arrive within this many milliseconds, or never. */
 const lateMsMax = 600_000
 
-/** The most outdated keys that one call of `forbid` returns for deletion. */
+/** The most expired keys that one call of `forbid` returns, for its caller to delete. */
 const formerMax = 10
 
-/** The number of different `ttl` values for which a client remembers that a lease has ended. */
+/**
+ * A client remembers for which `ttl` values a lease has ended, because later leases with that `ttl`
+ * may rest. This is the most values that it remembers.
+ */
 const endedMax = 16
 
 const reasonOf = (exit: Exit.Exit<never, GrantError | LeaseLost>): LeaseLost["reason"] => {
@@ -123,7 +126,10 @@ export class SharedLease {
     })
   }
 
-  /** Begins a use. Returns false if the lease has rested for so long that it could end soon. */
+  /**
+   * Adds a user of the lease. Returns false instead if the lease has gone unrenewed for so long
+   * that it could end soon.
+   */
   get enter(): Effect.Effect<boolean> {
     return Effect.flatMap(this.#lease?.remainingMs ?? Effect.succeed(Infinity), (remainingMs) => {
       // Reuse an idle lease only if more than half of its `ttl` is left. A grace period is at most
@@ -177,8 +183,9 @@ export class SharedLease {
   }
 
   /**
-   * Remembers a key that stops a delayed request (see `Place.remove`). Returns earlier such keys
-   * that are older than `lateMsMax`, for the caller to delete.
+   * Remembers a key that `Place.remove` has written so that a delayed request for a lock fails.
+   * Returns earlier such keys that are older than `lateMsMax`, and so no longer needed, for the
+   * caller to delete.
    */
   forbid(key: string, clock: Clock.Clock): ReadonlyArray<string> {
     const nowMs = monotonicMs(clock)

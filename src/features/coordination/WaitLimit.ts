@@ -23,7 +23,7 @@ export class Patience {
   #warn: Warn | undefined
   readonly beganMs: number
 
-  /** `name` is what the caller waits for. Without a limit, `waitMs` is `Infinity`. */
+  /** `name` names the awaited thing, such as a lock, in warnings. `waitMs` may be `Infinity`. */
   constructor(name: string, waitMs: number, clock: Clock.Clock) {
     this.#name = name
     this.#clock = clock
@@ -35,7 +35,7 @@ export class Patience {
     return monotonicMs(this.#clock)
   }
 
-  /** The whole milliseconds that are left. Negative or 0 afterwards. */
+  /** The time left to wait, in whole milliseconds. It is 0 or negative once the wait is over. */
   get leftMs(): number {
     return Math.ceil(this.beganMs + this.#waitMs - this.nowMs)
   }

@@ -14,7 +14,7 @@ import type { Request } from "./LockOptions.ts"
 import type { SharedLease } from "./SharedLeases.ts"
 import type { RequestError } from "./TransientFailures.ts"
 
-/** The queue before a place, as it was at `revision`. */
+/** The part of the queue that is ahead of a place, as it was at `revision`. */
 export interface View {
   readonly revision: number
   /** The `createRevision` of the place, or `undefined` if its key does not exist. */
@@ -110,7 +110,8 @@ export class Place {
         const token = done.succeeded ? revision : done.results[0]?.createRevision
         this.#unanswered--
         this.#isWritten = token !== undefined
-        // An earlier attempt of this request has written the key.
+        // The key exists already, so an earlier attempt of this request has written it. Read the
+        // queue for that key.
         if (!done.succeeded && token !== undefined) return this.look(token)
         return Effect.succeed({ revision, token, before: done.succeeded ? done.results[0] : undefined })
       })
@@ -171,8 +172,8 @@ export class Place {
   /**
    * Deletes the place's key, and retries until the cluster confirms it or the lease has ended. If
    * an unanswered `join` may still arrive, it also writes the key `#abandoned`, which makes that
-   * `join` fail. It keeps retrying when the lease was merely not renewed, because such a lease can
-   * survive an outage.
+   * `join` fail. A lease that this program merely couldn't renew doesn't count as ended, because it
+   * can survive an outage of the cluster, and the key with it.
    */
   get remove(): Effect.Effect<unknown, RequestError> {
     return Effect.clockWith((clock) => {
@@ -187,10 +188,10 @@ export class Place {
     return [this.key, ...this.others.map(({ key }) => key), ...moved].map((key) => Txn.delete(key))
   }
 
-  /** A single key needs no transaction, which costs the client and each server more work. */
+  /** Deletes the place's keys. A single key is deleted without a transaction, which is cheaper. */
   #delete(): Effect.Effect<unknown, RequestError> {
     const { store } = this.#request
-    // `store.delete` would be slower, because Schema encodes it.
+    // Use `deleteRange`, because `store.delete` encodes its request with Schema, which is slower.
     return this.others.length === 0 && this.#movedTo === undefined
       ? untilAnswered(store.deleteRange({ key: this.key }))
       : untilAnswered(store.txn(Txn.all(...this.#deletions)))
@@ -200,7 +201,8 @@ export class Place {
     const forbid = Txn.put(this.#abandoned, "", { lease: this.#lease })
     const former = this.#shared.forbid(this.#abandoned, clock).map((key) => Txn.delete(key))
     return untilAnswered(this.#request.store.txn(Txn.all(...this.#deletions, forbid, ...former))).pipe(
-      // A full store refuses the delayed `join` too, so the deletion is enough.
+      // A full store refuses to write `#abandoned`. It refuses the delayed `join` too, so deleting
+      // the keys is enough.
       Effect.catchTag("DiskFull", () => this.#delete()),
       Effect.catchTag("LeaseNotFound", () => Effect.void)
     )

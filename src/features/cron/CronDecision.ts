@@ -40,7 +40,8 @@ const toRestart = ({ job, running, unstarted }: Situation, { restarts }: Policy)
 
 /** Returns the occurrences that are due and have not run, the latest last. */
 export const findMissed = ({ doneUntil, left = [] }: Job, occurrences: Occurrences, max: number, nowMs: number) =>
-  // Sort, because a run from `CronJob.start` in `left` can be later than a due occurrence.
+  // Sort, because `left` also holds runs that were requested with `CronJob.start`, and such a run
+  // can be later than a due occurrence of the schedule.
   [...left, ...occurrences.between(doneUntil, nowMs, max)].toSorted((a, b) => a - b).slice(-max)
 
 export const decide = (

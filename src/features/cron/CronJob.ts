@@ -217,7 +217,10 @@ export const start = Effect.fnUntraced(
   Effect.scoped
 )
 
-/** `start` takes a lease only to learn the leader's time, because the local clock may be wrong. */
+/**
+ * The time to live of the lease that `start` takes. It needs that lease only to learn the leader's
+ * time, because the local clock may be wrong.
+ */
 const startTtlMs = 10_000
 
 const setPaused = (isPaused: boolean) =>

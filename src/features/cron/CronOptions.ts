@@ -42,9 +42,10 @@ export interface Options extends Pick<Request.WorkOptions, "ttl" | "grace"> {
    */
   readonly overlap?: "wait" | "skip" | "parallel"
   /**
-   * The number of times that another copy starts a run again, because the first one has died or was
-   * cut off for longer than `ttl`. Default: 0, so each run starts at most once. With more, a run
-   * can be repeated although it has ended, because a copy that is cut off can't record the end.
+   * How often another copy of the program may start a run again after the copy that ran it has
+   * died, or was cut off for longer than `ttl`. Default: 0, so each run starts at most once. With
+   * more, a run can be repeated although it has ended, because a copy that is cut off can't record
+   * the end.
    */
   readonly restarts?: number
   /**

@@ -26,12 +26,15 @@ const Run = Schema.Struct({
   at: Time,
   /** Counts the runs of the job, from 1. */
   number: Schema.Int,
-  /** The number of copies that have started this run. */
+  /** How often this run has been started. It is more than 1 if a program has restarted it. */
   starts: Schema.Int
 })
 export type Run = typeof Run.Type
 
-/** A run that has begun and whose end is not recorded. `id` belongs to its latest start. */
+/**
+ * A run that has begun and whose end is not recorded. `id` identifies the latest attempt to start
+ * it.
+ */
 const Begun = Schema.Struct({ ...Run.fields, id: Schema.String })
 export type Begun = typeof Begun.Type
 
@@ -103,7 +106,7 @@ export const programsKey = (name: string): string => prefixOf("cron", "programs"
 export const recordsKey = (name: string): string => prefixOf("cron", "runs", name)
 export const recordKey = (name: string, number: number): string => `${recordsKey(name)}${number % runsMax}`
 
-/** Returns the `~MARK` suffix for the key of a program with this schedule: a hash of it. */
+/** Returns the `~MARK` suffix of a program's key, which is a hash of that program's schedule. */
 export const scheduleMark = ({ and, onDstOverlap, schedule, timeZone }: StoredSchedule): string =>
   `~${createHash("sha256").update(JSON.stringify([schedule, timeZone, and, onDstOverlap])).digest("hex").slice(0, 12)}`
 

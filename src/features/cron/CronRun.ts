@@ -22,7 +22,9 @@ import * as Worker from "./CronWorker.ts"
 export interface Run extends Held {
   /** The time for which the run is scheduled. It may start a little later. */
   readonly at: Date
-  /** The number of copies that have started this run, including this one. */
+  /**
+   * How often this run has been started, including this time. It exceeds 1 only after a restart.
+   */
   readonly starts: number
 }
 

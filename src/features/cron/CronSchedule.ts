@@ -95,7 +95,7 @@ interface Change {
 export class Occurrences {
   readonly #calendar: CronCalendar
   readonly #zone: ZoneOffsets.ZoneOffsets
-  /** Selects among the two occurrences of a time that the clocks show twice. */
+  /** If the clocks are set back, a local time comes twice. This says which of the two counts. */
   readonly #repeated: "earlier" | "later" | "both"
   /** True if a time that the clocks skip is run after the change, instead of being left out. */
   readonly #hasSkipped: boolean

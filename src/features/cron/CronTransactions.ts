@@ -15,7 +15,9 @@ import type { CronView } from "./CronView.ts"
 
 /** A run that this copy has started. */
 export interface Started extends Records.Begun {
-  /** Exists while the run lasts and its lease is held. */
+  /**
+   * The key that marks the run as in progress. It exists while the run lasts and its lease is held.
+   */
   readonly key: string
   /** The revision at which the run was started. */
   readonly token: number
@@ -130,9 +132,10 @@ export class CronTransactions {
   }
 
   /**
-   * Ends a run that this copy has started, even if the run's lease has ended. The job stays as it
-   * is if another copy has restarted the run, or if the cluster was restored. `record` is not
-   * written if 100 later runs have begun, because the last of them has reused its slot.
+   * Ends a run that this program has started, even if the run's lease has ended. `change` updates
+   * the job, unless another program has restarted the run or the cluster was restored. `record`
+   * writes the run's record, unless a later run has reused that key: only the last 100 runs have
+   * records.
    */
   readonly #close = Effect.fnUntraced(
     { self: this },

@@ -38,11 +38,15 @@ export class CronView {
    */
   timeline: Timeline | undefined
   readonly #isStale = Latch.makeUnsafe()
-  /** The worker adds the ids of its unconfirmed starts here. See `Situation.unstarted`. */
+  /**
+   * The ids of runs that this program asked to start, but whose work never began because the
+   * cluster didn't answer in time. The worker adds them. See `Situation.unstarted`.
+   */
   readonly unstarted = new Set<string>()
   /**
-   * The times of the runs that this copy performs. Such a run counts as in progress until its end
-   * is recorded, even if its lease is lost before. So a copy never repeats a run that it has ended.
+   * The scheduled times of the runs that this program executes. Such a run counts as in progress
+   * until its end is recorded, even if its lease is lost before. Otherwise this program could take
+   * its own finished run for an interrupted one, and start it again.
    */
   readonly #performed = new Set<number>()
   /** Opens whenever the view changes, which wakes the worker. */

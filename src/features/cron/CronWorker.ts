@@ -36,9 +36,10 @@ import { clockMsWarn, errorCharactersMax, retryMs, stopMsMax } from "./Limits.ts
 const lookMs = 10_000
 
 /**
- * A copy stores its own schedule after this many checks in a row have found no program with the
- * stored one. The checks span a minute, which gives a program that is only restarting, or has lost
- * its lease, time to come back.
+ * Programs can have different schedules for one job, and only one is stored. A copy stores its own
+ * again after this many checks in a row have found no program with the stored one. The checks span
+ * a minute, which gives a program that is only restarting, or has lost its lease, time to come
+ * back.
  */
 const orphanedLooksMax = 6
 
@@ -150,7 +151,8 @@ class Worker<E, R> {
 
   readonly #isOrphaned = Effect.fnUntraced({ self: this }, function*(this: Worker<E, R>) {
     const { job } = this.#view
-    // Programs of version 0.1.0 are not listed.
+    // Unless `isListed` is set, the stored schedule may belong to a program of version 0.1.0. Those
+    // don't register themselves, so it is unknown whether one still runs.
     if (job?.isListed !== true || isSame(job, this.#options.schedule)) return false
     const programs = yield* Stream.runCollect(
       this.#store.scan(Records.programsKey(this.#options.name), { keysOnly: true })
@@ -175,8 +177,9 @@ class Worker<E, R> {
     if (decision._tag !== "Wait") return
     const waitMs = Math.ceil(decision.ms)
     const pauseMs = Math.min(lookMs, waitMs)
-    // A test's clock may skip `restMs` of idle time. Allow none if `doneUntil` is far in the
-    // future, because only repeated checks detect that the clocks were set back.
+    // `restMs` is the wait that remains after this pause, which a test's clock may skip. Let it
+    // skip nothing if `doneUntil` is far in the future, because only repeated checks detect that
+    // the clocks were set back.
     const restMs = isFuture(situation.job.doneUntil, yield* ownTimeMs) ? 0 : waitMs - pauseMs
     const pause = TestHooks.of(this.#store).pause(pauseMs, () => restMs)
     const alarm = yield* Effect.forkChild(Effect.map(pause, () => changed.openUnsafe()), { startImmediately: true })
@@ -221,8 +224,8 @@ class Worker<E, R> {
 
   readonly #register = Effect.fnUntraced({ self: this }, function*(this: Worker<E, R>) {
     const { lease } = yield* RcRef.get(this.#claimants)
-    // Carry over the last known `doneUntil`. Otherwise, with a clock that is behind, a job that was
-    // deleted or lost with its cluster would repeat runs.
+    // If the job was deleted or lost with its cluster, it is created again here. Carry over the
+    // last known `doneUntil`, or a clock that is behind would make the new job repeat runs.
     const doneUntil = Math.min(this.#view.lastDoneUntil, yield* laterMs(lease))
     yield* this.#changes.register(this.#options.schedule, Math.max(doneUntil, yield* this.#now(lease)))
   })
@@ -323,7 +326,10 @@ class Worker<E, R> {
   })
 }
 
-/** Sends the last request of a run while this program stops. Waits briefly, and ignores errors. */
+/**
+ * Sends the request that records the end of a run while this program stops. Waits only briefly, and
+ * ignores errors.
+ */
 const atStop = <E>(store: Service, request: Effect.Effect<void, E>): Effect.Effect<void> =>
   Effect.ignore(briefly(store, request))
 

@@ -28,7 +28,8 @@ export const retryMs = 5000
 export const clockMsWarn = 10_000
 
 /**
- * The time for which a stopping program waits for the last request of a run, in milliseconds. If
- * the program stops without being interrupted, it also waits for as long as the run's lease lasts.
+ * The milliseconds for which a stopping program waits for the cluster to record the end of a run.
+ * If the program stops without being interrupted, it also waits for as long as the run's lease
+ * lasts.
  */
 export const stopMsMax = 2000

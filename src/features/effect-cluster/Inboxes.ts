@@ -68,12 +68,18 @@ const encodeAddress = ({ entityId, entityType, shardId }: Address): string =>
 export class Inboxes {
   readonly #mail: Mail
   readonly #inboxes = new Map<string, Inbox>()
-  /** Messages that were delivered, by key, and the boot time of the delivery. */
+  /**
+   * Messages that were delivered, by key, each with the time of its delivery on the clock that
+   * counts from the machine's boot.
+   */
   readonly #claims = new Map<string, { readonly message: Message; readonly at: number }>()
   readonly #places = new Map<string, Place>()
   /** Shards with announced requests, and others that the next poll has to read. */
   readonly #announced = new Set<string>()
-  /** Asks `Sharding` for another poll. It comes with the first announcement from another runner. */
+  /**
+   * Asks `Sharding` for another poll. It is `undefined` until the first announcement from another
+   * runner passes it to `announce`.
+   */
   #poll: Effect.Effect<void> | undefined
   readonly #oneAtATime = Semaphore.makeUnsafe(1).withPermits(1)
   /** The revision up to which the heads of all shards were read. */
@@ -170,7 +176,8 @@ export class Inboxes {
       this.#announced.clear()
       const [heads] = yield* Effect.all([this.#heads, due().length < limit ? readNews(limit) : Effect.void], together)
       const late = this.#findNews(heads)
-      // If messages are ready, deliver them now, and leave the other shards to another poll.
+      // `late` are the shards whose new messages only the heads have revealed. If other messages
+      // are ready, deliver those now, and leave these shards to another poll.
       const poll = due().length > 0 ? this.#poll : undefined
       for (const shard of late) {
         if (poll === undefined) this.#inbox(shard).hasNews = true

@@ -15,7 +15,10 @@ export const lostRequestsMs = 5000
 /** The number of completed requests that the retention cleanup reads at once. */
 export const retentionBatch = 1000
 
-/** A new runner deletes nothing for so many milliseconds, because an outage may just have ended. */
+/**
+ * For this many milliseconds after its start, a runner deletes no completed requests. An outage may
+ * just have ended, so their callers may not have read the replies yet.
+ */
 export const retentionStartMs = 60_000
 
 /**

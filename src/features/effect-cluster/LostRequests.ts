@@ -21,10 +21,11 @@ import * as Transaction from "./Transaction.ts"
 type Storage = MessageStorage.MessageStorage["Service"]
 
 /**
- * Returns whether a caller should get an error if its request is no longer stored. An entity should
- * not. When the store is replaced, the entity's runner loses all its shards, so the entity runs
- * again anyway, and an error could make it store a reply of its own first. A caller in a pending
- * transaction should not either, because its request is stored only at the commit.
+ * Returns true if a caller should get an error when its request is no longer stored. Two kinds of
+ * callers should not. The first is an entity: when the store is replaced, its runner loses all
+ * shards and the entity runs again anyway, and an error could make it store a reply of its own
+ * before that. The second is a caller in a pending transaction, whose request is stored only at the
+ * commit.
  */
 const needsAnswer = (context: Context.Context<never>): boolean =>
   Option.isNone(Context.getOption(context, Entity.CurrentAddress)) &&

@@ -64,8 +64,8 @@ export class MessageRemoval {
   }
 
   /**
-   * Deletes a request with everything that belongs to it, also a reply that is saved at the same
-   * time.
+   * Deletes a request with its replies, index keys and waiting messages. If a final reply is saved
+   * concurrently, it tries again, so that nothing of that reply is left behind.
    */
   clear({ envelope, index }: StoredRequest) {
     return Effect.gen({ self: this }, function*() {
@@ -135,8 +135,8 @@ export class MessageRemoval {
             return [Txn.delete(key), unindex, Txn.delete({ prefix: keys.mail(requestId) })]
           }))
         )
-        // The transaction fails if one of these requests was reset meanwhile. The next call deletes
-        // the others.
+        // The transaction fails if one of these requests was reset meanwhile. It then deletes none
+        // of them, and leaves the rest to the next call.
         if (succeeded) deleted += some.length
       }
       return deleted

@@ -29,7 +29,8 @@ interface Session {
   /** The least time that the lease must have left for the locks to count as held. See `#isSafe`. */
   readonly safeMs: number
   /**
-   * The shards whose locks this runner holds, and the boot time at which it last asked for them.
+   * The shards whose locks this runner holds, each with the time (`bootMs`) at which `Sharding`
+   * last acquired or refreshed it.
    */
   readonly shards: Map<string, number>
   /**
@@ -191,7 +192,8 @@ export class ShardLocks {
       for (const shard of shards) if (session.shards.has(shard)) session.shards.set(shard, now)
       if (now - session.verifiedAt >= verifyMs) {
         session.verifiedAt = now
-        // The locks last as long as the lease, so this check mainly finds those deleted by hand.
+        // Locks normally disappear only with their lease. This check finds the exceptions, mainly
+        // locks that an operator has deleted.
         yield* Effect.ignore(Effect.timeoutOption(this.#verify(session, now), 1000))
       }
       return shards.filter((shard) => session.shards.has(shard))
@@ -302,7 +304,8 @@ export class ShardLocks {
   /** A condition for writes: no other runner owns the shard. */
   notTaken(shard: string): Txn.Condition {
     const { lock } = this.#keys.shard(shard)
-    // Use a range of one key, because a condition on a range also holds if no key exists.
+    // Use a range of one key instead of the key itself. A condition on a range is also true if the
+    // range is empty, so the write is allowed if nobody holds the lock.
     const range = { from: lock, to: `${lock}\0` }
     for (const { lease, shards } of this.#sessions.values()) {
       if (shards.has(shard)) return Txn.lease(range).is(lease.id)

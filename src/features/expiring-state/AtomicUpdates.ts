@@ -94,7 +94,7 @@ interface Evaluated<S> {
 /** The most attempts to change a key that others change too. */
 const attemptsMax = 100
 
-/** After this many attempts, the client also waits for a random time before the next one. */
+/** The number of attempts after which the client adds a random pause before each further one. */
 const eagerAttempts = 8
 
 /** The longest pause, in milliseconds. */
@@ -188,7 +188,8 @@ export class AtomicUpdates<S> {
     if (waiting !== undefined) return void waiting.push(call)
     const first = [call]
     this.#waiting.set(key, first)
-    // Several callers wait for this fiber, so it must not depend on the first one.
+    // Run the batch in a detached fiber. It serves several callers, so it must not depend on the
+    // fiber of the first one.
     Effect.runForkWith(context)(detached(this.#serve(key, first)))
   }
 
@@ -245,7 +246,8 @@ export class AtomicUpdates<S> {
         isPresent = true
         attempts++
         this.#attemptMs = Math.min(this.#attemptMs, monotonicMs(clock) - startMs)
-        // The next attempt asks other clients to pause for this long, if it fails too.
+        // If the next attempt conflicts too, it writes a request for a turn, which asks other
+        // clients to pause for this long.
         waitMs = Math.min(pauseMsMax, Math.ceil(2 * this.#attemptMs))
         const extraMs = attempts < eagerAttempts ? 0 : Math.min(pauseMsMax, 2 ** (attempts - eagerAttempts))
         yield* Effect.sleep(written.pauseMs + extraMs * (yield* TestHooks.of(this.#store).random))

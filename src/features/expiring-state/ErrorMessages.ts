@@ -13,7 +13,8 @@ export const shown = (key: string): string => JSON.stringify(key.length > shownM
 /** Names the operation, and the key that the caller passed. */
 export const describe = (operation: string, error: { readonly message: string }, prefix: string, key?: string) => {
   if (key === undefined) return `${operation} failed: ${error.message}`
-  // The caller doesn't know the prefix, which counts for the length.
+  // If the key is refused, mention the prefix. It counts towards the key's length, but the caller
+  // doesn't know about it.
   const hint = Limits.keyProblem(prefix + key) === undefined ? "" : `, including the prefix ${prefix}`
   return `${operation} of ${shown(key)} failed: ${error.message}${hint}`
 }

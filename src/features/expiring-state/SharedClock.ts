@@ -11,7 +11,8 @@ import { monotonicMs } from "../../services/time/MonotonicClock.ts"
 export class SharedClock {
   readonly #clock: Clock.Clock
   /**
-   * The latest observed time that was ahead of this clock, and the monotonic time of reading it.
+   * The latest time read from another program that was ahead of this clock, and the monotonic time
+   * at which it was read.
    */
   #aheadMs = -Infinity
   #readMs = 0

@@ -12,7 +12,7 @@ export interface Present<S> {
   readonly state: S | undefined
   readonly expiresMs: number
   readonly nowMs: number
-  /** Higher than at all earlier states of the key. */
+  /** The state's revision, which is higher than that of every earlier state of the key. */
   readonly revision: number
 }
 

@@ -37,7 +37,10 @@ const fromUtf16 = (bytes: Uint8Array): string => {
   return text
 }
 
-/** Encodes a value. One that is neither text nor bytes is passed on, so the store refuses it. */
+/**
+ * Encodes a value. A value that is neither text nor bytes is returned as it is, so that the store
+ * refuses it.
+ */
 export const encode = (value: string | Uint8Array): Uint8Array => {
   if (typeof value !== "string") return value instanceof Uint8Array ? withMark(binary, value) : value
   if (!value.isWellFormed()) return withMark(utf16, toUtf16(value))
@@ -63,6 +66,6 @@ export const toText = (stored: Uint8Array): string => {
 export const toBytes = (stored: Uint8Array): Uint8Array => {
   const mark = stored[0] ?? marked
   if (mark === utf16) return encoder.encode(fromUtf16(stored.subarray(1)))
-  // `slice` of a Buffer would share its memory.
+  // Copy with the constructor. `stored` may be a Buffer, whose `slice` would share its memory.
   return new Uint8Array(mark > utf16 ? stored : stored.subarray(1))
 }

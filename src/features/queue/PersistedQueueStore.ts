@@ -102,7 +102,8 @@ const makeStore = Effect.fnUntraced(function*({ ttl }: PersistedQueueStoreOption
         const job = yield* worker.jobs.take(wholeAttempts(options.maxAttempts), restore)
         const element = Result.try(() => Adder.parsePayload(textOf(job.payload)))
         if (Result.isSuccess(element)) {
-          // `PersistedQueue` runs the work itself, so the spans of the work are not below this one.
+          // Begin the span of the attempt. The work's own spans don't become its children, because
+          // `PersistedQueue` runs the work itself, outside this code.
           const span = yield* Effect.withFiber((fiber): Effect.Effect<Tracer.Span | undefined> =>
             Spans.beginAttempt(fiber, options.name, job) ?? Effect.undefined
           )

@@ -81,8 +81,8 @@ export const read = Effect.fnUntraced(function*(store: KeyValueClient.Service, j
     Effect.sync(() => {
       all[Flows.indexOf(entry) - range.from] = JSON.parse(decodeEnd(entry.value).kept?.result ?? "null")
     }))
-  // A clean-up deletes the keys below `done` before the results. So if those keys are still
-  // complete, the results that were just read were complete too.
+  // A clean-up may have deleted results during the read. It deletes the keys below `done` first, so
+  // if those keys are all still there, no result was missing either.
   return (yield* progress(store, job, range)) === "done" ? all : "missing"
 })
 

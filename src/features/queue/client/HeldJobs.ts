@@ -72,7 +72,7 @@ export class HeldJobs {
   #quickEnds = 0
   /**
    * Counts the calls of `take`. From the second call on, the program is assumed to take jobs in a
-   * loop. Before that, `end` doesn't pass on `takesNext`.
+   * loop. Until then, the servers aren't told that it will take another job (`takesNext` of `end`).
    */
   #takes = 0
 
@@ -147,7 +147,8 @@ export class HeldJobs {
     const isQuick = this.#running.delete(job) && this.#clock.elapsedMs - job.sinceMs < quickMs
     if (isQuick && !takesNext) this.#quickEnds++
     this.#owner.addEnd({ job, outcome, isStored, takesNext: takesNext && this.#takes > 1 })
-    // While prefetched jobs remain, hold the report back, so that their ends can share it.
+    // While prefetched jobs remain, hold the report back, so that one report can carry their ends
+    // too.
     if (this.#prefetched.length === 0 || takesNext) this.#owner.report()
     return isStored
   }

@@ -157,8 +157,8 @@ export class JobTimedOut extends Schema.TaggedError<JobTimedOut>()("JobTimedOut"
 }
 
 /**
- * The reason of a job's `signal` if its worker has lost the job: another worker has taken it over,
- * or somebody has cancelled or deleted it.
+ * The abort reason of a job's `signal` if its worker has lost the job: another worker has taken it
+ * over, or somebody has cancelled or deleted it.
  *
  * @category errors
  * @since 0.2.0

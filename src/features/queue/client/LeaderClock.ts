@@ -41,8 +41,9 @@ export class LeaderClock {
   })
 
   /**
-   * Asks for the time, and once more if the answer was slow, as during an election. `after` adds
-   * the round trip to every delay, so a slow answer would make all delays too long.
+   * Asks the leader for its time, and asks once more if the answer was slow, as during an election.
+   * The method `after` adds the measured round trip to every delay, so a slow answer would make all
+   * delays too long.
    */
   readonly #ask = Effect.flatMap(this.#askOnce, ({ roundTripMs }) => {
     const usualMs = TestHooks.of(this.#store).roundTripMs ?? roundTripMsMax

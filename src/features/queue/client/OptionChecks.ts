@@ -104,9 +104,9 @@ export const nameProblem = (what: string, given: unknown): string | undefined =>
 const addNames = { ...namesOf("job"), children: true } as const
 
 /**
- * Checks `debounce`, which is a key. A value that looks like a duration is probably a mistake, so
- * it is refused. A real key such as a hash can look like one too, so the value is accepted if the
- * caller also gives `delay`.
+ * Checks the option `debounce`, which is a key and not a duration. A value that looks like a
+ * duration is probably a mistake, so it is refused. A real key such as a hash can look like one
+ * too, so the value is accepted if the caller also gives `delay`.
  */
 const debounceProblem = ({ debounce, delay, id, maxDelay }: AddOptions): string | undefined => {
   if (debounce === undefined) return maxDelay === undefined ? undefined : "maxDelay needs debounce; otherwise use delay"

@@ -87,8 +87,9 @@ export class ParkedEnds {
   }
 
   /**
-   * Sends parked ends again: the oldest one, and `others` more. The oldest always goes, because its
-   * flow may exceed the store's limit the most. The rest take turns, because each is large.
+   * Sends parked ends again: the oldest one, and `others` more. The oldest is always sent, because
+   * the servers let the oldest flow exceed the store's limit by more than other flows. The rest
+   * take turns, because sending all these large results each time would be costly.
    */
   #unpark(others: number): void {
     const revisions = this.#ends.map(({ job }) => job.revision)

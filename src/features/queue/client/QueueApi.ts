@@ -133,7 +133,10 @@ export interface JobQueue<A, B> {
     payload: A,
     options?: AddOptions
   ) => Effect.Effect<Txn.Operation<boolean> & { readonly id: string }, RequestError>
-  /** Adds a job, and waits for its result. Raises a shorter `keep` to one minute. */
+  /**
+   * Adds a job, and waits for its result. A `keep` below one minute is raised to one minute, so
+   * that the result is still there to be read.
+   */
   readonly run: (payload: A, options?: AddOptions) => Effect.Effect<B, JobFailed | JobNotFound | RequestError>
   /** Waits for the result of a job that has the option `keep`. */
   readonly result: (id: string) => Effect.Effect<B, JobFailed | JobNotFound | RequestError>
@@ -216,7 +219,10 @@ export interface JobQueue<A, B> {
    * idempotency keys. The job must not run, or have children that have yet to complete.
    */
   readonly restart: (id: string) => Effect.Effect<void, JobNotFound | JobRunning | RequestError>
-  /** Retries a job, and runs a failed step again. In a workflow, no step may have followed it. */
+  /**
+   * Retries a job, and runs its failed step `step` again. In a workflow, that is allowed only if no
+   * other step has begun after the failure.
+   */
   readonly retryStep: (id: string, step: string) => Effect.Effect<void, JobNotFound | JobRunning | RequestError>
   /** Retries all failed jobs, and returns their number. After an error, some may be retried. */
   readonly retryFailed: Effect.Effect<number, RequestError>
@@ -255,8 +261,8 @@ const unchanged = { encode: Effect.succeed<string>, decode: Effect.succeed<strin
 export const asText: Work.Formats<string, string> = { payload: unchanged, result: unchanged }
 
 /**
- * Removes the line breaks of JSON, which occur only between its tokens. Workers of earlier versions
- * read a payload only up to the first one.
+ * Removes the line breaks from JSON text, because workers of earlier versions read a payload only
+ * up to the first one. The value stays the same, since line breaks occur only between tokens.
  */
 export const inOneLine = (json: string): string => json.replace(/[\r\n][ \t]*/g, "")
 
@@ -339,7 +345,8 @@ const awaiting = <A, B>(
   return {
     run: Effect.fnUntraced(function*(payload, options = {}) {
       yield* refuseIf(Arguments.optionsNotNull(options))
-      // With a custom id, leave `keep` unset, because its default is then already a day.
+      // The job's record must be kept long enough to read its result. With a custom id, leave
+      // `keep` unset, because its default is then already a day.
       const keep = options.keep ?? input.defaults.keep ?? (options.id === undefined ? awaitedMs : undefined)
       const isShort = keep !== undefined && Arguments.toMs(keep) < awaitedMs
       const { id, isNew } = yield* add({ ...input, newId: ends.newId }, payload, {

@@ -149,9 +149,14 @@ export class QueueClient {
   readonly #commands: ReturnType<typeof commandsOf>
   readonly #serverLevel: ServerLevel
   readonly #inOrder = Semaphore.makeUnsafe(1)
-  /** Counts the commands that this program has tried to execute itself, because of old servers. */
+  /**
+   * Counts the commands that this program has tried to execute itself, as transactions, because the
+   * servers are too old to execute them.
+   */
   fallbacks = 0
-  /** Servers have refused the details of errors. The client leaves them out until this time. */
+  /**
+   * After the servers have refused the details of an error, the client sends none until this time.
+   */
   #unexplainedUntilMs = -Infinity
 
   constructor(store: KeyValueClient.Service, clock: LeaderClock, keys: QueueKeys) {
@@ -200,7 +205,10 @@ export class QueueClient {
     return { _tag: "Jobs", queue: this.keys.name, timeMs: Math.max(0, Math.ceil(nowMs)), action } as const
   }
 
-  /** Sends `Work`. Ends that the servers can't take are replaced or left out. */
+  /**
+   * Sends a worker's `Work` command, which reports how attempts have ended. If the servers are too
+   * old or too full for it, stuck jobs are reported as delayed, and details of errors are left out.
+   */
   #executeWork(work: Extract<Action, { readonly _tag: "Work" }>): Effect.Effect<ReadonlyArray<boolean>, RequestError> {
     const { ends } = work
     if (ends.some(isStuck)) {
@@ -255,12 +263,12 @@ export class QueueClient {
     })
   }
 
-  /** Returns `undefined` below feature level 4. */
+  /** Lets the servers retry or remove many jobs. Returns `undefined` below feature level 4. */
   sendBulk(bulk: Bulk): Effect.Effect<BulkResult | undefined, RequestError> {
     return this.#sendIfKnown({ _tag: "Bulk", ...bulk }, 0)
   }
 
-  /** Returns `undefined` below feature level 5. */
+  /** Lets the servers cancel a job. Returns `undefined` below feature level 5. */
   sendCancel(cancellation: JobPlace): Effect.Effect<BulkResult | undefined, RequestError> {
     return Effect.flatMap(this.clock.nowMs, (nowMs) => this.#sendIfKnown({ _tag: "Cancel", ...cancellation }, nowMs))
   }

@@ -32,7 +32,10 @@ import { isRefused, type QueueClient, revisionNow, run, upgradeMs } from "./Queu
 export interface Holder {
   readonly held: ReadonlyMap<string, unknown>
   readonly receive: (worker: string, jobs: ReadonlyArray<DispatchedJob>) => void
-  /** Called with the jobs that the worker had at a revision. Others have taken over the rest. */
+  /**
+   * Called with the jobs that the store listed for this worker at `revision`. Other workers have
+   * taken over the rest of those that it held then.
+   */
   readonly keepOnly: (names: ReadonlySet<string>, revision: number) => void
   readonly ask: () => void
 }
@@ -100,8 +103,8 @@ export class WorkerLease {
     // Add a random part to the name, because another cluster can grant the same lease id.
     const id = this.id ??
       `${lease.id}-${(0x1000 + Math.floor(0xf000 * (yield* this.#hooks.random))).toString(16)}${readsHistories}`
-    // Opens if joining finds that the lease is gone, as after a restore or recovery. The next
-    // renewal would notice that much later.
+    // This latch opens if joining the queue finds that the lease is gone, as after a restore or
+    // recovery. Without it, the worker would notice only at the next renewal, much later.
     const isOver = Latch.makeUnsafe()
     const connect = Effect.catchTag(this.#connect(id), "LeaseNotFound", () => isOver.open)
     yield* Effect.raceAllFirst([this.#renew(lease), isOver.await, forever(connect)])

@@ -91,8 +91,8 @@ const encodeJob = (queue: QueueClient, checked: CheckedJob): Effect.Effect<NewJo
   const header = { attempts: 0, payloadBytes: payload.length, isCustomId, maxAttempts: 0, options }
   const ticket = Buffer.from(encodeHeader(header, delayMs))
   const job = { id, element: Buffer.from(payload), ticket, ...(replaces === true && { replaces }) }
-  // Check now the longest key that the job can ever get. The job may get that key much later, when
-  // there is no caller to receive an error.
+  // A job's key changes with its state, so check the longest one that it can ever get. Do so now,
+  // because the job may get that key much later, when there is no caller to receive an error.
   const problem = byteKey(longestKey(keys, id, options?.group?.name))
   if (problem !== undefined) {
     return Effect.fail(malformed(`the id and the group of the job must fit into a key: ${problem}`))

@@ -27,7 +27,7 @@ const shape = "such as [{ payload: { to: \"ada@example.org\" }, delay: 5000 }]"
 
 export const jobAt = (index: number): string => `job at index ${index}`
 
-/** Names the job in an error about it. */
+/** Adds the position of a job in the list to a `Malformed` error about that job. */
 const at = (index: number) => (error: RequestError): RequestError =>
   error._tag === "Malformed"
     ? new Malformed({

@@ -1,7 +1,7 @@
 /**
- * Executes the commands of queues in the client, while servers of earlier versions can't. It runs
- * their rules on the keys that it has read, and sends the changes as a transaction whose conditions
- * say that these keys are still the same.
+ * Executes the commands of queues in the client, while the servers are too old to execute them. It
+ * runs the same rules as a server would, on keys that it has read. It then sends the changes as a
+ * transaction that applies only if these keys are still the same.
  */
 import * as Array from "effect/Array"
 import * as Effect from "effect/Effect"

@@ -20,8 +20,9 @@ export type JobEvent =
   | { readonly type: "failed"; readonly id: string; readonly error: string }
 
 /**
- * Returns the event of a change. `stopped` has the jobs whose attempt has ended in this revision:
- * every writer deletes the running key first, and then says what becomes of the job.
+ * Returns the job event that a change of a key stands for, if any. Within a revision, every writer
+ * first deletes a job's `running` key, and then writes the job's next state. `stopped` collects the
+ * jobs whose `running` key was deleted, so that the later change can be interpreted.
  */
 const eventOf = (keys: QueueKeys, change: KeyValueClient.Change, stopped: Set<string>): JobEvent | undefined => {
   const { key } = change
@@ -65,8 +66,9 @@ const eventsFrom = (store: KeyValueClient.Service, keys: QueueKeys, from: number
   )
 
 /**
- * Returns all events from the revision `from` on. Without it, they include those of every write
- * that this client begins after the stream, even if the watch has not reached a server by then.
+ * Returns all events from the revision `from` on. Without `from`, the stream includes the events of
+ * every write that this client begins after the stream has started, even if the watch has not
+ * reached a server by then.
  */
 export const events = (
   store: KeyValueClient.Service,

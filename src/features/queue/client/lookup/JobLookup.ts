@@ -30,7 +30,7 @@ export interface StoredJob extends Omit<Job<never, string>, "payload" | "errors"
   readonly header: JobHeader | undefined
 }
 
-/** A key that says in which state a job is. */
+/** The key whose prefix shows a job's state, such as waiting or running. */
 export interface Place {
   /** The revision at which the job had this state. */
   readonly at: number
@@ -73,7 +73,10 @@ export const places = (store: Store, keys: QueueKeys, state: JobState, at: numbe
     Stream.filter(({ entry }) => state !== "completed" || Records.decodeOutcome(entry.value).type === "completed")
   )
 
-/** Counts the jobs in each state, at one revision. Those below `waitingIn` count as waiting. */
+/**
+ * Counts the jobs in each state, at one revision. `waitingIn` lists the key prefixes whose jobs
+ * count as waiting.
+ */
 export const counts = Effect.fnUntraced(function*(store: Store, keys: QueueKeys, waitingIn: ReadonlyArray<string>) {
   const { results: [paused, running, delayed, failed, ended, workers, stuck, ...waiting] } = yield* run(
     store,
@@ -225,14 +228,20 @@ export const find = Effect.fnUntraced(function*(store: Store, keys: QueueKeys, i
 export const get = (store: Store, keys: QueueKeys, id: string, bytesMax?: number) =>
   Effect.flatMap(find(store, keys, id), (place) => place ? complete(store, keys, place, bytesMax) : Effect.undefined)
 
-/** Any client of the store can have changed the errors, so this leaves out a damaged line. */
+/**
+ * Decodes one stored error. It fails for a damaged line, which the caller then skips, because any
+ * client of the store can have changed the errors.
+ */
 const decodeError = (line: string): Result.Result<AttemptError, unknown> =>
   Result.try(() => {
     const [attempt, atMs, details] = JSON.parse(line)
     return Schema.decodeUnknownSync(attemptError)({ ...details, attempt, at: new Date(atMs) })
   })
 
-/** Returns the errors of a job's attempts. Those of an earlier job with its id may still exist. */
+/**
+ * Returns the errors of a job's attempts. It ignores errors that were stored before the job was
+ * created, because they belong to an earlier job with the same id.
+ */
 export const errorsOf = Effect.fnUntraced(function*(store: Store, keys: QueueKeys, id: string) {
   const { results: [stored, { items: [job] }] } = yield* readAll(
     store,
@@ -289,9 +298,9 @@ const isHeldByChild = ({ state }: Place, header: JobHeader | undefined): boolean
   state === "delayed" && header?.options?.suspended === "for children"
 
 /**
- * Returns the failure of a descendant if that failure blocks this job, or has failed it. A failed
- * child that has lost a race doesn't block the job. Such children were added before those of the
- * step in which the job now waits, so in that case the last failed child is used.
+ * Returns the failure of a descendant if that failure blocks this job, or has failed it. A job can
+ * also have failed children that don't block it, because they lost a race in an earlier step. Those
+ * were added earlier, so if the job now waits in a step, the last failed child is used.
  */
 export const failureHolding = Effect.fnUntraced(function*(store: Store, keys: QueueKeys, id: string) {
   const failure = yield* failureBelow(store, { queue: keys.name, id })

@@ -25,8 +25,9 @@ const inOrder = Effect.fnUntraced(function*(
 ) {
   const all = yield* Lookup.prefixesAt(store, keys, state)
   const first = after === undefined ? 0 : all.findIndex((prefix) => after.startsWith(prefix))
-  // Accept a position below `running` even if `all` lacks that prefix. Those keys count as waiting
-  // only while the queue has no worker, and a worker may have joined since the previous page.
+  // Accept a cursor with the prefix `running` even if `all` lacks that prefix. Such keys count as
+  // waiting only while the queue has no worker, and a worker may have joined since the previous
+  // page.
   if (first === -1 && after?.startsWith(keys.running) !== true) return yield* noPosition
   const places: Array<Lookup.Place> = []
   for (const prefix of all.slice(Math.max(0, first))) {

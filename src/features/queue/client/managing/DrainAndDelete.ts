@@ -57,8 +57,8 @@ const removeEach = (
 const bulksUnderWay = 2
 
 /**
- * Lets the servers change the jobs below a prefix. Returns their number, or runs `otherwise` below
- * feature level 4.
+ * Lets the servers retry or remove the chosen jobs with bulk commands, and returns the number of
+ * jobs. Below feature level 4, which has no bulk commands, it runs `otherwise` instead.
  */
 const inBulk = Effect.fnUntraced(function*(
   queue: Queue,

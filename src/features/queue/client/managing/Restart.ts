@@ -12,7 +12,8 @@ export const restart = Effect.fnUntraced(function*(queue: QueueClient, id: strin
   for (;;) {
     const place = yield* Lookup.find(store, keys, id)
     if (place === undefined) return yield* new JobNotFound(job)
-    // For a completed job, a retry is a restart, because it also creates the job's key again.
+    // Restart a completed job by retrying it. That retry creates the job's key anew, so it has the
+    // same effect.
     if (place.state === "completed") return yield* Effect.asVoid(changeOne(store, keys, id, "retry"))
     if (place.entry.key.startsWith(keys.running)) return yield* new JobRunning(job)
     const { count, last } = yield* queue.sendRestart({ place: place.entry.key, revision: place.entry.createRevision })

@@ -39,7 +39,8 @@ export const changing = (store: KeyValueClient.Service, keys: QueueKeys, place: 
     change === "remove" ? Txn.delete(keys.job(id)) : payload !== undefined && Txn.put(keys.job(id), payload)
   ]
   const changes = [Txn.delete(key), ...others.filter((one) => one !== false)]
-  // Delete the running key last. Otherwise, listeners would report a completed job.
+  // Delete the `running` key last. If it went first, `JobEvents.ts` would take the removal for a
+  // completion.
   const ordered = key.startsWith(keys.running) ? changes.toReversed() : changes
   const isAbandoned = state === "waiting" && key.startsWith(keys.running)
   const stillAbandoned = isAbandoned ? [Txn.createRevision({ prefix: keys.workers }).is(0)] : []
@@ -109,7 +110,7 @@ export interface Progress {
 }
 
 export interface Options {
-  /** Default: failed. */
+  /** The state of the jobs to change. Default: failed. */
   readonly state?: "failed" | "delayed"
   /** Continues an earlier call. Jobs that have failed since are left out. */
   readonly upTo?: string | undefined
@@ -127,8 +128,8 @@ const changeSome = (store: KeyValueClient.Service, changes: ReadonlyArray<Changi
   Effect.map(run(store, ...changes), ({ results }) => results.filter(({ succeeded }) => succeeded).length)
 
 /**
- * Runs the changes for each key of a prefix. Each page is read at the latest revision, `at`,
- * because these very changes can push an earlier revision out of the history.
+ * Runs the changes for each key of a prefix. Each page is read at the latest revision, `at`, and
+ * not at a fixed one. The changes add revisions, so a fixed one could be compacted before the end.
  */
 export const changeEach = Effect.fnUntraced(function*(
   store: KeyValueClient.Service,

@@ -16,7 +16,7 @@ export class CallNames {
   readonly #taken = new Map<string, CallKind>()
   #count = 0
 
-  /** `prefix` begins the keys of the job's steps. */
+  /** `prefix` is the key prefix of the job's steps, which counts towards the length of each key. */
   constructor(prefix: string) {
     this.#prefix = prefix
   }

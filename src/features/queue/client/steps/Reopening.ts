@@ -78,9 +78,9 @@ const reopening = (prefix: string, all: ReadonlyArray<Found>, nowMs: number) =>
 const reopen = Effect.fnUntraced(function*(queue: QueueClient, { entry, id }: Lookup.Place, all: ReadonlyArray<Found>) {
   const write = (operations: ReadonlyArray<Txn.Operation<unknown>>) =>
     queue.store.txn(Txn.if(Txn.revision(entry.key).is(entry.revision)).then(...operations))
-  // If a full store refuses the records of the reopening, a job of `work` only deletes the
-  // failures. A workflow needs the records, because they prove that these steps began after earlier
-  // failures, which therefore must not be reopened.
+  // Reopening deletes the failures, and also writes records of the reopening. If a full store
+  // refuses those records, a job run by `work` can do without them. A workflow can't: the records
+  // prove that these steps began after earlier failures, which therefore must not be reopened.
   const needsRoom = all.some(isOfWorkflow)
   for (const { deletes, puts } of reopening(queue.keys.stepsOf(id), all, yield* queue.clock.nowMs)) {
     const whole = write([...deletes, ...puts])

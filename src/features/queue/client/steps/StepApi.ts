@@ -119,7 +119,10 @@ export interface Steps {
     body: (tx: T) => Effect.Effect<A, E, R>,
     options?: O & StepOptions<A> & StepRetries
   ) => Effect.Effect<ResultOf<A, O>, E | FailureOf<T> | StepError, R>
-  /** Waits for a time, or until a date. The job leaves its worker, which interrupts the work. */
+  /**
+   * Waits for a time, or until a date. Meanwhile the job frees its worker: the handler is
+   * interrupted, and runs again from its start when the wait is over.
+   */
   sleep(name: string, until: Until): Effect.Effect<void, StepError>
   /**
    * Waits for the next message with this name, leaving the worker as `sleep` does. Returns
@@ -178,13 +181,14 @@ const wrongTransaction = "with Effect, job.transaction takes the result of Datab
   + "write job.transaction(\"book\", shop, (tx) => tx.run(…)), or use job.step for another database"
 
 /**
- * Checks that `database.transaction` has returned an effect, to catch a database for promises. The
- * database object itself can't be checked, because a program may wrap it.
+ * Checks that `database.transaction` has returned an effect, to detect a program that has passed a
+ * database with a promise API. The database object itself can't be checked, because a program may
+ * wrap it.
  */
 const transactionEffect = (result: unknown): Effect.Effect<void, Unrecoverable> => {
   if (Effect.isEffect(result)) return result as Effect.Effect<void>
-  // A library for promises doesn't run the effect that it was given, so its transaction is empty,
-  // and the outcome can be ignored.
+  // A promise API doesn't run the effect that it was given, so its transaction is empty, and a
+  // rejection can be ignored.
   if (result instanceof Promise) result.catch(() => {})
   return Effect.fail(new Unrecoverable(wrongTransaction))
 }

@@ -79,7 +79,7 @@ export class CallScope {
  */
 export interface StepWork {
   readonly run: Run
-  /** Empty for a clean-up. */
+  /** The path that identifies the step in the job's history. Empty for a clean-up. */
   readonly path: string
   readonly policy?: RetryPolicy | undefined
   scope?: CallScope
