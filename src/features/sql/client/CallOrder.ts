@@ -6,7 +6,10 @@ export class CallOrder {
   readonly #places = new Set<Latch.Latch>()
   #ended = 0
 
-  /** Returns the number of calls so far, or `undefined` while one is under way. */
+  /**
+   * The number of calls that have ended, or `undefined` while a call is under way. If two readings
+   * are the same number, the transaction was idle between them.
+   */
   get idleAfter(): number | undefined {
     return this.#places.size === 0 ? this.#ended : undefined
   }

@@ -25,7 +25,10 @@ export class Contention {
     return !this.hasReaders && this.#share > 0.5 && ++this.#locked % probeEvery !== 0
   }
 
-  /** Notes the end of an attempt without the lock. Probes are rare, so they count more. */
+  /**
+   * Records whether an attempt without the lock has met a conflict. Under contention, only the rare
+   * probes run without it, so each of them gets more weight.
+   */
   note(hasConflict: boolean): void {
     const weight = this.#share > 0.5 ? 0.25 : 0.1
     this.#share += weight * (Number(hasConflict) - this.#share)

@@ -33,7 +33,7 @@ export class NoUploads extends Data.TaggedError("NoUploads") {}
 
 type Failure = SqlFailure | UploadLost | NoUploads
 
-/** Returns the id of the upload. */
+/** Sends one command of an upload to the leader, and returns the id of the upload. */
 type Send = (command: UploadCommand) => Effect.Effect<string, Failure>
 
 const pieceBytes = 256 << 10
@@ -92,7 +92,8 @@ const attempt = Effect.fnUntraced(
       { concurrency: piecesUnderWay, discard: true }
     )
     const statement = { sql: "", values: [], upload: { id, mayOverwrite } }
-    // The importer checks the foreign keys itself, and only warns of the file's violations.
+    // Skip the migration's usual check of foreign keys. The importer does its own, which only warns
+    // of the violations that the file already has.
     const options = { isMigration: true, isUnchecked: true }
     const { results } = yield* Writes.send(Access.make(client, name), [statement], options)
     const [counts, ...warnings] = results[0]?.rows ?? []

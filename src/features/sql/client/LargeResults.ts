@@ -7,10 +7,13 @@ import { encodeWork, type Outcome, type Work } from "../model/Messages.ts"
 import { type Access, release } from "./Access.ts"
 import { DatabaseError, type SqlFailure } from "./DatabaseError.ts"
 
-/** Other writes wait at most so many milliseconds while the rows travel. */
+/** The longest time that other writes wait while the client receives the rows, in milliseconds. */
 const holdMs = 5000
 
-/** The leader rolls the statements back if the leadership changes, or if the commit is late. */
+/**
+ * The most attempts of such a write. An attempt can fail because the leader rolls the statements
+ * back if the leadership changes, or if the commit is late.
+ */
 const attemptsMax = 3
 
 const again: Outcome = { _tag: "Again" }

@@ -17,7 +17,10 @@ export interface Outer {
   /** Identifies the client and the database. */
   readonly access: Access
   readonly state: () => "None" | "Reserved" | "Held" | "Over"
-  /** See `CallOrder.idleAfter`. */
+  /**
+   * Returns the number of the transaction's calls that have ended, or `undefined` while one is
+   * under way. A number that stays the same shows that the transaction is idle.
+   */
   readonly idleAfter: () => number | undefined
 }
 
@@ -30,7 +33,10 @@ type Marked = OpenTransaction & { readonly [outerKey]?: Outer }
 /** Attaches the state of a transaction to its `tx`, where `inside` finds it. */
 export const mark = (tx: OpenTransaction, outer: Outer): Marked => ({ ...tx, [outerKey]: outer })
 
-/** Returns the value of `Enclosing` for the callback of `tx`. */
+/**
+ * Returns the transactions that enclose the callback of `tx`: `tx` itself and those around it,
+ * unless they have ended.
+ */
 export const inside = (enclosing: ReadonlyArray<Outer>, tx: Marked): ReadonlyArray<Outer> =>
   enclosing.concat(tx[outerKey] ?? []).filter(({ state }) => state() !== "Over")
 
@@ -52,8 +58,8 @@ export const of = (access: Access): Effect.Effect<Nesting> =>
   })
 
 /**
- * Returns true if the lock is still held after half a second. That is enough for an outer
- * transaction to end, unless it awaits the inner one.
+ * Returns true if an enclosing transaction still holds the lock after half a second. That is enough
+ * time for it to end, unless it awaits the inner transaction.
  */
 export const staysLockedOut = (isLockedOut: () => boolean): Effect.Effect<boolean> =>
   Effect.repeat(Effect.delay(Effect.sync(isLockedOut), 20), { times: 24, while: (stays): boolean => stays })

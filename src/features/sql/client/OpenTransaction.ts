@@ -32,7 +32,7 @@ export interface Options {
   readonly holdMs: number
   /** Called with the first statement. If it returns a `holdMs`, that statement takes the lock. */
   readonly onFirst?: ((statement: Statement) => number | undefined) | undefined
-  /** Reads one snapshot until the first write. */
+  /** If true, the transaction reads from one snapshot of the database until its first write. */
   readonly usesSnapshot?: boolean
   /** Returns true while an enclosing transaction has the lock, so that a wait would deadlock. */
   readonly isLockedOut?: () => boolean
@@ -71,7 +71,10 @@ interface Request {
   readonly isLast: boolean
 }
 
-/** Up to these limits, a transaction blocks no other writes, and resends all its statements. */
+/**
+ * Up to this many statements and bytes, a transaction blocks no other writes. Each of its requests
+ * then repeats all its statements, in case the leader has rolled them back.
+ */
 const shortSteps = 4
 const shortBytes = 16 << 10
 
@@ -84,7 +87,7 @@ const noStatements: End = { _tag: "Statements", statements: [] }
 
 const conflict: Outcome = { _tag: "Conflict" }
 
-/** A statement fails when so many requests have got no answer until their deadline. */
+/** A statement fails once this many requests for it have timed out without an answer. */
 const lossesMax = 3
 
 const unanswered = (): DatabaseError =>
@@ -102,7 +105,7 @@ export class OpenTransaction {
   #circumstances: Omit<Work, "statements">
   #state: State
   #onFirst: Options["onFirst"]
-  /** True once a leader was too old for tentative results. */
+  /** True once a leader has refused `acceptsTentative`, because its release is too old for it. */
   isTentativeRefused = false
 
   constructor(access: Access, circumstances: Omit<Work, "statements">, options: Options) {
@@ -307,7 +310,10 @@ export class OpenTransaction {
     return first !== end && outcome._tag === "Open" ? yield* this.#send(end) : outcome
   })
 
-  /** Ends the phase `Reading`, and sends `end`. */
+  /**
+   * Sends `end` to the leader's writer, the connection that runs writes. If the transaction has
+   * only used readers so far (the phase `Reading`), that phase ends.
+   */
   #toWriter(end: End): Effect.Effect<Outcome, SqlFailure> {
     if (this.#options.isLockedOut?.() === true) {
       const refuse = Effect.andThen(end._tag === "Commit" ? this.release : Effect.void, Effect.failSync(nestedWrite))
@@ -371,7 +377,8 @@ export class OpenTransaction {
   readonly migrate: Effect.Effect<void> = Effect.suspend(() => {
     if (this.#circumstances.isMigration === true) return Effect.void
     this.#circumstances = { ...this.#circumstances, isMigration: true }
-    // A leader at feature level 4 can't restart the transaction under the same lock.
+    // A leader at feature level 4 can't restart the transaction under the same lock. So with such a
+    // leader, or without the lock, release the transaction. The next request then begins it anew.
     if (this.#state.phase._tag !== "Holding" || this.#circumstances.keepsResults !== true) return this.release
     this.#state = step(this.#state, { _tag: "Rewound" })
     return Effect.void

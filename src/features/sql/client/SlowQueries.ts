@@ -29,7 +29,10 @@ const lost = (): DatabaseError =>
     message: `not applied: the server of this slow statement changed ${beginningsMax} times; try again`
   })
 
-/** Returns `NoTicket` if the server with the ticket doesn't answer. */
+/**
+ * Polls with `ticket` until the read has a result. Returns `NoTicket` if `missesMax` servers in a
+ * row don't know the ticket.
+ */
 const fetch = Effect.fnUntraced(function*(read: Read, ticket: string) {
   for (let round = 1, misses = 0;; round++) {
     if (misses === 0) yield* Effect.sleep(Math.min(5 * round, pauseMsMax))

@@ -83,7 +83,10 @@ export class SnapshotReads {
    */
   isEager: boolean
   #snapshot: string | undefined
-  /** The revision at which all reads have their results. Absent until one looks at the database. */
+  /**
+   * The revision of the database at which all reads so far gave their results. It is `undefined`
+   * until a read has looked at the database.
+   */
   #revision: number | undefined
 
   constructor(access: Access, isEager: boolean) {
@@ -106,7 +109,10 @@ export class SnapshotReads {
     return this.#revision === undefined ? steps.filter(isSetting) : steps
   }
 
-  /** Without a snapshot, the earlier reads run again, and changed results are a `Conflict`. */
+  /**
+   * Runs `statement` on a reader. Unless a snapshot is open, the earlier reads (`steps`) run again
+   * before it, and the outcome is `Conflict` if their results have changed.
+   */
   readonly read: (steps: ReadonlyArray<Step>, statement: Statement) => Reading<Outcome> = Effect.fnUntraced(
     function*(this: SnapshotReads, steps: ReadonlyArray<Step>, statement: Statement) {
       this.isEager ||= needsSnapshot(statement)

@@ -61,7 +61,8 @@ class Attempt {
   #committed: Exit.Exit<void, SqlFailure> | undefined
   #isOver = false
   /**
-   * The error of a failed request for the lock. `begin` can't fail, so the first statement does.
+   * The error of a failed request for the lock. `begin` has no way to report an error, so it is
+   * kept here until the first statement, which fails with it.
    */
   #lockFailure: SqlFailure | undefined
   hasConflict = false
@@ -158,8 +159,8 @@ class Attempt {
     const control = savepointOf(statement.sql)
     if (control !== undefined) this.#follow(control)
     const step = this.#steps.transcript.addResult(statement, result)
-    // Inserts of other clients change the rowid, so a replay compares it only if the program read
-    // it.
+    // Use a getter to notice whether the program reads the rowid. Only then must a replay produce
+    // the same one. Otherwise any insert by another client would cause a conflict.
     return Object.defineProperty(Statements.toResult(result, 0), "lastInsertRowid", {
       get: () => {
         step.seen = { ...step.seen, lastInsertRowid: step.rowid ?? 0 }
@@ -192,7 +193,8 @@ class Attempt {
   }
 
   /**
-   * Adds an operation to `StorePart`. It keeps the order of the calls, however long `make` takes.
+   * Adds a job, key or condition to the transaction's command for the store (`StorePart`). The
+   * operations stay in the order of the calls, however long each `make` takes.
    */
   include<A, E>(
     make: Effect.Effect<A, E>,
@@ -251,7 +253,10 @@ class Attempt {
     })
   }
 
-  /** A second commit must not claim that nothing was applied, so it repeats the first result. */
+  /**
+   * Commits the transaction. A second call repeats the result of the first, because an error would
+   * wrongly tell the program that nothing was applied.
+   */
   readonly commit: Effect.Effect<void, SqlFailure> = this.#order.run((turn) =>
     Effect.andThen(turn, () =>
       this.#committed ?? this.#ifOpen(() => {
@@ -263,7 +268,7 @@ class Attempt {
       }))
   )
 
-  /** Calls that are still running end first. Later ones fail. */
+  /** Rolls the transaction back. Calls that are still running end first, and later ones fail. */
   readonly rollback: Effect.Effect<void> = Effect.suspend(() => {
     if (this.#isOver) return Effect.void
     this.#isOver = true

@@ -4,7 +4,10 @@ import { digestOf } from "../model/Digests.ts"
 import { isCatchable, type Outcome, type Seen, type Statement, type StatementResult } from "../model/Messages.ts"
 import { changesRows } from "../model/SqlText.ts"
 
-/** A statement that has run. `rowid` is its latest `lastInsertRowid`. */
+/**
+ * A statement that has run. `seen` is the result that the program has seen. `rowid` is the
+ * `lastInsertRowid` of the statement's latest run, which may be a replay.
+ */
 export interface Step {
   readonly statement: Statement
   readonly bytes: number
@@ -75,7 +78,10 @@ export class Transcript {
     return step
   }
 
-  /** Returns false if a second run has changed a rowid that the program has looked at meanwhile. */
+  /**
+   * Stores the rowids from a replay of the steps from `from` on. Returns false if one differs from
+   * a rowid that the program has already read.
+   */
   updateRowids(from: number, results: ReadonlyArray<StatementResult>): boolean {
     return results.every(({ lastInsertRowid }, i) => {
       const step = this.steps[from + i]

@@ -224,7 +224,8 @@ const untilMigrated = (access: Access, table: string, warn: Warn): Effect.Effect
     untilAnswered(access.ask({ _tag: "Read", statement }), warn),
     (outcome) => {
       if (outcome._tag !== "Failed") return Effect.void
-      // The server's message names a migration that has failed.
+      // The table is missing, and no migration is pending. Pass on the server's message, because it
+      // names the migration that has failed, if there is one.
       if (outcome.reason === "Statement") return Effect.fail(noTable(table, undefined, outcome.message))
       if (outcome.reason !== "Migration") return Effect.void
       return Effect.andThen(warn(outcome), () => Effect.delay(untilMigrated(access, table, warn), migrationPollMs))
@@ -232,7 +233,9 @@ const untilMigrated = (access: Access, table: string, warn: Warn): Effect.Effect
   )
 }
 
-/** Returns the first row of an answer, and the revision that follows it. */
+/**
+ * Runs a query. Returns the first row of its result, and the revision after the one that it saw.
+ */
 const ask = (
   access: Access,
   query: Query

@@ -15,10 +15,16 @@ import { groupWritesMax } from "../model/Limits.ts"
 import { groups, type Outcome, replies, type Run } from "../model/Messages.ts"
 import type { SqlFailure } from "./DatabaseError.ts"
 
-/** Without an outcome, the write has not run, and its caller sends it alone. */
+/**
+ * The answer to one write of a group. `undefined` means that the write has not run, so its caller
+ * sends it again as a command of its own.
+ */
 type Answer = Effect.Effect<Outcome | undefined, SqlFailure>
 
-/** Encodes the group again without callers that gave up. See `Revise` of `RequestKinds.ts`. */
+/**
+ * Encodes a group again before it is sent, without the writes whose callers have given up. Returns
+ * `undefined` to keep the present bytes. See `Revise` in `RequestKinds.ts`.
+ */
 export type Revise = (encode: (run: Run) => Uint8Array) => Uint8Array | undefined
 
 type Send = (run: Run, revise?: Revise) => Effect.Effect<Outcome, SqlFailure>

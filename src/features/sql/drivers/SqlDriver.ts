@@ -66,7 +66,10 @@ const rawOf = (result: Database.Result, isSafe: boolean): unknown =>
     }
   }
 
-/** Gives `read` the result of a request, and the caller's `SafeIntegers`. */
+/**
+ * Runs `request`, and converts its result with `read`. `isSafe` is the caller's setting
+ * `SqlClient.SafeIntegers`, which asks for integers as `bigint`.
+ */
 const reading = <A, B>(
   request: Effect.Effect<A, Database.SqlFailure>,
   read: (result: A, isSafe: boolean) => B

@@ -37,7 +37,10 @@ const pragmasOfDatabase = setOf(`
   foreign_key_check quick_check integrity_check user_version application_id incremental_vacuum
   optimize defer_foreign_keys`)
 
-/** These tune a connection or its files, and change no result. Titan has its own values. */
+/**
+ * These pragmas tune a connection or its files, and change no result. Titan chooses their values
+ * itself, so a statement that sets one does nothing.
+ */
 const tuningPragmas = setOf(`
   analysis_limit automatic_index busy_timeout cache_size cache_spill cell_size_check
   checkpoint_fullfsync fullfsync journal_mode journal_size_limit locking_mode mmap_size
@@ -47,7 +50,10 @@ const offPragmas = setOf(`
   case_sensitive_like count_changes ignore_check_constraints legacy_alter_table query_only
   read_uncommitted recursive_triggers reverse_unordered_selects secure_delete writable_schema`)
 
-/** These describe the format of the file. The patterns match Titan's values. */
+/**
+ * These pragmas describe the format of the file. Each pattern matches the value that the pragma has
+ * in Titan.
+ */
 const formatPragmas: ReadonlyMap<string, RegExp> = new Map([
   ["auto_vacuum", /^(?:0|none)$/i],
   ["encoding", /^utf-?8$/i],
@@ -61,7 +67,7 @@ const isSetAlready = (name: string, value: string): boolean => {
   return formatPragmas.get(name)?.test(value) === true
 }
 
-/** Tools write these into their migrations, where they do nothing. */
+/** Migration tools put these pragmas into their scripts. In a migration, Titan ignores them. */
 export const migrationPragmas = setOf("foreign_keys defer_foreign_keys writable_schema")
 
 export const temporary: ReadonlySet<number> = new Set([
@@ -101,7 +107,10 @@ export class Sightings {
 export const onlyInTransaction = (what: string): string =>
   `${what} ${phrases.ofConnection} to one connection, and all programs share those of Titan; use it within one transaction or batch`
 
-/** These functions tell what the connection has done before. */
+/**
+ * These functions return counters of a connection, so their results depend on the statements that
+ * it has run before.
+ */
 export const counters = setOf("changes last_insert_rowid total_changes")
 
 export const otherFiles =
@@ -118,9 +127,12 @@ export class Authorizer {
   /** The reason of the latest refusal. */
   refusal: string | undefined
   seen = new Sightings()
-  /** Sees the actions of Titan's own statements. `context` is their trigger or view. */
+  /**
+   * If set, it is called for each action that SQLite compiles for one of Titan's own statements.
+   * `context` names the trigger or view that contains the action.
+   */
   observe: ((action: number, first: string, context: string | null) => void) | undefined
-  /** Can refuse a statement that SQLite has compiled. */
+  /** If set, it is called after SQLite has compiled a statement, and may throw to refuse it. */
   afterCompile: ((seen: Sightings, keyword: string) => void) | undefined
   /** True if the connection serves one transaction, and its settings are reset when that ends. */
   isInTransaction: boolean

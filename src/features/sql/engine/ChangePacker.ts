@@ -59,7 +59,10 @@ export class ChangePacker {
     return distance <= Math.min(at, distanceMax) ? distance : 0
   }
 
-  /** Writes the steps for the bytes from `start` on. */
+  /**
+   * Encodes the bytes from `start` on as the steps of `RecentBytes.ts`: literal bytes, and
+   * references to earlier ones.
+   */
   #writeSteps(out: Output, start: number): void {
     const { end, memory } = this.#recent
     const bytes = new DataView(memory.buffer, memory.byteOffset, end)

@@ -272,7 +272,10 @@ export class ChangeRecorder {
     }
   }
 
-  /** Notes the tables that have changed since the record was full. */
+  /**
+   * Adds to `#gaps` the tables whose changes were lost because the record was full. It reads them
+   * from the number in the temporary table (see the header), and resets that number.
+   */
   #settle(): void {
     const bits = BigInt(this.#noted())
     for (const [id, { table }] of this.#shapes.entries()) {

@@ -3,7 +3,10 @@ import { closeSync, fsyncSync, openSync } from "node:fs"
 import { propertiesOf } from "../../../support/Properties.ts"
 import { type DatabaseSync, openPlain } from "../model/Sqlite.ts"
 
-/** The longest wait for reads to end. Newer commits are hidden meanwhile. */
+/**
+ * The longest time that a checkpoint waits for reads to end. It is short because readers can't see
+ * newer commits during a checkpoint.
+ */
 const busyMs = 20
 
 export class Checkpointer {
@@ -16,11 +19,12 @@ export class Checkpointer {
     this.#database.exec("pragma synchronous = normal")
   }
 
-  /** `truncate` also empties the WAL, unless a read needs it. */
+  /** Runs a checkpoint. The mode `truncate` also empties the WAL, unless a read still needs it. */
   run(mode: "passive" | "truncate"): void {
     this.#database.exec(`pragma wal_checkpoint(${mode})`)
     if (mode === "passive") return
-    // Otherwise a power loss could bring back the first frames of the old WAL, without the others.
+    // Sync the emptied WAL. Otherwise a power loss could bring back the first frames of the old
+    // WAL, without the others.
     const wal = openSync(this.#walPath, "r+")
     try {
       fsyncSync(wal)

@@ -29,7 +29,10 @@ export interface Prepared extends Readonly<Sightings> {
   readonly columns: ReadonlyArray<string>
   readonly mentionsOwn: boolean
   cost?: Cost
-  /** The functions that must not read the clock. See `checkClock`. */
+  /**
+   * The time functions that this statement may call for an index or a generated column, where they
+   * must not read the clock. `checkClock` in `SeededFunctions.ts` fills it in.
+   */
   clockFaults?: ReadonlySet<string | undefined>
 }
 
@@ -160,7 +163,8 @@ export class Connection {
     const known = this.#own.get(sql)
     if (known !== undefined) return known
     const compiled = this.database.prepare(sql)
-    // Otherwise `run` throws in Node 26 while the last rowid is too large for a number.
+    // Let `run` return its rowid as a `bigint`. In Node 26, it would otherwise throw whenever the
+    // connection's last rowid is too large for a number.
     if (compiled.columns().length === 0) compiled.setReadBigInts(true)
     this.#own.set(sql, compiled)
     return compiled
@@ -269,7 +273,10 @@ export class Connection {
     return counts.get() as never
   }
 
-  /** Gives the counters the same values on every connection. */
+  /**
+   * Resets `changes()` and `last_insert_rowid()`, so that they are the same on every connection,
+   * whatever it has run before.
+   */
   resetCounters(): void {
     this.own(`replace into temp.${countersTable} values (0)`).run()
   }

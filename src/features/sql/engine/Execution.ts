@@ -10,7 +10,10 @@ import type { ChangeRecorder } from "./ChangeRecorder.ts"
 import { type Budget, type Connection, describe, type Prepared, typesOf } from "./Connection.ts"
 import { missingRow, Refusal } from "./Failures.ts"
 
-/** After a failure, `results` has those of the statements before. */
+/**
+ * The result of running statements. If one has failed, `results` has the results of those before
+ * it. `Conflict` means that a result differs from the one that the client has seen.
+ */
 export type Executed =
   | { readonly _tag: "Ran"; readonly results: ReadonlyArray<StatementResult>; readonly failure?: Failure }
   | { readonly _tag: "Conflict" }
@@ -39,7 +42,10 @@ export abstract class Execution {
     connection.resetCounters()
   }
 
-  /** Checks a statement, and calls `perform`. */
+  /**
+   * A hook for subclasses, which apply their own checks to a statement and call `perform` to run
+   * it.
+   */
   protected abstract step(prepared: Prepared, perform: () => StatementResult): StatementResult
 
   /**
@@ -117,7 +123,8 @@ export abstract class Execution {
       return isAsSeen(seen, sql, result) ? { ...result, columns: [], rows: [] } : undefined
     } catch (error) {
       if (this.failure(error, 0).code !== seen.code) return undefined
-      // `or rollback` has ended the whole transaction.
+      // The statement has failed as the client saw it fail, so the replay can go on. But it can't
+      // if the failure has ended the whole transaction, as `insert or rollback` does.
       if (!this.connection.database.isTransaction) throw error
       return noResult
     }
@@ -129,7 +136,10 @@ export abstract class Execution {
     throw missingRow(broken["table"], broken["parent"])
   }
 
-  /** Runs statements whose results may have `bytesMax` together. `finish` gets their size. */
+  /**
+   * Runs statements until one fails. Their results may have at most `bytesMax` bytes in total. If
+   * all succeed, it calls `finish` with that total.
+   */
   run(statements: ReadonlyArray<Statement>, bytesMax: number, finish: (bytes: number) => void): Executed {
     const results: Array<StatementResult> = []
     const budget = { bytes: bytesMax }

@@ -59,7 +59,8 @@ export const toFailure = (error: unknown, position: number): Failure => {
   if (error instanceof Refusal) return { reason: error.reason, code: 0, message: error.message, position }
   if (!(error instanceof Error)) throw error
   const code = codeOf(error)
-  // Node checks the names of parameters itself.
+  // A wrong name of a parameter is the statement's fault too. Node detects it, not SQLite, so the
+  // error has no code of SQLite.
   const isOfNode = Reflect.get(error, "code") === "ERR_INVALID_STATE" && /named parameter/.test(error.message)
   const reason = isOfNode || code === corruptVirtualTable ? "Statement" : reasonsByCode[code & 0xff]
   if (reason === undefined) throw error

@@ -16,7 +16,10 @@ import { Uint32List } from "../pages/Uint32List.ts"
 import { frameBytes, frameHeadBytes, readPage, scanFrames, walBytes } from "../pages/Wal.ts"
 import type { ChangePacker } from "./ChangePacker.ts"
 
-/** Most transactions have at most so many frames, and need one read. */
+/**
+ * The number of frames that one read fetches from the WAL, into a buffer called the *window*. Most
+ * transactions have no more frames than this.
+ */
 const windowFrames = 16
 
 const knownMax = 1024
@@ -78,7 +81,7 @@ export class PageDiff {
     this.#windowCount = Math.floor(length / frameBytes)
   }
 
-  /** Returns the position of a frame in the window. */
+  /** Returns the byte offset of a frame in the window. Reads it from the WAL first if necessary. */
   #find(frame: number): number {
     if (frame < this.#windowFirst || frame >= this.#windowFirst + this.#windowCount) this.#load(frame)
     return (frame - this.#windowFirst) * frameBytes

@@ -52,7 +52,7 @@ export interface Options {
 /** The largest result with which a range query may still run in the server's thread. */
 const briefRange = { rows: 100, bytes: 256 << 10 } as const
 
-/** `estimate` counts the rows of a table up to here. */
+/** `estimate` stops counting the rows of a table at this number. */
 const countedMax = 10_000
 
 export class Reader {
@@ -136,7 +136,8 @@ export class Reader {
       const bytesMax = budget.bytes
       const rows = connection.rows(prepared, asked, budget)
       const isSmall = rows.length <= briefRange.rows && bytesMax - budget.bytes <= briefRange.bytes
-      // A later command may have changed the schema, and SQLite has then compiled the text again.
+      // Unless `isCurrent`, a later command may have changed the schema. SQLite has then compiled
+      // the statement again, and the cached columns may be outdated.
       const columns = isCurrent ? [...prepared.columns] : prepared.compiled.columns().map(({ name }) => name)
       const result = {
         columns,

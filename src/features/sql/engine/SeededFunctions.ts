@@ -93,7 +93,8 @@ export class SeededFunctions {
     const word = given.length === at ? "now" : wordOf(given[at])
     const isNow = clockArguments.has(word)
     for (const modifier of given.slice(at + 1).map(wordOf)) {
-      // The present time is in UTC already.
+      // Only `localtime` and `utc` depend on the server's time zone. `utc` doesn't if it is applied
+      // to `'now'`, because that time is in UTC already.
       if (modifier !== "localtime" && (modifier !== "utc" || isNow)) continue
       if (!this.#hasTimeZone) {
         throw new Refusal(

@@ -8,7 +8,10 @@ import type { Connection } from "./Connection.ts"
 import { changingRows } from "./Execution.ts"
 import { codeOf, fullCode } from "./Failures.ts"
 
-/** Deferred foreign keys and virtual tables do work at the commit, which can fail. */
+/**
+ * Returns true if the schema may have a deferred foreign key or a virtual table. Both do work at
+ * the commit, which can fail, and would then fail all writes that share the commit.
+ */
 const actsAtCommit = (connection: Connection): boolean =>
   connection.perSchema(
     "acts at commit",
@@ -27,7 +30,10 @@ export const canShareCommit = (connection: Connection, works: ReadonlyArray<Work
   works.every(({ isMigration, statements }) => isMigration !== true && statements.every(isOnRows))
   && !actsAtCommit(connection)
 
-/** Returns `undefined` if SQLite has taken all writes back, as for `or rollback` or a full disk. */
+/**
+ * Calls `run` in one SQLite transaction, and commits it. Returns `undefined` if SQLite has rolled
+ * the whole transaction back, as it does for `or rollback` or a full disk.
+ */
 export const inSharedCommit = <A>(connection: Connection, run: () => A): A | undefined => {
   connection.own("begin").run()
   try {

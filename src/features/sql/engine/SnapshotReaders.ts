@@ -3,7 +3,10 @@ import { digestOf } from "../model/Digests.ts"
 import { replies, type Statement } from "../model/Messages.ts"
 import { type Counters, type Options, Reader } from "./Reader.ts"
 
-/** The most unused connections. A new one has to parse the whole schema. */
+/**
+ * The most unused connections that are kept for reuse. Opening a new one is slow, because it has to
+ * parse the whole schema.
+ */
 const spareMax = 8
 
 export class SnapshotReaders {

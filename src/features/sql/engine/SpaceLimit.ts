@@ -38,7 +38,10 @@ export const reserveOf = (usedBytes: number, fileBytes: number): number =>
 /** Statements may exceed the limit by this much, because any change can split a few pages. */
 const slackBytes = 64 << 10
 
-/** Even a delete leaves so much of the disk to the server's copy and to the store. */
+/**
+ * The disk space that every transaction, even a delete, must leave free for the server's own copy
+ * of the database and for the key-value store.
+ */
 const spareBytes = 2 << 20
 
 /**
@@ -159,7 +162,10 @@ export class SpaceLimit {
     this.#checkDisk({ fileBytes: usedBytes, usedBytes }, usedBytes, false)
   }
 
-  /** A transaction must fit while it is written, and must leave the budget's room afterwards. */
+  /**
+   * Throws if the disk is too small for the transaction. The transaction must fit at the peak,
+   * while it is written. Afterwards, the space that the budget holds back must still be free.
+   */
   #checkDisk(after: Pick<Budget, "fileBytes" | "usedBytes">, changedBytes: number, isGrowing: boolean): void {
     const given = this.#budget
     const freeBytes = this.measure() + this.#differences.uncommittedBytes

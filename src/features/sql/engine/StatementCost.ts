@@ -26,7 +26,7 @@ export interface Cost {
   readonly isSingle?: boolean
   /** Each pass of the statement's only loop returns a row, so it is brief if its rows are few. */
   readonly isRange?: boolean
-  /** The `limit` of a range, if it is a constant. */
+  /** For a statement with `isRange`, the value of its `limit` clause, if that is a constant. */
   readonly limit?: number | undefined
 }
 
@@ -60,7 +60,10 @@ const isLinear = (instruction: Instruction): boolean => {
   return name === undefined || linearFunctions.has(name) || linearFunctions.has(instruction.p4 ?? "")
 }
 
-/** Returns the first and last address of each loop, or `undefined` if one is over a table. */
+/**
+ * Returns the first and last address of each loop over the statement's own temporary results.
+ * Returns `undefined` if any loop runs over a stored table other than `sqlite_sequence`.
+ */
 const ownLoops = (program: Program, sequenceRoot: number): Array<[number, number]> | undefined => {
   const loops: Array<[number, number]> = []
   for (const { addr, opcode, p1, p2 } of program) {
@@ -98,7 +101,8 @@ const isRange = (program: Program): boolean => {
   if (program.some(({ opcode }) => obscure.test(opcode) || opcode === "SorterNext")) return false
   const row = program.find(({ opcode }) => opcode === "ResultRow")
   if (row === undefined || row.addr < end.p2 || row.addr > end.addr) return false
-  // A condition or an offset jumps past the row to the next pass.
+  // Look for a jump past the instruction that returns the row, which a condition or an `offset`
+  // causes. Such a loop can make many passes for few rows.
   const skipsRow = ({ opcode, p2 }: Instruction): boolean => !neverJumps.test(opcode) && p2 > row.addr && p2 <= end.addr
   return !program.slice(end.p2, row.addr).some(skipsRow) && isBrief(program.filter((one) => one !== end), -1)
 }

@@ -8,7 +8,10 @@ import { withStepCondition } from "../model/SqlText.ts"
 import { ownPrefix } from "./Authorizer.ts"
 import { TimeLimitReached } from "./Failures.ts"
 
-/** Calls are synchronous, so a thread runs one at a time. */
+/**
+ * The limit and the start time of the call that is running. One variable is enough, because calls
+ * are synchronous, so a thread runs only one at a time.
+ */
 let running: { readonly limitMs: number; beganMs: number } | undefined
 
 const spentMs = (): number => {
@@ -26,7 +29,7 @@ export const within = <A>(limitMs: number | undefined, call: () => A): A => {
   }
 }
 
-/** Gives the next request of a call the whole time. */
+/** Starts the time limit anew, so that each request within one call gets the full time. */
 export const restart = (): void => {
   if (running !== undefined) running.beganMs = spentMs()
 }

@@ -77,7 +77,10 @@ const mayCountInDefault = (connection: Connection): boolean =>
     return connection.own(definitions).all().some(({ sql }) => call.test(String(sql)))
   })
 
-/** The functions of `counters` that a statement calls itself, and with its triggers. */
+/**
+ * The counter functions, such as `changes()`, that a statement calls. `own` has those that it calls
+ * itself, and `all` also has those that its triggers call.
+ */
 interface Calls {
   readonly own: ReadonlySet<string | undefined>
   readonly all: ReadonlySet<string | undefined>
@@ -107,7 +110,7 @@ export class Transaction extends Execution {
   readonly #sharesCommit: boolean
   /** True for a migration whose commit checks the foreign keys. */
   readonly #checksKeys: boolean
-  /** The violations before the first statement. */
+  /** The violations of foreign keys that existed before the first statement. */
   #violations: Violations | undefined
   #isCommitted = false
   #usesTemporary = false

@@ -8,12 +8,18 @@ import { Refusal } from "./Failures.ts"
 export type Returned = { readonly value: Value } | { readonly problem: string }
 
 export interface Additions {
-  /** The largest result. Without it, a connection has the limits of old logs. */
+  /**
+   * The largest result of a statement. If it is absent, the connection has the limits with which
+   * the logs of earlier feature levels were written.
+   */
   readonly statementBytesMax?: number
-  /** Absolute paths. */
+  /** The absolute paths of the SQLite extensions to load. */
   readonly extensions: ReadonlyArray<string>
   readonly functions: ReadonlyArray<{ readonly name: string; readonly deterministic: boolean }>
-  /** Runs a function in the server's thread, and never throws. Other processes use a pipe. */
+  /**
+   * Runs one of the program's functions in the server's thread, and never throws. A connection in
+   * another process sends the call to the server through a pipe.
+   */
   readonly call: (name: string, values: ReadonlyArray<Value>) => Returned
 }
 
@@ -26,7 +32,10 @@ export const toBound = (value: Value): SQLInputValue => Number.isSafeInteger(val
 /** Titan's own statements call these built-in functions without arguments, and no others. */
 const usedByTitan = /^(?:changes|count|last_insert_rowid)$/i
 
-/** A function that shares its name with a built-in one takes at most so many arguments. */
+/**
+ * The most arguments of a program's function that shares its name with a built-in one. `define`
+ * must register such a function once for each number of arguments.
+ */
 const argumentsMax = 32
 
 /**

@@ -44,10 +44,15 @@ const task = struct({ work: bytes }, {
   /** Leaves the transaction open. The reply carries `turn`, the leader's id for it. */
   open: struct({ turn: version, revision: count, isHeld: flag }, {
     outlastsRefusal: flag,
-    /** Commits, and leaves the transaction open only if a constraint fails that. */
+    /**
+     * Tries to commit. The transaction then stays open only if a constraint makes the commit fail.
+     */
     commits: flag
   }),
-  /** Takes the statements back, and replies as servers of level 3 do. */
+  /**
+   * Runs the statements, rolls them back, and replies with `Rehearsed`. Clients of feature level 3
+   * ask for such a rehearsal before they send a write.
+   */
   isRehearsal: flag,
   hasStorePart: flag,
   /** The budget of disk space, for this task and the later ones. */
@@ -213,7 +218,8 @@ export class Writer {
     // Hash the rows here for a libSQL stream. Its client is a server, whose heartbeats would wait
     // while it hashed many rows.
     const results = executed.results.map((one, i) => work.stream ? withDigest(one, work.statements[skip + i]) : one)
-    // A program can catch the error of a statement, and go on.
+    // Keep the transaction open if only the statement has failed, because the program may catch the
+    // error and go on.
     if (failure !== undefined && !goesOnAfter(failure, transaction)) return this.#abandon(executed, work, skip)
     const skipped = failure === undefined ? 0 : work.statements.length - skip - 1 - failure.position
     const isHeld = open.isHeld || (this.#options.isTimed && transaction.spentMs > slowMs)
@@ -381,7 +387,10 @@ export class Writer {
   }
 }
 
-/** Keeps one process for the writers of a leader, which follow each other. */
+/**
+ * Holds the current `Writer`, and replaces it on request. A leader's successive writers can so
+ * share one process.
+ */
 export class Writers {
   readonly #additions: Additions | undefined
   #present: Writer | undefined

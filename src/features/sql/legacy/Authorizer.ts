@@ -23,7 +23,7 @@ const localPragmas = setOf(`
   integrity_check page_count page_size freelist_count data_version schema_version encoding
   journal_mode foreign_keys database_list compile_options function_list collation_list module_list`)
 
-/** Virtual tables use these. */
+/** Virtual tables run these pragmas internally, so they are allowed inside another statement. */
 const innerPragmas: ReadonlySet<string> = new Set(["data_version", "page_size"])
 
 const noTemporary = "temporary tables, views and triggers would be lost when a server restarts; create a normal one"

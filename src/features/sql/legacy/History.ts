@@ -8,7 +8,10 @@ import { type Chunk, chunks, keyOf, type Recorded, type Run, type Section } from
 import { historyBytesMax } from "../model/Limits.ts"
 import { unlimited } from "./Settings.ts"
 
-/** `previous` is the key of the chunk before. `total` adds up the sizes of all chunks so far. */
+/**
+ * The table of the history, with one row for each chunk of changes. Its column `previous` is the
+ * key of the chunk before, and `total` is the size of all chunks up to this one.
+ */
 const table = `${ownPrefix}_history`
 
 /** A chunk ends when it has so many bytes. */

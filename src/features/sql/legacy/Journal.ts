@@ -43,7 +43,7 @@ export class Journal {
   /** The size of all rows up to a revision. */
   #size: { readonly revision: number; bytes: number } | undefined
   readonly #connection: Connection
-  /** The row that was read last, by index. */
+  /** A cache of the entries in the row that was read last, by their log index. */
   #recent = new Map<number, Entry>()
 
   constructor(connection: Connection) {

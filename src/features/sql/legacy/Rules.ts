@@ -10,7 +10,7 @@ const rowidMax = 2n ** 63n - 1n
 
 interface Table {
   readonly isVirtual: boolean
-  /** These return a row if the table has the largest rowid. */
+  /** Statements that return a row if the table contains the highest possible rowid, `rowidMax`. */
   readonly probes: ReadonlyArray<StatementSync>
 }
 
@@ -128,7 +128,10 @@ export const checkSchema = (connection: Connection, prepared: Prepared): void =>
   checkDefaults(connection, prepared)
 }
 
-/** Called for a table that a statement has removed from the list of ordinary tables. */
+/**
+ * Refuses a statement that has turned an ordinary table into a shadow table, in which a virtual
+ * table stores its data. Called for each table that is no longer listed as ordinary.
+ */
 export const checkLoss = (connection: Connection, table: string): void => {
   if (connection.own("select 1 from pragma_table_list(?) where type = 'shadow'").get(table) === undefined) return
   throw new Refusal("Refused", `${table} would become a read-only part of the virtual table; rename one of them`)

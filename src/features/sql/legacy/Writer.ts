@@ -157,7 +157,10 @@ export class Writer {
     }
   }
 
-  /** SQLite compiles a pragma for each use, which takes as long as a short statement. */
+  /**
+   * Returns the size of the pages in use. It caches the page size, because SQLite compiles a pragma
+   * anew for each use, which takes as long as a short statement.
+   */
   #usedBytes(): number {
     this.#pageBytes ??= this.#pragma("page_size")
     return (this.#pragma("page_count") - this.#pragma("freelist_count")) * this.#pageBytes
@@ -176,7 +179,10 @@ export class Writer {
     }
   }
 
-  /** Returns the last command. Refuses a file with other tables, which may be their only copy. */
+  /**
+   * Returns the position of the last command in the file. Refuses a file that has tables but no
+   * command of Titan, because it may be the only copy of somebody's data.
+   */
   last(): Position {
     const others = this.#connection.own(`select 1 from sqlite_schema where tbl_name not glob '${ownPrefix}*'`)
     if (this.#head.revision === 0 && others.get() !== undefined) {

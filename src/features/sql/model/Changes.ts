@@ -115,7 +115,10 @@ const withinLimits = (recorded: ReadonlyArray<Recorded>): ReadonlyArray<Recorded
   return Array.from(tables, (table) => ({ shape: { table, columns: [] }, rows: noRows }))
 }
 
-/** Encodes the changes of a transaction as `chunks`. Their revision is still 0. */
+/**
+ * Encodes the changes of a transaction in pieces, in the format `chunks`. They carry the revision
+ * 0, because the real one is known only when the command is applied.
+ */
 export const toPieces = (recorded: ReadonlyArray<Recorded>): ReadonlyArray<Uint8Array> => {
   const pieces: Array<Array<Section>> = []
   let size = pieceBytes

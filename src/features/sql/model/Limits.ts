@@ -5,13 +5,22 @@
 /** The most rows that one statement returns. */
 export const rowsMax = 100_000
 
-/** The most values that one request returns. Numbers take more room than they count as bytes. */
+/**
+ * The most values that one request returns. The limit on bytes isn't enough, because a number takes
+ * more memory than the bytes that it counts as.
+ */
 export const answerValuesMax = 2 << 20
 
-/** The range of `statementBytesMax`. Clients send no longer message. No row is longer either. */
+/**
+ * The range of the option `statementBytesMax`. `max` also limits the messages that clients send,
+ * and the length of a row.
+ */
 export const statementBytes = { min: 1 << 20, max: 32 << 20 } as const
 
-/** The longest row up to level 4, and the longest result in old logs or the server's own thread. */
+/**
+ * The longest row up to feature level 4. It is also the largest result of a command from an old
+ * log, and of a read that runs in the server's own thread.
+ */
 export const answerBytesMax = 8 << 20
 
 /** The most bytes that a commit returns. Sessions keep them, in case the client asks again. */
@@ -37,7 +46,10 @@ export const failuresMax = 3
 
 const namePattern = /^[a-z0-9][a-z0-9_-]{0,59}$/
 
-/** Returns the reason why `name` can't name a database. Files may not tell letter cases apart. */
+/**
+ * Returns the reason why `name` can't name a database. Capital letters are refused, because the
+ * name is used for files, and some file systems ignore case.
+ */
 export const nameProblem = (name: unknown): string | undefined =>
   typeof name === "string" && namePattern.test(name)
     ? undefined
@@ -57,7 +69,10 @@ export const statementMsLongest = 2 ** 31 - 1
 /** A database keeps about so many bytes of changes for watches. */
 export const historyBytesMax = 64 << 20
 
-/** The most bytes of changes that one command records. More become a gap. */
+/**
+ * The most bytes of changed rows that one command records for watches. Beyond that, the history
+ * only notes that changes are missing (a *gap*).
+ */
 export const commandBytesMax = 32 << 20
 
 /** The most attempts of a transaction. More would not help, and each can make others wait. */
@@ -69,7 +84,10 @@ export const keptBytesMax = 64 << 20
 /** How long other writes wait for the next statement of a long transaction, in milliseconds. */
 export const longHoldMs = 1000
 
-/** A client without a connection keeps the write lock for so many idle milliseconds. */
+/**
+ * If the owner of the write lock has lost its connection, it keeps the lock until it has been idle
+ * for this many milliseconds.
+ */
 export const reconnectMs = 1000
 
 /**
@@ -79,7 +97,8 @@ export const reconnectMs = 1000
 export const lockHoldMs = 2 ** 31 - 1
 
 /**
- * This `holdMs` asks for the write lock too, but the lock expires soon unless its owner subscribes.
+ * The `holdMs` with which a request asks for a write lock that expires soon, unless the client
+ * opens a subscription to keep it (`LockConnection.ts`).
  */
 export const firstLockHoldMs = reconnectMs + 1
 

@@ -59,7 +59,10 @@ const statement = struct({ sql: text, values: list(value) }, {
 export type Statement = TypeOf<typeof statement>
 
 const workOptions = {
-  /** Checks foreign keys only at the end, so that tables can be rebuilt. Has more time. */
+  /**
+   * The statements are a migration. Foreign keys are checked only at the end, so that tables can be
+   * rebuilt. A migration also gets a longer time limit than ordinary statements (`isLong`).
+   */
   isMigration: flag,
   /** This migration is a step of an import, and a later step checks the foreign keys. */
   isUnchecked: flag
@@ -68,7 +71,10 @@ const workOptions = {
 /** Statements of one transaction. Only tests and clients of level 3 use the time and the seed. */
 const work = struct({ timeMs: count, seed: bytes, statements: list(statement) }, {
   ...workOptions,
-  /** The counters that earlier transactions of a libSQL stream have left. */
+  /**
+   * The values of `changes()` and `last_insert_rowid()` that earlier transactions of a libSQL
+   * stream have left.
+   */
   stream: struct({ changes: count, lastInsertRowid: value }),
   /** A failure after other statements gets the outcome `Stopped`. Needs feature level 5. */
   keepsResults: flag
@@ -108,7 +114,10 @@ export type Version = TypeOf<typeof version>
 
 export const isSame = (a: Version, b: Version | undefined): boolean => a.serial === b?.serial && a.term === b.term
 
-/** `work` is encoded, because only the process of SQLite reads it. */
+/**
+ * A request to run statements. `work` is a `Work` that stays encoded, because only the process that
+ * runs SQLite needs to read it.
+ */
 const run = struct({ work: bytes }, {
   /** Leaves the transaction open. Others wait for its next statement for so many milliseconds. */
   holdMs: count,
@@ -141,9 +150,12 @@ const run = struct({ work: bytes }, {
 export type Run = TypeOf<typeof run>
 
 const command = union({
-  /** Clients of level 3 send it. Up to that level, the log has it, and every server runs it. */
+  /**
+   * A write as clients of feature level 3 send it. Up to that level, it goes into the log as it is,
+   * and every server runs its statements.
+   */
   Write: struct({ work: workOfLevel3, proof }),
-  /** Asks the leader to run statements. The log never has it. */
+  /** Asks the leader to run statements. This command never enters the log; `Pages` does instead. */
   Run: run,
   /**
    * Changed pages, which only leaders write (`ChangedPages.ts`). They apply to the version `base`.
@@ -186,7 +198,9 @@ export type Subscription = TypeOf<typeof subscription>
 const result = struct({ columns: list(text), rows: list(list(value)), changes: count, lastInsertRowid: value }, {
   /** The hash of the rows, for clients of level 3 and for streams. */
   digest: bytes,
-  /** See `wholeRealsOf`. */
+  /**
+   * The positions of real numbers such as 2.0, which are encoded like integers (`wholeRealsOf`).
+   */
   wholeReals: list(count),
   /** The declared type of each column, or "". */
   types: list(text),
@@ -228,7 +242,10 @@ export const isCatchable = ({ reason }: Failure): boolean => reason === "Constra
 const results = list(result)
 
 const outcome = union({
-  /** Statements with `seen` have no rows here. */
+  /**
+   * The statements have succeeded. A replayed statement, which carries `seen`, gets no rows,
+   * because the client has them already.
+   */
   Done: struct({ revision: count, results }),
   Rehearsed: struct({
     results,
@@ -242,7 +259,7 @@ const outcome = union({
   Conflict: struct({}),
   /** The store has refused its command with this reply, so the statements were taken back. */
   StoreRefused: struct({ reply: bytes }),
-  /** The statement of a read would write. */
+  /** A statement that was sent as a read would write, so it has not run. */
   IsWrite: struct({}),
   /** The statement is still running. */
   Slow: struct({ ticket: text }),
@@ -257,7 +274,10 @@ const outcome = union({
   Again: struct({}),
   /** The replies to a group. A transaction whose reply is empty or missing has had no effect. */
   Several: struct({ revision: count, replies: list(bytes) }),
-  /** Like `Failed`, with the results of the earlier statements that have no `seen`. */
+  /**
+   * Like `Failed`, but with the results of the statements before the failure. It leaves out those
+   * of replayed statements, which carry `seen`.
+   */
   Stopped: struct({ ...failureFields, results }),
   /** The replies to `Reads`, up to the first new statement that has failed. */
   Read: struct({ revision: count, replies: list(bytes) }, {

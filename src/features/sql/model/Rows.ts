@@ -3,7 +3,7 @@ import type { Value } from "./Values.ts"
 
 /** Returns a row with its values by column. */
 export const toRow = (columns: ReadonlyArray<string>, values: ReadonlyArray<Value>): Record<string, Value> => {
-  // An assignment to this name would set the prototype.
+  // Assigning to a column named `__proto__` would set the row's prototype, so avoid assignments.
   if (columns.includes("__proto__")) return Object.fromEntries(columns.map((name, i) => [name, values[i] ?? null]))
   const row: Record<string, Value> = {}
   for (let i = 0; i < columns.length; i++) row[columns[i] ?? ""] = values[i] ?? null

@@ -13,7 +13,10 @@ export class Savepoints<Savepoint extends { readonly name: string }> {
     return this.#stack.findLastIndex((one) => one.name === name)
   }
 
-  /** Returns the savepoint, if it exists, and ends all later ones. A release ends it too. */
+  /**
+   * Performs `release` or `rollback to`, and returns the savepoint if it exists. Both remove all
+   * later savepoints, and `release` also removes the named one.
+   */
   unwind(kind: "release" | "rollback to", name: string): Savepoint | undefined {
     const at = this.indexOf(name)
     const savepoint = this.#stack[at]

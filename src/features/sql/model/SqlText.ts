@@ -22,7 +22,10 @@ export const changesRows = (sql: string): boolean => /^(?:insert|update|delete|r
 /** Returns true if a statement begins with a word that usually reads. SQLite tells if it writes. */
 export const mayRead = (sql: string): boolean => /^(?:select|with|values|explain|pragma)$/.test(keywordOf(sql))
 
-/** Replaces texts, quoted names and comments by spaces. */
+/**
+ * Replaces string literals, quoted names and comments by spaces, so that a search for a keyword
+ * can't match inside them.
+ */
 export const codeOf = (sql: string): string => sql.replace(quotedOrComment, " ")
 
 /** Returns a beginning of the text that contains all of its first statement. */
@@ -50,7 +53,10 @@ export const wordAfter = (sql: string, keyword: string): string | undefined => {
 /** The position of `withStepCondition`'s scan within one pair of parentheses. */
 type Place = "Elsewhere" | "InTable" | "InStep" | "InWhere"
 
-/** Adds a condition to each `select` that follows a `union` in a table of `with`. */
+/**
+ * Adds a condition to the recursive steps of a statement: to each `select` that follows a `union`
+ * in a table of a `with` clause.
+ */
 export const withStepCondition = (sql: string, condition: string): string => {
   const outer: Array<Place> = []
   let place: Place = "Elsewhere"

@@ -62,7 +62,10 @@ export function* piecesOf(text: string): Generator<Piece> {
 
 export const split = (text: string): Array<Piece> => [...piecesOf(text)]
 
-/** Returns the word of a statement that begins or ends a transaction. */
+/**
+ * Returns whether a statement begins, commits or rolls back a transaction. Returns `undefined` for
+ * any other statement.
+ */
 export const controlOf = (code: string): "begin" | "commit" | "rollback" | undefined => {
   const found = /^\s*(?:(begin)(?:\s+(?:deferred|immediate|exclusive))?|(commit|end)|rollback)(?:\s+transaction)?\s*$/i
     .exec(code)

@@ -12,7 +12,10 @@ export class TextCache<A> {
     return this.#entries.get(sql)
   }
 
-  /** Returns `value`. A full cache begins anew, because most programs have few statements. */
+  /**
+   * Stores `value` and returns it. A full cache is simply emptied, which is rare because most
+   * programs have few statements.
+   */
   set(sql: string, value: A): A {
     if (this.#entries.size >= entriesMax || this.#characters > charactersMax) this.clear()
     const isNew = !this.#entries.has(sql)

@@ -22,7 +22,10 @@ const eight = new DataView(new ArrayBuffer(8))
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true })
 const encoder = new TextEncoder()
 
-/** For texts of this length, encoding into `scratch` is several times faster than `Output.text`. */
+/**
+ * For texts between these two lengths, encoding into `scratch` is several times faster than
+ * `Output.text`.
+ */
 const mediumMin = 32
 const mediumMax = 2048
 const scratch = new Uint8Array(3 * mediumMax)

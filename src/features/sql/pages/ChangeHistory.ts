@@ -76,7 +76,10 @@ export class ChangeHistory {
   #fileBytes = 0
   /** The key of the last chunk. */
   last = 0n
-  /** The next block, and the key of the chunk before it. */
+  /**
+   * The chunks of the block that is still being filled. `#beforeOpen` is the key of the last chunk
+   * before that block.
+   */
   #open: Array<Uint8Array> = []
   #openBytes = 0
   #beforeOpen = 0n
@@ -95,7 +98,7 @@ export class ChangeHistory {
     this.last = this.#beforeOpen = key
   }
 
-  /** Keeps a block in memory if the disk is full. */
+  /** Writes a block to the file. If that fails, as on a full disk, it keeps the block in memory. */
   #store(span: Span, bytes: Uint8Array): Block {
     const at = this.#at
     const file = orUndefined(() => {

@@ -96,7 +96,10 @@ export class PartWriter {
     }
   }
 
-  /** Returns the page's checksum. Without `previous`, the page is new. */
+  /**
+   * Adds the bytes in which `page` differs from `previous`, and returns the page's checksum.
+   * Without `previous`, the page is new.
+   */
   add(number: number, page: Buffer, previous?: { readonly page: Buffer; readonly checksum: number }): number {
     const out = this.#out
     const checksum = checksumOf(page)
@@ -116,7 +119,7 @@ export class PartWriter {
     return part
   }
 
-  /** Does the same, and encodes the part. */
+  /** Like `takePart`, but returns the part in encoded form. */
   take(changes?: Part["changes"], end?: End): Uint8Array {
     return parts.encode(this.takePart(changes, end))
   }
@@ -126,7 +129,7 @@ export interface Patch {
   readonly number: number
   readonly checksum: number
   readonly isNew: boolean
-  /** The position of the ranges. */
+  /** The offset in `pages` at which this page's ranges of changed bytes begin. */
   readonly at: number
 }
 

@@ -44,7 +44,10 @@ const damagedCodes: ReadonlySet<number> = new Set([11, 26])
 
 /** The pages of one moment. The WAL must not be emptied while they are read. */
 export interface View {
-  /** Reads a page into `target`, unless the main file has it. */
+  /**
+   * Reads a page into `target` if it has changed since the last checkpoint. For any other page it
+   * does nothing, because the main file has it.
+   */
   readonly readRecent: (number: number, target: Buffer) => void
   /** Fills `target` with the pages of the unfinished transaction, from this position on. */
   readonly readStaged: (position: number, target: Buffer) => void
@@ -70,7 +73,8 @@ export class PageFile {
   readonly #clean = new Map<number, Buffer>()
   readonly #dirty = new Map<number, Buffer>()
   /**
-   * The unfinished transaction's pages in memory. Its earlier ones are the last `#stagedFrames`.
+   * The pages of the unfinished transaction that are still in memory. Its earlier pages have been
+   * moved to the WAL, where they are the last `#stagedFrames` frames.
    */
   readonly #staged = new Map<number, Buffer>()
   #stagedFrames = 0
@@ -166,7 +170,8 @@ export class PageFile {
   read(number: number, { checksums }: PageLedger): Buffer {
     const page = this.readUnverified(number)
     if (checksumOf(page) === checksums.get(number)) return page
-    // The checkpoint may have moved the page to the main file, and emptied the WAL.
+    // Before reporting damage, try the main file. A checkpoint that is running may just have moved
+    // the page there, and emptied the WAL.
     const moved = this.isPaused ? readPage(this.descriptors, number, 0) : page
     if (checksumOf(moved) !== checksums.get(number)) throw new Damaged(`page ${number} has a wrong checksum`)
     return moved

@@ -57,7 +57,10 @@ export class PageLedger {
   isShared = true
   staged: Staged | undefined
   recent = new RecentBytes()
-  /** This server's own notes, which are no part of the replicated state. */
+  /**
+   * Tracks which pages have changed since this server's last snapshot. Unlike the other fields, it
+   * is no part of the replicated state.
+   */
   readonly #versions = new PageVersions()
 
   get versions(): PageVersions {

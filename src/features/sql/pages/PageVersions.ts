@@ -78,7 +78,9 @@ export class PageVersions {
     return Math.max(0, Math.min(this.#savedSize, size) - replaced)
   }
 
-  /** Notes that the latest snapshot has these pages, whose names are unknown. */
+  /**
+   * Records that the latest snapshot has `size` pages, although no capture has named its slices.
+   */
   beginWith(size: number): void {
     this.#capturedSize = this.#savedSize = size
   }

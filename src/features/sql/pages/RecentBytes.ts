@@ -27,7 +27,10 @@ export class RecentBytes {
   /** The number of bytes that have left `memory`. */
   dropped = 0
 
-  /** The bytes that a reference can reach. The next change overwrites them. */
+  /**
+   * The bytes that a reference can reach. This is a view of `memory`, so it is valid only until
+   * more bytes are added.
+   */
   get kept(): Buffer {
     return this.memory.subarray(Math.max(0, this.end - distanceMax), this.end)
   }
@@ -47,7 +50,10 @@ export class RecentBytes {
     this.end += bytes.length
   }
 
-  /** A reference may overlap its own result, which repeats a pattern. */
+  /**
+   * Resolves a reference: copies `length` bytes to `at` from `distance` bytes earlier. If `length`
+   * exceeds `distance`, the copied bytes repeat as a pattern.
+   */
   #repeat(at: number, length: number, distance: number): void {
     if (distance < 1 || distance > Math.min(at, distanceMax)) malformed("a reference is out of reach")
     const from = at - distance

@@ -164,7 +164,10 @@ export class Wal {
     }
   }
 
-  /** A new salt keeps frames of an earlier WAL from counting after a power loss. */
+  /**
+   * Writes the header of a new WAL. It gets a new random salt, so that SQLite doesn't take leftover
+   * frames of an earlier WAL as valid after a power loss.
+   */
   #begin(): void {
     const head = aligned(walHeadBytes)
     head.writeUInt32BE(0x377f0682 + isBigEndian, 0)
@@ -203,7 +206,10 @@ export class Wal {
     this.#sum = this.#publishedSum
   }
 
-  /** Writes a block of the index. Readers may be using it, but their entries get the same bytes. */
+  /**
+   * Writes a whole block of the index. That is safe while readers use the block, because the
+   * entries that they can see are rewritten with the same bytes.
+   */
   #writeBlock(block: number, frames = this.frames): void {
     const bytes = aligned(blockBytes)
     const pages = wordsOf(bytes)

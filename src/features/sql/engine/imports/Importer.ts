@@ -127,7 +127,10 @@ class Importer {
     this.#connection.authorized(() => compiled.run())
   }
 
-  /** Ends the watches of the tables that `change` drops or fills. */
+  /**
+   * Runs `change`, and tells the recorder of changed rows about it. That ends the watches of the
+   * tables that `change` drops or fills.
+   */
   #changeSchema(keyword: string, change: () => void): void {
     const run = (): void => {
       change()
@@ -248,7 +251,8 @@ class Importer {
 
   #copyCounters(): void {
     this.#copyFacts("sqlite_sequence", "name")
-    // This only creates the table for statistics.
+    // Create the table `sqlite_stat1`, so that the file's statistics can be copied into it.
+    // Analyzing `sqlite_schema` has no other effect.
     if (hasTable(this.#source, "sqlite_stat1")) this.#database.exec("analyze main.sqlite_schema")
     this.#copyFacts("sqlite_stat1", "tbl")
     for (const name of ["user_version", "application_id"]) {
