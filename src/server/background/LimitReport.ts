@@ -1,6 +1,6 @@
 /**
- * Measures the limits of a server that its node doesn't know, such as those of its process, and
- * logs every limit that is nearly reached.
+ * Measures how close a server is to the limits that its Raft node can't see, such as the memory of
+ * its process. Logs every limit that is nearly reached.
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
@@ -50,7 +50,7 @@ interface Disk {
   readonly bytes: number
 }
 
-/** Returns `undefined` if the file system doesn't tell. */
+/** Measures the space on the directory's disk. Returns `undefined` if the file system can't say. */
 const measureDisk = (directory: string): Effect.Effect<Disk | undefined> =>
   Effect.promise(() =>
     statfs(directory).then(
@@ -143,7 +143,8 @@ export const makeLagReport = () => {
 }
 
 /**
- * Returns the node with all limits of this server in its status, and reports them while it runs.
+ * Wraps the node so that its status includes the limits of the whole server. Also logs the limits
+ * that are nearly reached, until the scope closes.
  */
 export const watched = Effect.fnUntraced(function*(
   node: RaftNode["Service"],

@@ -40,7 +40,7 @@ export interface Here {
   /** The URL at which clients of etcd reach this server. */
   readonly url: string | undefined
   readonly tokens: Tokens | undefined
-  /** Returns the header of a response. `revision` is the last one that the response knows. */
+  /** Returns the header of a response. `revision` is the store's revision to report in it. */
   readonly header: (revision: number) => Header
   /** Returns the highest revision that this server has sent in any response. */
   readonly told: () => number
@@ -48,7 +48,7 @@ export interface Here {
   readonly caughtUp: Effect.Effect<void, EtcdError>
   /** Waits until this server has applied all acknowledged writes. Without a leader, it gives up. */
   readonly catchUp: Effect.Effect<void>
-  /** The size and the last revision of this server's store, which every caller may learn. */
+  /** Reads the size and the last revision of this server's store. This needs no permission. */
   readonly described: Effect.Effect<Description, EtcdError>
   /** Counts the calls that wait for a lock or an election. */
   readonly places: Places

@@ -70,14 +70,17 @@ export const userEmpty = error(invalidArgument, "user name is empty")
 export const invalidToken = error(codes.unauthenticated, "invalid auth token")
 export const permissionDenied = error(codes.permissionDenied, "permission denied")
 
-/** Has no counterpart in etcd. */
+/** The transaction needs a higher feature level than the cluster has. etcd has no such error. */
 export const needsLevel3 = error(
   unavailable,
   "not applied: this transaction needs feature level 3, because a nested condition follows a change of its key, " +
     `or it may change a key twice, or it has more than ${operationsMax} operations; run titan status to see which servers to upgrade`
 )
 
-/** Has no counterpart in etcd, where a watch outlives the permission for its keys. */
+/**
+ * Ends a stream whose token's rights have changed. etcd has no such error, because it keeps a watch
+ * running after the permission for its keys is gone.
+ */
 export const rightsChanged = error(
   unavailable,
   "the rights of this token have changed; open the stream again. For a write, the outcome is unknown"

@@ -6,7 +6,10 @@ export const messageBytesMax = 32 << 20
 /** A call stops reading requests while its queue has more than this many bytes. */
 export const queuedBytesMax = 1 << 20
 
-/** The most bytes of incomplete requests and of responses that clients don't read, in total. */
+/**
+ * The most bytes, over all connections, that are buffered for incomplete requests and for responses
+ * that clients haven't read yet.
+ */
 export const heldBytesMax = 512 << 20
 
 /** The most conditions, or operations in one branch, as in etcd's default settings. */
@@ -21,7 +24,10 @@ export const ttlMax = 9_000_000_000
 /** The time to live of the lease that a caller of a lock or an election gets if it has none. */
 export const lockLeaseMs = 60_000
 
-/** The interval at which etcd tells idle watches the revision, if they want it. */
+/**
+ * The interval at which an idle watch is sent the current revision, if it has set
+ * `progress_notify`. etcd uses the same interval.
+ */
 export const progressInterval = "10 minutes"
 
 /** Clients that ask for fragments expect responses below this size, in bytes. */
@@ -29,8 +35,9 @@ export const fragmentBytes = 1 << 20
 
 /**
  * Streams end once the server has had no leader for this many of the longest election timeouts, as
- * in etcd, plus any grace time that was added to the timeout. Ordinary elections are shorter, so
- * they don't force all clients to open their streams again.
+ * in etcd. The time by which the server has extended its timeout because of observed delays comes
+ * on top. Ordinary elections are shorter, so they don't force all clients to open their streams
+ * again.
  */
 export const leaderlessElectionsMax = 3
 

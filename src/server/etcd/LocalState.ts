@@ -123,8 +123,8 @@ export const describe = (node: RaftNode["Service"]): Effect.Effect<Description, 
 
 /**
  * Returns the store's description, or an empty one if the store is not ready. It is for responses
- * that are not about keys. These must not wait for the last member of a new cluster, because
- * operators use them to find out which member is missing.
+ * that are not about keys. A new cluster's store isn't ready while a member is still missing, and
+ * operators need these responses to find out which one.
  */
 export const summary = ({ described }: Pick<Call, "described">): Effect.Effect<Description, EtcdError> =>
   Effect.catchIf(described, (error) => error === notReady, () => Effect.succeed(nothing))
@@ -137,8 +137,9 @@ export const header = (call: Pick<Call, "described" | "header">): Effect.Effect<
 const confirmationPatience = "2 seconds"
 
 /**
- * Waits until this server has applied everything that was acknowledged before. Without a leader, it
- * goes on with the state that it has, because operators need it most when a majority has failed.
+ * Waits until this server has applied everything that was acknowledged before. If no leader
+ * confirms that in time, it succeeds anyway, and the caller reads older state. Operators need
+ * answers most when a majority has failed.
  */
 export const catchUp = (node: Node): Effect.Effect<void> =>
   Effect.ignore(Effect.timeout(node.read(noQuery, { consistency: "follower" }), confirmationPatience))

@@ -1,7 +1,8 @@
 /**
- * Notices that this server was removed from its cluster. A server of etcd ends then, so its clients
- * go on at another one. This server keeps running until an operator stops it, but clients must not
- * stay: its store no longer changes, and it has no leader for their watches and leases.
+ * Notices that this server was removed from its cluster, so that its etcd clients can be sent away.
+ * An etcd server exits when it is removed, which makes its clients switch to another server. A
+ * Titan server keeps running until an operator stops it, but its store no longer changes, and it
+ * has no leader for the clients' watches and leases.
  */
 import * as Effect from "effect/Effect"
 import * as Configuration from "../../domain/Configuration.ts"

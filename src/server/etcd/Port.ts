@@ -95,7 +95,7 @@ const open = (given: Options): Effect.Effect<Listening, Error> =>
 
 /**
  * Takes no more calls, and gives those in flight some time. Then it cuts the connections, because
- * clients go on at another server only if they lose this one.
+ * clients switch to another server only when their connection breaks.
  */
 const close = ({ gateway, grpc }: Options, { server, sockets }: Listening): Effect.Effect<void> =>
   Effect.callback((resume) => {

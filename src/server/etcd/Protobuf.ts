@@ -296,8 +296,9 @@ const isBase64 = (text: string): boolean => {
 }
 
 /**
- * Throws if a value is not Base64. `fromJson` accepts other text, too, and would store other bytes
- * for a client that has not encoded its keys.
+ * Throws if the value of a bytes field is not valid Base64. The library's `fromJson` is more
+ * lenient. If a client forgot to encode its keys, it would decode them anyway, and the wrong bytes
+ * would be stored.
  */
 const checkBytes = (field: DescField, value: JsonValue): JsonValue => {
   if (field.scalar !== ScalarType.BYTES || typeof value !== "string" || isBase64(value)) return value

@@ -47,8 +47,8 @@ export const leadership = (answers: ClusterAnswers): ReadonlyArray<Finding> => {
     .flatMap(({ leaderlessMs }) => leaderlessMs ?? []).toSorted((a, b) => b - a)
   const forMs = times[majority(all) - 1] ?? times[0] ?? 0
   const values = { all, up: countUp(answers), needed: majority(all), for: forTime(forMs) }
-  // Count the voters that run but store nothing as present. They get a finding of their own, and
-  // must not lead to the advice to recover the cluster.
+  // Count the voters that run but store no entries as up. `notStoring` reports them separately. If
+  // they counted as down, the operator could be told to recover a cluster whose servers still run.
   if (failuresTolerated(answers) + findNotStoring(answers).filter(hasVote).length < 0) {
     return [finding(answers.leader === undefined ? "noMajority" : "leaderWithoutMajority", [], values)]
   }
@@ -148,7 +148,10 @@ export const refusals = (answers: ClusterAnswers): ReadonlyArray<Finding> => {
   })]
 }
 
-/** Finds the servers that don't answer the command or dashboard that asks, or the leader. */
+/**
+ * Finds the servers that don't answer: either the command or dashboard can't reach them, or the
+ * leader can't.
+ */
 export const silence = (answers: ClusterAnswers): ReadonlyArray<Finding> =>
   [...new Set(answers.servers.flatMap((one) => causeOf(answers, one) ?? []))].map((name) => {
     const silent = answers.servers.filter((one) => causeOf(answers, one) === name)

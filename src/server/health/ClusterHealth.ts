@@ -24,7 +24,10 @@ export interface ClusterAnswers {
   readonly servers: ReadonlyArray<Found>
   /** The status of the leader, if it answers. */
   readonly leader: ServerStatus | undefined
-  /** The server that has asked the others for its dashboard. Missing if a command has asked. */
+  /**
+   * For a dashboard, the id of the server that serves it and has collected these answers. Absent if
+   * a CLI command has collected them.
+   */
   readonly viewedFrom?: string
 }
 
@@ -120,7 +123,7 @@ export const isUp = ({ leader, servers }: ClusterAnswers, found: Found): boolean
   return answeredStatus(found) !== undefined && !isCut
 }
 
-/** Returns false if the leader reports that entries wait too long for a member. */
+/** Returns false if the leader reports that the member `id` takes too long to store entries. */
 export const isStoring = (leader: Pick<ServerStatus, "notStoring"> | undefined, id: string | undefined): boolean =>
   leader?.notStoring?.some((one) => one.id === id) !== true
 
@@ -170,7 +173,10 @@ export const areWritesOutOfRoom = (answers: ClusterAnswers): boolean => {
   return answers.leader?.disk === "full" || (up.length >= needed && up.filter((one) => !isFull(one)).length < needed)
 }
 
-/** Returns the members whose lag says nothing about their speed: they are down or have no room. */
+/**
+ * Returns the members that lag for a known reason, not because they are slow: they are down, or
+ * their disks are full.
+ */
 export const findBlocked = (answers: ClusterAnswers): ReadonlyArray<string> =>
   answers.servers.flatMap((one) => isUp(answers, one) && !isFull(one) ? [] : one.id ?? [])
 

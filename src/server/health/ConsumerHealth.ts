@@ -13,7 +13,10 @@ import { type Finding, finding, problems } from "./Problems.ts"
 export const latestStatus = (answers: ClusterAnswers): ServerStatus | undefined =>
   answers.leader ?? answeredStatuses(answers).toSorted((a, b) => b.lastApplied - a.lastApplied)[0]
 
-/** Example: "mail of shop". A machine that runs alone has no name. */
+/**
+ * Names a consumer in messages, such as "mail of shop" for the consumer `mail` of the machine
+ * `shop`. `machine` is `undefined` for a state machine that runs without Titan's store.
+ */
 export const describeConsumer = (machine: string | undefined, name: string): string =>
   visible(machine === undefined ? name : `${name} of ${machine}`)
 
@@ -48,8 +51,8 @@ const findingsOf = (id: string, machine: string | undefined, consumer: ConsumerS
 }
 
 /**
- * Finds the consumers that can't run. That includes a new one which another server's program has,
- * but not yet the leader's.
+ * Finds the consumers that can't run. That includes a new consumer during an upgrade, if another
+ * server's program already declares it and the leader's program does not.
  */
 const waits = (answers: ClusterAnswers, { id, ownMachines = [] }: ServerStatus): ReadonlyArray<Finding> =>
   ownMachines.flatMap(({ consumers = [], machine, waitingConsumers = [] }) => {

@@ -1,6 +1,7 @@
 /**
- * Judges a cluster by the answers of its servers. A server of an earlier version lacks some fields,
- * which is never a problem. `Problems.ts` has the thresholds and the words.
+ * Judges a cluster by the answers of its servers. The status of a server with an earlier version
+ * lacks some fields, and a missing field is never reported as a problem. `Problems.ts` has the
+ * thresholds and the messages.
  */
 import { partLimitedBy } from "../../layers/teams/QuotaLimits.ts"
 import { isReached, usedShare, withParts } from "../../services/status/Limit.ts"
@@ -104,7 +105,8 @@ const limits = (statuses: Statuses): Findings => {
     // follower may use just as much without reporting that.
     const worst = all.find(isReached) ??
       all.reduce((a, b) => usedShare(b) > usedShare(a) ? b : a)
-    // A full quota protects the cluster, so it is only a warning.
+    // A full quota is only a warning, because it limits just one part of the store, and is there to
+    // protect the rest of the cluster.
     const isFailure = isReached(worst) && partLimitedBy(worst) === undefined
     return finding(isFailure ? "limitReached" : "limitNear", idsOf(found), {
       usage: Limits.describe(worst),
@@ -284,8 +286,8 @@ const measures: ReadonlyArray<readonly [Name, (status: ServerStatus) => number]>
 ]
 
 /**
- * Returns a finding for each of the `measures`. It gives the value of the worst servers, and only
- * names the other affected ones.
+ * Returns a finding for each of the `measures` that is too high on some server. The text states the
+ * highest value and the servers that have it. Other affected servers are named without a value.
  */
 const measured = (statuses: Statuses): Findings => {
   const blocked = idsOf(statuses.filter((status) => count("eventLoopBlocks")(status) > 0))
@@ -315,8 +317,9 @@ const lag = (answers: Answers, leader: ServerStatus): Findings =>
   })
 
 /**
- * Describes the slowest round trip from the leader, which alone measures all of them continuously.
- * `share` is its length in election timeouts.
+ * Returns a finding for the slowest round trip between the leader and another server. It uses the
+ * leader's numbers, because only the leader measures all its round trips continuously. `share` is
+ * the round trip divided by the shortest election timeout.
  */
 export const slowestRoundTrip = (answers: Answers): (Finding & { readonly share: number }) | undefined => {
   const { id: leader = "", peers = [] } = answers.leader ?? {}

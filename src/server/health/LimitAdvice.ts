@@ -27,7 +27,10 @@ export const flags = {
   connectionsMax: "--connections-max"
 } as const
 
-/** Returns a setting as the reader of the advice knows it: a flag, or an option of a program. */
+/**
+ * Returns the name of a setting for use in advice: a command-line flag, or the name of the option
+ * in a program that embeds the server.
+ */
 type SettingName = (setting: keyof typeof flags) => string
 
 interface Kind {
@@ -52,7 +55,7 @@ const kinds: Readonly<Record<string, Kind>> = {
         name("storeBytesMax")
       } and Node's heap on every server`
   },
-  // The oldest changes are deleted all the time, so a full history is normal.
+  // Never warn. The store makes room by deleting the oldest changes, so a full history is normal.
   "history-bytes": { of: "the history", warnFrom: Infinity, advice: () => "" },
   "log-entries": {
     of: "the log",

@@ -3,8 +3,9 @@ import type { ServerStatus } from "../../services/status/ServerStatus.ts"
 import { type Finding, finding } from "./Problems.ts"
 
 /**
- * Finds the machines that have not switched to their newest version. The leader's report wins,
- * unless its program lacks that version.
+ * Finds the state machines that have not switched to their newest version. If the leader reports
+ * the pending switch, its details are used. Otherwise they come from another server, since the
+ * leader's program may not have that version yet.
  */
 export const pendingSwitches = (statuses: ReadonlyArray<ServerStatus>, leaderId?: string): ReadonlyArray<Finding> => {
   const pending = statuses

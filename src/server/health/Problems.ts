@@ -36,11 +36,14 @@ export interface Problem {
   /** The message. `finding` fills in the names in braces, here and in `advice`. */
   readonly text: string
   readonly advice: string
-  /** The alert rules. A problem has none if the metrics lack its facts, or it needs no action. */
+  /**
+   * The names of the Prometheus alerts for this problem. There are none if the metrics can't show
+   * the problem, or if it needs no action.
+   */
   readonly alerts?: ReadonlyArray<string>
   /**
-   * True if only a command can have this problem, because it is about the command's flags. The
-   * dashboard never shows it.
+   * True if only a CLI command can report this problem, because it is about that command's flags.
+   * The dashboard never shows it.
    */
   readonly isOfCommand?: true
 }

@@ -37,10 +37,10 @@ export const findPairs = (witnesses: ReadonlyArray<Witness>, ids: ReadonlyArray<
 }
 
 /**
- * Returns how many failures the cluster still tolerates, if it would tolerate `spare` without these
- * pairs. One server of each pair counts as failed, because only voters that all accept each other
- * are sure to elect a leader. A third server that reaches both sides may lack entries, and then
- * can't be elected.
+ * Returns how many more voters may fail, given that the servers of each pair refuse each other.
+ * `spare` is that number without any refusals. One server of each pair counts as failed, because
+ * only voters that all accept each other are sure to elect a leader. A third server that reaches
+ * both sides may lack entries, and then can't be elected.
  */
 export const spareDespite = (pairs: ReadonlyArray<Pair>, spare: number): number => {
   const [first] = pairs

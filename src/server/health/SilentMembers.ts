@@ -6,13 +6,16 @@ import { type ClusterAnswers, currentStatuses, decidingStatus, isUp } from "./Cl
 import { keepingFlags } from "./FlagValues.ts"
 import { type Finding, finding, type Name } from "./Problems.ts"
 
-/** Returns the spares according to the leader or, without one, to the latest configuration. */
+/**
+ * Returns the spares: the learners that wait to replace a silent voter. The list comes from the
+ * leader or, without one, from the server with the latest configuration.
+ */
 export const findSpares = (answers: ClusterAnswers): ReadonlyArray<string> => {
   const status = decidingStatus(currentStatuses(answers), answers.leader)
   return status === undefined ? [] : sparesIn(status)
 }
 
-/** Returns a line with the leader's settings and its spares, if it keeps voters. */
+/** Returns a line with the leader's settings and its spare servers, if it has `keepVoters` set. */
 export const describeKeeping = (status: Keeping | undefined): ReadonlyArray<string> => {
   if (status?.keptVoters === undefined) return []
   const { count, ready, replaceAfterMs } = status.keptVoters

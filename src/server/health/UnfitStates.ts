@@ -1,4 +1,4 @@
-/** Finds the states that their schemas refuse. */
+/** Finds the users' state machines whose state doesn't fit its schema, or can't be stored. */
 import type { ServerStatus } from "../../services/status/ServerStatus.ts"
 import { type Finding, finding } from "./Problems.ts"
 

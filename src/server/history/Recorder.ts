@@ -27,9 +27,10 @@ interface Applied {
 }
 
 /**
- * The budget in bytes for detecting a handler that modifies its old state. Each check encodes that
- * state twice, and uses up its size. The budget begins with `watchBytesFirst`, and grows by
- * `watchBytesPerEntry` with each entry.
+ * A budget in bytes that limits the cost of checking whether a handler modifies the state that it
+ * was given. Each check encodes that state before and after the handler, and subtracts the state's
+ * size from the budget. The budget begins with `watchBytesFirst`, and grows by `watchBytesPerEntry`
+ * with each entry.
  */
 const watchBytesFirst = 4 << 20
 const watchBytesPerEntry = 8
@@ -146,8 +147,8 @@ export class Recorder {
     }
     if (upgrade && (isTime(command) || isFramed(CommandLevels.read(command).content))) return this.#compare(entry)
     const before = { version: running.current.definition.version, state: running.current.held.state }
-    // The entry that creates a machine sets its version too. That is no switch, because no state is
-    // converted.
+    // The entry that creates a machine sets its version too. Don't report that as a switch between
+    // versions, because no state is converted.
     const isSwitch = !upgrade && VersionEntries.isMarked(command) && !VersionEntries.decode(command)?.beginning
     return Effect.map(this.#recorded.applyShown(entry), ({ reply, runs }) => {
       this.#noteSkipped(entry, reply)

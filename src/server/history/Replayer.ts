@@ -1,7 +1,8 @@
 /**
  * Replays an archive or a data directory for one machine. A second copy of the machine runs ahead
- * to the next snapshot or checksum of the servers, and is compared with it. So even a reader who
- * stops early never gets a step that the servers' data contradicts.
+ * to the next snapshot or checksum of the servers, and is compared with it. Steps are handed out
+ * only after that comparison, so even a caller that stops early never gets a step that the servers'
+ * data contradicts.
  */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
@@ -131,8 +132,9 @@ const verifiedFor = Effect.fnUntraced(function*(source: Source, options: Options
 })
 
 /**
- * Fails if the reader has modified a step's state or command. Both copies run the same handlers,
- * but only the first hands out its objects, so a difference between them shows that.
+ * Fails if the caller of the replay has modified the state or the command of a step. Both copies of
+ * the machine run the same handlers, but only the first hands out its objects. So if their states
+ * differ, the caller has changed one of those objects.
  */
 const checkUnchanged = Effect.fnUntraced(function*(hashing: StateHashing, { state }: Verified, { index }: Check) {
   if (state?.index !== index || Checksums.findDifferent(state.checksums, yield* statesOf(hashing)).length === 0) return

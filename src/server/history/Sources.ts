@@ -46,7 +46,10 @@ export interface Range {
 /** A stretch of history: a snapshot at the index `first`, and the entries after it up to `last`. */
 type Span = Pick<Periods.Period, "first" | "last">
 
-/** Returns the span that has the whole range. An open end means all that the source has. */
+/**
+ * Finds the span that contains the whole range, or fails with the ranges that are available. A
+ * missing `from` or `to` stands for the beginning or the end of the source.
+ */
 const spanFor = <S extends Span>(place: string, spans: ReadonlyArray<S>, end: LogIndex, range: Range) => {
   const { from = (spans[0]?.first ?? 0) + 1, to = end } = range
   const found = spans.find(({ first, last }) => first < from && from <= to && to <= last)

@@ -41,7 +41,7 @@ export const statesOf = (hashing: StateHashing): Effect.Effect<Checksums.Checksu
  */
 export class Verified {
   upTo: LogIndex = 0
-  /** The checksum of the state at `index`, which the servers had too. */
+  /** The latest state that was found equal to the servers' state: its index and its checksums. */
   state: { readonly index: LogIndex; readonly checksums: Checksums.Checksums } | undefined
   /** True if the cluster has dropped sessions or their answers that the replay still has. */
   lacksSessions = false
@@ -209,8 +209,8 @@ export class Verifier {
       ? `up to entry ${index}, these handlers compute ${what}`
       : kept && this.#compareKept(kept)
     if (difference !== undefined) return yield* differs(difference, check, verified)
-    // Checksums made with different schemas aren't compared, so finding no difference proves
-    // nothing.
+    // Count the check as passed only if a pair of checksums was really compared. Checksums made
+    // with different schemas are skipped, so finding no difference may prove nothing.
     if (!noted.some((one) => found.some((own) => own.machine === one.machine && own.layout === one.layout))) return
     if ("results" in check) verified.resultsAfter = this.#comparableAfter
     else verified.state = { index, checksums: found }

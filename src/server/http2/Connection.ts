@@ -49,7 +49,7 @@ interface Frame {
 /** The bytes of a priority, which may come before headers. */
 const priorityBytes = 5
 
-/** Headers that continue in the next frame. */
+/** An incomplete block of headers, whose rest comes in CONTINUATION frames. */
 interface Partial {
   readonly frame: Frame
   readonly blocks: Array<Buffer>

@@ -1,6 +1,7 @@
 /**
  * Limits the memory for requests that are incomplete, and for responses that clients don't read.
- * Above the limit, the team that holds the most data loses its largest connection.
+ * Above the limit, it finds the team (the clients with the same limited token, see `Teams.ts`) that
+ * holds the most data, and closes that team's largest connection.
  */
 import type { Socket } from "node:net"
 import { heaviestFirst, type Team } from "../../layers/teams/Teams.ts"

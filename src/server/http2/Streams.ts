@@ -3,14 +3,14 @@ import { Buffer } from "node:buffer"
 import { errors, flags, headBytes, make, numbers, payloadBytesMax, types, writeHead } from "./Frames.ts"
 import type { Output } from "./Output.ts"
 
-/** Gets the request of a stream. */
+/** Callbacks that receive the body of a request as it arrives. */
 export interface Receiver {
   /**
    * Call {@link Stream.consumed} once the bytes are processed, so that the client may send more.
    */
   readonly onData: (bytes: Buffer) => void
   readonly onEnd: () => void
-  /** The request has ended without a response. */
+  /** Called when the request is cancelled before its response is complete. */
   readonly onReset: () => void
 }
 

@@ -1,8 +1,9 @@
 /**
  * Keeps libSQL streams between their requests. A baton is the text that a response gives the client
- * for the stream's next request. It carries the stream's counters, so most streams cost nothing,
- * never expire, and can continue at any server. Only an open transaction or stored SQL texts tie a
- * stream to one server, which the baton then names.
+ * for the stream's next request. It carries the stream's state, such as `changes()` and
+ * `last_insert_rowid()`. So most streams take no memory on a server, never expire, and can continue
+ * at any server. Only an open transaction or stored SQL texts tie a stream to one server, which the
+ * baton then names.
  */
 import * as Effect from "effect/Effect"
 import { randomUUID } from "node:crypto"
@@ -45,7 +46,7 @@ export const parse = (baton: string | undefined): { readonly state: State; reado
 
 export class Batons {
   readonly #server: string
-  /** By token and baton. */
+  /** The streams that wait on this server for their next request, by token and then by baton. */
   readonly #kept = new Map<string, Map<string, { stream: Stream; database: string; leftMs: number }>>()
 
   constructor(server: string) {

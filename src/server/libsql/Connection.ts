@@ -168,8 +168,8 @@ export class Connection {
     }
     const needsLock = kind === "immediate" || (kind === "begin" && statements.some(({ sql }) => writes(sql)))
     if (!needsLock) return inSteps
-    // Use one request only if the client rolls back after a failure. Otherwise the transaction must
-    // stay open, with its lock.
+    // Send the transaction as one request only if the client would roll it back after a failure.
+    // Otherwise a failed statement must leave the transaction open, with its lock.
     if (rollsBack) return this.#whole(statements, inSteps)
     return kind === "immediate" ? inSteps : this.#begin(pending, "immediate", false)
   }

@@ -8,7 +8,7 @@ export class LibsqlError extends Data.TaggedError("LibsqlError")<{ readonly code
 /** Creates an error. Shortens the message, because it may quote a long name from the request. */
 export const problem = (code: string, message: string) => new LibsqlError({ code, message: message.slice(0, 1000) })
 
-/** By SQLite's primary result code. */
+/** The names of some of SQLite's primary result codes, without the prefix `SQLITE_`. */
 const ofSqlite: Readonly<Record<number, string>> = { 6: "LOCKED", 20: "MISMATCH", 25: "RANGE" }
 
 const ofReason: Readonly<Record<DatabaseError["reason"], string>> = {

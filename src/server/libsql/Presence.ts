@@ -20,7 +20,10 @@ export interface Link {
  */
 const marginMs = 3000
 
-/** Returns `undefined` if the connection ends with its request, as after forwarding. */
+/**
+ * Returns the HTTP connection of a request. Returns `undefined` if the connection isn't kept alive
+ * after the request, as when another server has forwarded it.
+ */
 export const linkOf = (request: Request): Link | undefined => {
   const response = NodeHttpServerRequest.toServerResponse(request)
   if (!(response instanceof ServerResponse) || !response.shouldKeepAlive) return undefined

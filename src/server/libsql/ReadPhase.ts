@@ -18,8 +18,8 @@ import { keptBytesMax } from "./Limits.ts"
 type Reading<A> = Effect.Effect<A, SqlFailure | LibsqlError>
 
 /**
- * The most attempts at one read, which is repeated if its snapshot ends. The statement may itself
- * crash the process that runs it, and would then be repeated for ever.
+ * The most attempts at one read. A read is repeated if its snapshot is lost meanwhile. Without a
+ * limit, a statement that itself crashes the process that runs it would be repeated for ever.
  */
 const attemptsMax = 3
 
@@ -112,10 +112,13 @@ export class ReadPhase {
     return Effect.void
   }
 
-  /** Returns `undefined` if only the leader can answer. */
+  /**
+   * Runs a statement on this server's snapshot. Returns `undefined` if that isn't possible, and the
+   * statement must go to the leader.
+   */
   readonly read: (statement: Statement) => Reading<Outcome | undefined> = Effect.fnUntraced(
     function*(this: ReadPhase, statement: Statement) {
-      // The token may have lost its right since the snapshot began.
+      // Check the token again, because it may have lost the right to read since the snapshot began.
       if (this.#snapshot !== undefined) yield* this.#access.ask({ _tag: "Revision" }, { consistency: "stale" })
       for (let attempt = 0; attempt < attemptsMax; attempt++) {
         if (this.#snapshot === undefined && !(yield* this.#open())) break

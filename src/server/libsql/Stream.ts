@@ -26,7 +26,10 @@ export class Stream {
     this.connection = connection
   }
 
-  /** Returns true if the stream has more state than its baton can carry. */
+  /**
+   * True if this server must keep the stream between requests. An open transaction and stored SQL
+   * texts don't fit into the baton, the text that the client sends back (`Batons.ts`).
+   */
   get needsServer(): boolean {
     return !this.connection.isAutocommit || this.#texts.size > 0
   }

@@ -19,7 +19,7 @@ import { keptBytesMax } from "./Limits.ts"
 import type { ReadPhase } from "./ReadPhase.ts"
 import { writes } from "./Statements.ts"
 
-/** The results of the first statements, and the error of the next one. */
+/** The results of the statements that succeeded, and the error of the one after them, if any. */
 export interface Ran {
   readonly results: ReadonlyArray<StatementResult>
   readonly error?: SqlFailure | LibsqlError
@@ -60,8 +60,9 @@ const outdated = (): LibsqlError =>
 const unrepeatable: Statement = { sql: "select randomblob(16)", values: [] }
 
 /**
- * Takes the place of a statement in the transcript if its result was too large together with
- * others. The statement itself is then sent again without them.
+ * Stands in for a statement in the transcript, the record from which a new leader repeats the
+ * transaction. It is used if the statement's result was too large together with the others of its
+ * request. The statement itself is then sent again without them.
  */
 const placeholder: Statement = { sql: "select 1", values: [] }
 
@@ -250,8 +251,9 @@ export class Transaction {
   }
 
   /**
-   * Turns foreign keys off for this transaction, which repeats its earlier statements. Does nothing
-   * if a foreign key's action may have run, or if the statements can't be repeated.
+   * Turns foreign keys off for this transaction, by running its earlier statements again without
+   * them. Does nothing if a foreign key's action may have run, or if the statements can't be
+   * repeated.
    */
   migrate(): Running {
     const steps = this.#steps

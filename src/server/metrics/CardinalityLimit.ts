@@ -6,7 +6,10 @@
 import { createHash } from "node:crypto"
 import type { Row } from "./Workload.ts"
 
-/** The most names that are always listed, and the most that are listed for their urgency. */
+/**
+ * The number of names that get their own series because they appeared first. At most as many again
+ * get one because they need attention.
+ */
 export const namesMax = 100
 
 /** A name that has been gone for this long gives its place to another one. */
@@ -20,7 +23,10 @@ export const shortened = (name: string): string =>
     ? name
     : `${name.slice(0, nameLengthMax).toWellFormed()}…${createHash("sha256").update(name).digest("hex").slice(0, 12)}`
 
-/** Adds up counts, and keeps the longest durations. Points in time have no sum. */
+/**
+ * Adds a row's values to `sum`. Counts are added, and for durations the longest is kept. Timestamps
+ * are left out, because their sum has no meaning.
+ */
 const addTo = (sum: Record<string, number>, { values }: Row<string>): Record<string, number> => {
   for (const [field, value = 0] of Object.entries(values)) {
     if (field.endsWith("AtMs")) continue

@@ -25,8 +25,8 @@ const lookMs = 1000
 const windowMs = 30_000
 const lineMs = 5000
 /**
- * Pauses above this count as long. A machine that is merely busy causes shorter ones, which the
- * grace added to the election timeout covers.
+ * Pauses above this many seconds count as long. A machine that is merely busy causes shorter ones,
+ * and servers tolerate those by extending their election timeouts.
  */
 const longPauseSeconds = 1
 
@@ -117,8 +117,9 @@ export const make = (options: Options): Effect.Effect<EventLoop, never, Scope.Sc
     let windowBeganMs = yield* Clock.currentTimeMillis
     let last = summarizeDelays(window)
     /**
-     * A reset histogram misses delays at first, so the next check needs an extra sleep to cover
-     * them. `recent` is therefore reset only after the event loop was blocked.
+     * True after the histogram `recent` was reset. It then misses delays at first, so the next
+     * check needs an extra sleep to cover them. To avoid that sleep, `recent` is reset only after
+     * the event loop was blocked.
      */
     let isReset = true
     const clock = yield* Clock.Clock

@@ -21,7 +21,10 @@ const changesMax = 10_000
 
 export class JobDurations {
   readonly #ages: IndexAges
-  /** By the prefix of the queue's keys. "" stands for all queues that are not listed. */
+  /**
+   * The durations of each queue, by the prefix of its keys. Queues beyond the limit on metric
+   * series share the entry "".
+   */
   readonly #queues = new Map<string, Durations & { usedMs: number }>()
   /**
    * The latest deletion of a waiting job's key. If the same revision creates a running key, that

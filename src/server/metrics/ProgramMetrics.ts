@@ -28,8 +28,8 @@ const ofProgram = (registry: ReadonlyMap<string, Series>): ReadonlyArray<readonl
   [...registry].filter(([key]) => !key.startsWith(keyPrefix))
 
 /**
- * Effect's formatter throws if an attribute is not a string, and Titan's metrics would then be lost
- * too.
+ * Returns true if all attributes of a series are strings. Other series must be left out, because
+ * Effect's formatter would throw on them, and Titan's metrics would then be lost too.
  */
 const isPrintable = ([, { attributes = {} }]: readonly [string, Series]): boolean =>
   Object.values(attributes).every((value) => typeof value === "string")

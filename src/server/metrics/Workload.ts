@@ -3,7 +3,10 @@ import type { Histogram } from "../../services/observation/Histogram.ts"
 
 /** The numbers of one queue, scheduled job or lock. Those that end with `Ms` are times. */
 export type Row<Field extends string> = {
-  /** The values of its labels. The name "" stands for all that are not listed. */
+  /**
+   * The values of its labels. The row with the name "" sums up all names that have no row of their
+   * own (`CardinalityLimit.ts`).
+   */
   readonly labels: { readonly name: string; readonly kind?: string }
   readonly values: { readonly [F in Field]?: number }
 }

@@ -35,8 +35,8 @@ const oldestFirst = Effect.fnUntraced(function*(store: Service, prefix: string, 
   let oldest = Infinity
   let after = prefix
   for (let line = 0; line <= linesMax; line++) {
-    // At the limit, read from the end instead. The lowest priority is there, whose jobs wait
-    // longest.
+    // After `linesMax` lines, skip to the last job under the prefix. That is in the line with the
+    // lowest priority, whose jobs wait longest.
     const selection = line < linesMax ? { after } : { descending: true }
     const { items: [first] } = yield* store.range({ prefix }, { ...selection, limit: 1, keysOnly: true })
     if (first === undefined) break
@@ -152,8 +152,9 @@ const readContenders = Effect.fnUntraced(function*(store: Service, prefix: strin
 })
 
 /**
- * Returns a function that reads all locks. A key says when its holder asked, not when it got the
- * lock. So the function remembers the revision at which it last saw each key wait.
+ * Returns a function that reads all locks, and how long each has been held. A holder's key shows
+ * only when it asked for the lock, not when it got it. So the function remembers the last revision
+ * at which it saw each key still waiting.
  */
 const makeLockReader = (store: Service, ageOf: AgeOf) => {
   let waitedUntil = new Map<string, number>()

@@ -81,8 +81,8 @@ export const make = Effect.fnUntraced(function*(
   let latest: { readonly workload: Workload; readonly term: number } | undefined
   let reading: Fiber.Fiber<void> | undefined
   /**
-   * The earliest time of the next reading. In a later term it doesn't apply, because that term has
-   * no values yet.
+   * The earliest time of the next reading. If this server leads a later term than `term`, it reads
+   * at once, because it has no values for that term yet.
    */
   let next = { term: 0, atMs: -Infinity }
   const readIn = Effect.fnUntraced(function*(term: number) {

@@ -22,7 +22,8 @@ export const answerEarly = ({ headers }: IncomingMessage, response: ServerRespon
     "retry-after": "1",
     connection: "close"
   })
-  // An earlier request with the same number in a session may have been applied.
+  // This request was not applied. But in a session it may be a retry, and an earlier attempt may
+  // have been applied, so the outcome is then unknown.
   const outcome = headers["titan-session"] === undefined ? "not-applied" : "unknown"
   response.end(JSON.stringify({ _tag: "NoLeader", outcome }))
 }

@@ -1,9 +1,9 @@
 /**
  * Answers Titan's requests on HTTP servers of the program, beside the program's own.
  *
- * Frameworks pass on ordinary requests only. Connections of other servers and of clients begin with
- * an upgrade, so those are taken from the program's server directly, before other listeners such as
- * a WebSocket server could refuse them.
+ * Frameworks pass on ordinary requests only. But Titan's other servers and its clients open their
+ * connections with an HTTP upgrade. So Titan intercepts those upgrades on the program's server
+ * itself, before other listeners such as a WebSocket server could refuse them.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -85,8 +85,9 @@ export class ProgramServers {
     const isOpen = this.#titan !== undefined && request.httpVersionMajor === 1
     if (server !== undefined && isOpen) this.#take(server, ["upgrade"])
     if (next !== undefined && !isOwnPath(request.url ?? "")) next()
-    // Node had no listener for upgrades when this request arrived, so it can't be upgraded. The
-    // client retries, and `#take` above catches that attempt.
+    // This request wants an upgrade, but Node had no listener for upgrades when it arrived, so it
+    // can't get one. Tell the client to retry. `#take` above has installed the listener for that
+    // next attempt.
     else if (opensConnection(request)) answerEarly(request, response)
     else this.#answer("request", [request, response])
   }
@@ -153,7 +154,7 @@ export class ProgramServers {
   }
 }
 
-/** The servers of the program, if it can pass on requests. */
+/** The embedding program's HTTP servers, or `undefined` if it passes no requests on to Titan. */
 export const Current = Context.Reference<ProgramServers | undefined>("titan/layers/server/ProgramServers", {
   defaultValue: () => undefined
 })

@@ -2,8 +2,8 @@
  * Routes of the program that embeds a server, on the server's port.
  *
  * They have a router of their own. So Titan's tokens and other checks don't apply to them, and
- * their middleware doesn't apply to Titan's routes. A path belongs to Titan if its first segment
- * does.
+ * their middleware doesn't apply to Titan's routes. The first segment of a path decides whether
+ * Titan or the program handles it.
  */
 import type * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
@@ -97,8 +97,9 @@ export type Needs<R> = Exclude<
 type Served = Effect.Effect<HttpServerResponse.HttpServerResponse, Types.unhandled>
 
 /**
- * Builds the routes with a router of their own. Fails if one of them has a path of Titan.
- * `HttpRouter.toHttpEffect` would reuse Titan's router with some versions of Effect.
+ * Builds the program's routes on a router of their own. Fails if one of them has a path that
+ * belongs to Titan. It creates the router itself, because `HttpRouter.toHttpEffect` would reuse
+ * Titan's router with some versions of Effect.
  */
 const build = <E, R>(routes: Routes<E, R>, guarding: Routes<never, HttpRouter.HttpRouter>, requests: OpenRequests) =>
   Effect.gen(function*() {

@@ -206,8 +206,9 @@ const loadTokens = Effect.fnUntraced(function*(
 })
 
 /**
- * Replaces the tokens. Warns if an edit has deleted the last right of a limited token, because a
- * token without listed rights has its role for all data.
+ * Replaces the tokens. Warns if an edit of the tokens file has deleted the last right of a limited
+ * token. That doesn't revoke the token, but widens it: a token without listed rights has its role
+ * for all data.
  */
 const replaceTokens = (tokens: Tokens.Tokens, entries: ReadonlyArray<Tokens.Entry>): Effect.Effect<void> =>
   Effect.suspend(() => {

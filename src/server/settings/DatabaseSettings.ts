@@ -96,7 +96,10 @@ const databaseProblem = (name: string, given: DatabaseOptions): string | undefin
   return unknown ?? (problem && `databases.${name}.${problem}`)
 }
 
-/** Returns true for a list as `TITAN_DATABASES` has it. */
+/**
+ * Returns true if the databases are given as a string or a list of strings, as in
+ * `TITAN_DATABASES`, and not as an object with options.
+ */
 export const isList = (databases: unknown): boolean => [databases].flat().every((one) => typeof one === "string")
 
 /** Returns the reason why the option `databases` of a program is invalid, if there is one. */

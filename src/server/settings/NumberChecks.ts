@@ -14,9 +14,9 @@ import { type Name, SettingNames } from "./SettingNames.ts"
 /** A server as its flags, variables or options describe it. */
 export interface Description {
   readonly values: Values
-  /** Settings of Raft in a program, which may have no flag. */
+  /** Raft settings that an embedding program has given. Not all of them exist as flags. */
   readonly raft?: Partial<Raft.Settings> | undefined
-  /** The databases of a program, with options that have no flag. */
+  /** The databases that an embedding program has given. Some of their options exist only there. */
   readonly databases?: Databases | undefined
   /** The program's own archive, which replaces the one in `values`. */
   readonly archive?: Layer.Layer<Archive, ArchiveError> | undefined

@@ -21,7 +21,10 @@ type NamesOf<K extends Key> =
   | (Table[K] extends { readonly plural: infer Plural } ? CamelCase<Plural> : never)
   | (Table[K] extends { readonly option: string } ? never : K)
 
-/** The options that the table of settings describes. A list or a size may also be a text. */
+/**
+ * The options of a program that correspond to the settings in `ServerSettings.ts`. An option that
+ * is a list or a size also accepts a string.
+ */
 export type FlagOptions = Durations.WithUnits<
   {
     readonly [K in Key as NamesOf<K>]?: Values[K] | (Table[K]["type"] extends "list" | "size" ? string : never)

@@ -2,7 +2,10 @@
 import * as Raft from "../../domain/Settings.ts"
 import { segmentBytesDefault, segmentBytesMax } from "../../layers/storage/Limits.ts"
 
-/** Every new file of the log costs at least two syncs, so smaller files would slow down writes. */
+/**
+ * The smallest allowed size of a log file. Every new file costs at least two syncs, so smaller
+ * files would slow down writes.
+ */
 const logSegmentBytesMin = 64 << 10
 
 export const settings = {

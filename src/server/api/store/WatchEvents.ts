@@ -7,8 +7,9 @@
  * ```
  *
  * An `EventSource` that loses its connection sends the last position as `Last-Event-ID`. After the
- * event `compacted`, that position is `compacted@REVISION`. The server refuses it, which ends the
- * `EventSource`. Otherwise it would connect for ever, and get the same event each time.
+ * event `compacted`, that position is `compacted@REVISION`. The server refuses a request with that
+ * position, which makes the `EventSource` stop. Otherwise the client would reconnect for ever, and
+ * get the same event each time.
  */
 import * as Schema from "effect/Schema"
 import { Compacted } from "../../../layers/kv/client/StoreErrors.ts"

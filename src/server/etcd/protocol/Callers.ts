@@ -42,7 +42,8 @@ const permissionsOf = ({ node, tokens }: Here, grant: Tokens.Grant | undefined):
     tokens === undefined ? Effect.void : check(grant, needed)
   const rights = grant === undefined ? [] : grant.rights
   const unguarded = (needed: Role): Effect.Effect<Here["node"], EtcdError> => Effect.as(require(needed), node)
-  // A token without limits needs no guard, because `require` checks the role for each method.
+  // A token that is not limited to some keys can use the node without per-request checks, because
+  // `require` already checks its role for each method.
   if (tokens === undefined || rights === undefined) return { grant, node, unguarded, require, mayRead: () => true }
   return {
     grant,

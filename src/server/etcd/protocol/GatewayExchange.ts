@@ -95,8 +95,8 @@ export const overHttp1 = (serve: Serve) => (request: IncomingMessage, response: 
 }
 
 /**
- * An answered request of HTTP/2 ends when its client has sent nothing for this time, in
- * milliseconds.
+ * After an HTTP/2 request has been answered, the server stops waiting for the rest of its body once
+ * the client has sent nothing for this many milliseconds.
  */
 const quietMs = 1000
 
@@ -124,7 +124,7 @@ export const overHttp2 = (serve: Serve): Accept => (head, stream) => {
   const chunks = Effect.runSync(Queue.unbounded<Uint8Array, Cause.Done>())
   /** The bytes in the queue. */
   let queued = 0
-  /** The bytes that were taken since the last complete message. */
+  /** The bytes that have left the queue, but don't form a complete message yet. */
   let taken = 0
   const body = Stream.tap(Stream.fromQueue(chunks), ({ length }) =>
     Effect.sync(() => {

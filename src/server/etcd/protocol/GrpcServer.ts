@@ -226,7 +226,7 @@ const isGrpc = (type = ""): boolean => type === "application/grpc" || /^applicat
 
 /** Takes connections of HTTP/2. */
 export interface GrpcServer {
-  /** `cut` closes a connection whose client holds too much memory. */
+  /** Serves a connection. `cut` is called to close it if its buffers take too much memory. */
   readonly connect: (socket: Socket, cut?: () => void) => void
   /** Takes no more calls, and ends each connection after those in flight. */
   readonly leave: () => void

@@ -49,8 +49,9 @@ const fail = (
 ): void => respond(exchange, status, { error: message, message, code }, headers)
 
 /**
- * Returns the refusal of a request that may come from a web page. A page could use its reader's
- * machine to change the store. Browsers send `Origin` then, and programs do not.
+ * Returns an error for a request that may come from a web page. Any page could otherwise change the
+ * store through the browser of a visitor who can reach this server. Browsers send `Origin` with
+ * such requests, and other programs do not.
  */
 const refuseWebPage = ({ header }: Pick<Exchange, "header">, { isOwnHost }: Options) => {
   if (header("origin") !== undefined) {
@@ -114,7 +115,7 @@ const answerStream = ({ kind, needs, open }: Streaming, admit: Admit, exchange: 
 /** Titan's own API has these paths, and others below `/v1/`. */
 const ownPaths: ReadonlySet<string> = new Set(["/livez", "/readyz", "/openapi.json", "/rpc"])
 
-/** Returns what to do about a path that clients expect here, but that this port does not have. */
+/** Returns a hint for the error about an unknown path, such as one of etcd's v2 API. */
 const adviceFor = (path: string): string =>
   path.startsWith("/v2/")
     ? ": Titan has version 3 of etcd's API, for which older versions of etcdctl need ETCDCTL_API=3"
@@ -196,8 +197,8 @@ export const make = (options: Options, context: Context.Context<never>): Gateway
     (head) => methodAt(head.path) !== undefined && refuseWebPage(head, options) === undefined
   )
   OtherProtocols.observe(http1, options.onOtherProtocol)
-  // This server has no port, so emit the event by hand. Only after it does Node enforce its time
-  // limits and track the connections to close.
+  // This HTTP server never listens on a port, so emit `listening` by hand. Node enforces a server's
+  // time limits, and tracks its connections for closing, only after that event.
   http1.emit("listening")
   return { http1, http2: overHttp2(serve) }
 }

@@ -57,7 +57,8 @@ export const make = Effect.fnUntraced(function*(
     if (now.leaderId === undefined) {
       return isOutage(now) ? Effect.fail(Errors.noLeader()) : Effect.flatMap(later, untilLed)
     }
-    // The leader may have returned since `observed` last ran.
+    // There is a leader, so clear `isLost` now. The periodic check in `observed` may not have seen
+    // the leader yet, and this caller's stream would then end at once.
     isLost.closeUnsafe()
     return Effect.void
   }

@@ -15,7 +15,7 @@ import { isFull } from "../../../layers/http/WebSocketRoute.ts"
 import { type Exchange, headerIn, type Serve } from "./GatewayExchange.ts"
 import * as JsonRequests from "./JsonRequests.ts"
 
-/** Returns the head of the `POST` that a WebSocket stands for. */
+/** Returns the method, path and headers of the `POST` request that a WebSocket replaces. */
 export const headOf = (request: IncomingMessage): Pick<Exchange, "method" | "path" | "header"> => {
   const header = headerIn(request)
   // The standard client can't set headers, so it offers the protocols `Bearer` and the token.
@@ -63,7 +63,10 @@ const serveSocket = (socket: NodeWS.WebSocket, request: IncomingMessage, serve: 
   socket.on("error", cancel).once("close", cancel)
 }
 
-/** Gives a connection back to `server`, with its request as an ordinary one. */
+/**
+ * Hands a connection that asked for an upgrade back to `server`, which then answers the request as
+ * if it had no `Upgrade` header.
+ */
 const serveAsHttp = (server: Server, request: IncomingMessage, stream: Duplex, rest: Buffer): void => {
   const { upgrade: _, ...headers } = request.headersDistinct
   const lines = Object.entries(headers).flatMap(([name, values = []]) => values.map((one) => `${name}: ${one}\r\n`))

@@ -113,7 +113,7 @@ const mayReadAndWrite = 2
 /** In etcd, a zero byte stands for the beginning and for the end of all keys. */
 const toBound = (key: ByteKey): Uint8Array => ByteKeys.toBytes(key === "" || key === ByteKeys.end ? "\0" : key)
 
-/** Returns the permissions that the rights give, in the order of their keys. */
+/** Converts a token's rights to etcd's permissions, ordered by key. */
 const permissionsOf = (rights: ReadonlyArray<Right>) => {
   const written = keysWith(rights, "write").prefixes
   return [...new Set([...keysWith(rights, "read").prefixes, ...written])].toSorted().map((prefix) => ({

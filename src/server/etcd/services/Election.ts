@@ -1,5 +1,6 @@
 /**
- * The service `Election` of the etcd v3 protocol. The leader is the owner of the election's name.
+ * The service `Election` of the etcd v3 protocol. Candidates wait in a queue under the election's
+ * name (`LockQueue.ts`), and the first one is the leader.
  */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
@@ -102,7 +103,10 @@ interface Leading {
   readonly revision: number
 }
 
-/** Returns the values of the present leader, from the first one until it no longer leads. */
+/**
+ * Streams the election's present leader, beginning with `first`, and again whenever it changes its
+ * value. Ends when it no longer leads.
+ */
 const valuesOf = (call: Call, first: Leading): Stream.Stream<Leading, Errors.EtcdError> =>
   Stream.succeed(first).pipe(
     Stream.concat(

@@ -97,8 +97,9 @@ const renewAll = Effect.fnUntraced(function*(call: Call, requests: Arr.NonEmptyR
 })
 
 /**
- * Requests that arrive during a renewal share the next one, so that a client can keep thousands of
- * leases alive with one stream.
+ * Handles a stream of lease renewals. Requests that arrive while a renewal is under way are sent to
+ * the leader together in the next one, so that a client can keep thousands of leases alive with one
+ * stream.
  */
 const keepAlive = streaming({
   kind: "bidi",

@@ -175,8 +175,8 @@ const becomeOwner = Effect.fnUntraced(function*(call: Call, { name }: Request, {
       continue
     }
     if (own?.revision === touched) return revision
-    // A later call with the same lease shares the place. Write the key again, so that the later
-    // call can't delete it if its client gives up.
+    // A later call with the same lease shares the place. That call would delete the key if its
+    // client gave up, unless the key has been written since (see `leave`). So write it again.
     const touch: Operation = { _tag: "Txn", compare: [isStill(place)], then: [{ _tag: "Put", key, lease }], else: [] }
     const kept = yield* run(call, touch, "Ran")
     return kept.result.succeeded ? kept.revision : yield* sessionExpired()

@@ -1,6 +1,6 @@
 /**
  * Translates the operations of the etcd v3 protocol into those of the store, and their results
- * back. Both have the same model.
+ * back. etcd and the store have the same data model.
  */
 import type { sortProperties } from "../../../layers/kv/model/OperationOptions.ts"
 import type {
@@ -75,7 +75,8 @@ const descending = 2
 
 const keysAt = (request: RangeRequest): { readonly keys: Keys; readonly revision?: number } => {
   const keys = keysOf(request)
-  // Read an empty range. It is at the requested key, because the caller may not read other keys.
+  // The store was empty at `emptyRevision`, so read an empty range instead. Place that range at the
+  // requested key, because the caller may lack the permission for other keys.
   return request.revision === emptyRevision
     ? { keys: { from: keys.from, to: keys.from } }
     : { keys, ...positive("revision", request.revision) }
@@ -224,7 +225,10 @@ const toResponse = (result: OperationResult, header: Header): Given<ResponseOp> 
   }
 }
 
-/** Only the revision of the header is set in the responses of a transaction. */
+/**
+ * Converts the result of a transaction to etcd's response. The responses of its single operations
+ * get a header that has only the revision.
+ */
 export const fromRan = ({ results, succeeded }: Ran, header: Header): Given<TxnResponse> => ({
   header,
   succeeded,

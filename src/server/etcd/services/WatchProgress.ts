@@ -13,7 +13,7 @@ import type { Forbidden, SubscriptionFailed } from "../../../services/errors/Raf
 import type { Call } from "../Call.ts"
 import { codes, EtcdError } from "../Errors.ts"
 
-/** A watch. It has delivered everything up to and including the revision that it has reached. */
+/** The progress of one watch: it has delivered all events up to and including `reached`. */
 export interface Reached {
   readonly reached: number
 }
@@ -46,7 +46,7 @@ export class WatchProgress {
     this.#watches = watches
   }
 
-  /** True while somebody waits for the progress of all watches. */
+  /** True while `find` is waiting for the watches to report their progress. */
   isAsked = false
 
   /** Called when a watch has delivered an event. */

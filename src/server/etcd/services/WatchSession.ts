@@ -36,7 +36,7 @@ const withoutDeletes = 1
 
 const firstKey = Uint8Array.of(0)
 
-/** A watch without a key begins at the first one. */
+/** Returns the keys to watch. An empty `key` stands for the lowest possible key. */
 const watchedKeys = ({ key, rangeEnd }: Messages.WatchCreateRequest): Subscribed["keys"] =>
   keysOf({ key: key.length === 0 ? firstKey : key, rangeEnd })
 
@@ -91,8 +91,8 @@ export const endOnFailure =
     )
 
 /**
- * Replaces etcd's error "no leader", after which Go's client would end the watch instead of opening
- * it again.
+ * The error for a server that hasn't caught up since its start. It is used instead of etcd's "no
+ * leader", after which Go's client would end the watch instead of opening it again.
  */
 const notCaughtUp = unavailable({ message: "this server has heard no leader since its start; ask another one" })
 
@@ -137,8 +137,9 @@ export class WatchSession {
   }
 
   /**
-   * Answers requests for the progress of all watches. One answer is for all requests before it.
-   * Also tells idle watches the revision from time to time, if they want it.
+   * Answers the client's requests for the progress of all watches. One answer covers all requests
+   * that are pending. Also sends the current revision to idle watches from time to time, if they
+   * have set `progress_notify`.
    */
   get tellProgress(): Effect.Effect<never, EtcdError> {
     return Effect.forever(Effect.gen({ self: this }, function*() {
@@ -233,8 +234,9 @@ export class WatchSession {
   }
 
   /**
-   * Delivers the messages of a watch. An idle watch keeps this effect and all that its closures see
-   * in memory, and collecting garbage is the largest cost of a new watch. So keep both small.
+   * Delivers the messages of a watch. Keep this effect small, and let its closures capture little.
+   * They stay in memory for as long as the watch is idle, and garbage collection is the largest
+   * cost of a new watch.
    */
   #follow(watch: Watch, messages: Stream.Stream<Uint8Array, SubscriptionFailed | Forbidden>): Effect.Effect<unknown> {
     const delivered = Stream.runForEach(messages, (message) => this.#deliver(watch, message))

@@ -11,8 +11,9 @@ import * as Errors from "../Errors.ts"
 import { type EtcdEvent, toEvent } from "./WatchUpdates.ts"
 
 /**
- * Returns `undefined` if the watch begins at another revision, or if this server can't tell all
- * events. In the second case, the store ends the watch as compacted.
+ * Returns the events of the compacted revision, for a watch that begins there. Returns `undefined`
+ * if the watch begins at another revision, or if this server can't reconstruct all those events. In
+ * the second case, the store ends the watch as compacted.
  */
 export const keptEvents = (
   node: Call["node"],
