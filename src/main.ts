@@ -26,8 +26,9 @@ const cacheDirectory = (): string | undefined => {
   try {
     // Under `sudo`, `HOME` may still be a user's home. That user must not decide what root runs.
     if (isForeign(base)) return undefined
-    // Node creates missing directories itself, but loops forever where the file system refuses new
-    // ones with ENOENT, as `/proc` and automounted homes do.
+    // Create the directories here. Node's compile cache would create them itself, but it loops
+    // forever where the file system refuses new ones with ENOENT, as `/proc` and automounted homes
+    // do.
     for (const path of [parent, directory]) if (!existsSync(path)) mkdirSync(path, { mode: 0o700 })
     // If the home is a shared directory such as `/tmp`, another user may have created the cache, so
     // check its owner and permissions. Windows has no such permission bits.
@@ -107,7 +108,7 @@ if (major < 22 || (major === 22 && minor < 19)) {
   const directory = cacheDirectory()
   const args = process.argv.slice(2)
   if (!runShort(args, directory) && !runWhole(args, directory)) {
-    // Deno lacks this function.
+    // Deno lacks `enableCompileCache`.
     if (directory !== undefined) process.getBuiltinModule("node:module").enableCompileCache?.(directory)
     const { main } = await import("./cli/Titan.ts")
     main(args)

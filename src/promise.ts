@@ -171,7 +171,7 @@ export interface TitanClient extends Store.PromiseStore, Locks.PromiseLocks, Asy
   readonly closing: AbortSignal
 }
 
-/** Returns everything that a client can do. */
+/** Builds a `TitanClient` whose methods run their effects in `runtime`. */
 const clientOf = (
   runtime: ManagedRuntime.ManagedRuntime<KeyValueClient | RaftClient, unknown>,
   served?: StateMachines.Served,

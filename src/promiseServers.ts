@@ -2,8 +2,9 @@
  * The server code of `titan-raft/promise`. That module loads this file only when a program starts a
  * server.
  *
- * The test kit's dynamic import is here because every program with a server uses this file.
- * Rolldown can't bundle a program into a single file if the program leaves a dynamic import unused.
+ * `loadInMemory` loads the test kit from here, and not from `promise.ts`, for the sake of users'
+ * bundlers. Rolldown can't bundle a program into a single file if the program leaves a dynamic
+ * import unused, and every program with a server does use the import of this file.
  */
 export { start } from "./promise/Serve.ts"
 

@@ -151,10 +151,11 @@ const toError = (circuit: string) => (failed: WorkFailed | Effects.CircuitBreake
 const recordMsMax = 250
 
 /**
- * Runs work under `guard`, which is Effect's breaker. The breaker ignores an interrupted call, so a
- * service that only hangs would never open the circuit. A timeout therefore fails the work instead
- * of interrupting it. The breaker runs in its own fiber, because it can't be interrupted while it
- * records an outcome.
+ * Runs work under `guard`, which is Effect's breaker. If the caller's signal aborts because of a
+ * timeout, this fails the work instead of interrupting it. The breaker ignores interrupted calls,
+ * so a service that only hangs would otherwise never open the circuit. The breaker runs in its own
+ * fiber, so that a caller who aborts waits at most `recordMsMax` while it records an outcome, which
+ * can't be interrupted.
  */
 const guarded = <A, E>(
   work: (signal: AbortSignal) => Promise<A> | A,

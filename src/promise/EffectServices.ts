@@ -1,4 +1,7 @@
-/** Helps to offer Effect's services to programs without Effect. */
+/**
+ * Helpers for the promise APIs that wrap a service of Effect: caches, circuit breakers and rate
+ * limits.
+ */
 import * as Effect from "effect/Effect"
 import * as Scope from "effect/Scope"
 import { nameProblem } from "../features/coordination/LockOptions.ts"
@@ -6,7 +9,10 @@ import { KeyValueClient, type Service } from "../layers/kv/KeyValueClient.ts"
 import { SettingsError } from "../services/errors/RaftErrors.ts"
 import { forCaller } from "./Errors.ts"
 
-/** Throws the first problem with the name or the options of a service. */
+/**
+ * Throws a `SettingsError` if `name` is invalid, or if the caller has found a `problem` with the
+ * options.
+ */
 export const check = (name: unknown, problem: string | undefined): void => {
   const message = nameProblem(name) ?? problem
   if (message !== undefined) throw forCaller(new SettingsError({ message }))

@@ -60,8 +60,9 @@ const ofProgram = new WeakSet<object>()
 
 /** Marks an error of the program, so that it reaches the caller unchanged. Returns it. */
 export const passOn = <E>(error: E): E => {
-  // Avoid `instanceof` here. A step's error may be a stored copy that watches for `instanceof`
-  // tests, and it would take this test for one in the program's code.
+  // Avoid `instanceof` here. A failed step's error may be a copy from the job's history. Such a
+  // copy detects `instanceof` tests by the job's handler, and would mistake a test here for one of
+  // those.
   if (types.isNativeError(error)) ofProgram.add(error)
   return error
 }
@@ -108,8 +109,9 @@ export interface CallSite {
 }
 
 /**
- * Captures the current stack for a later error. This takes microseconds, so only long-running calls
- * do it. Programs often don't await those, and V8's async stack would then lack the caller.
+ * Captures the current stack, so that an error that comes later can show where the program made the
+ * call. Capturing takes microseconds, so only long-running calls do it. They need it because
+ * programs often don't await them, and V8's async stack shows only callers that await.
  */
 export const callSite = (): CallSite => {
   const site = {}
@@ -119,7 +121,9 @@ export const callSite = (): CallSite => {
 
 const framesOf = (site: CallSite | undefined): ReadonlyArray<string> => String(site?.stack).split("\n").slice(1)
 
-/** The errors that a caller has received. */
+/**
+ * The errors that were already thrown to a caller. `forCaller` copies such an error for the next.
+ */
 const delivered = new WeakSet<Error>()
 
 const copyOf = (error: Error): Error => {

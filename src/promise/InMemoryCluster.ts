@@ -80,8 +80,8 @@ export interface InMemoryCluster<C> {
   readonly clock: InMemoryClock
   readonly servers: InMemoryServers
   /**
-   * Runs work outside of the cluster, such as a request to another service. The clock doesn't jump
-   * until it ends, so it must not wait for the clock.
+   * Runs work outside of the cluster, such as a request to another service. The simulated clock
+   * doesn't jump ahead while `work` runs, so `work` must not wait for that clock.
    */
   readonly realWork: <A>(work: () => PromiseLike<A> | A) => Promise<A>
   /**

@@ -1,13 +1,13 @@
 /**
- * Async iterators that end at once, like those of Node's `events.on`. An async generator can't do
- * that, because its `return` waits for a pending `next`.
+ * Async iterators whose `return` ends them at once, even while a `next` is pending, like those of
+ * Node's `events.on`. An async generator can't do that, because its `return` waits for that `next`.
  */
 import { constVoid } from "effect/Function"
 import { type CallSite, forCaller } from "./Errors.ts"
 
 /** The values of one iteration. */
 export interface Source<A> {
-  /** Its `return` must end a pending `next`. */
+  /** Delivers the values. A call of its `return` must also settle a `next` that is pending. */
   readonly iterator: Promise<AsyncIterator<A>>
   /** Ends the iteration when it aborts. */
   readonly signal: AbortSignal

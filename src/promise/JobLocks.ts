@@ -1,9 +1,12 @@
 /**
- * Tracks the locks and leases that a job's handler holds. When a job leaves its worker to wait, its
- * pending steps never return, so a lock around them would never be released. To prevent that, a
- * step refuses to begin under a lock. Code under a lock can still await a step that began
- * elsewhere, so a job also stays in its worker while it holds a lock. `StrandedLocks.ts` releases
- * the locks that a run leaves behind despite these rules.
+ * Tracks the locks and leases that a job's handler holds. When a job has to wait, as in
+ * `job.sleep`, it leaves its worker: this run of the handler is abandoned, and a new run starts
+ * later. The pending steps of the abandoned run never return, so a lock around them would never be
+ * released.
+ *
+ * To prevent that, a step refuses to begin under a lock. Code under a lock can still await a step
+ * that began elsewhere, so a job also stays in its worker while it holds a lock. `StrandedLocks.ts`
+ * releases the locks that a run leaves behind despite these rules.
  */
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
@@ -15,7 +18,8 @@ import { type Activity, type Call, type Hold, Stranded, StrandedLocks } from "./
 type Release = Latch.Latch
 
 /**
- * The asynchronous context of a job's handler, of one of its steps, or of the work under a lock.
+ * One part of a job's code, with the locks that it holds: the handler, one of its steps, or the
+ * work under a lock. Running code finds its part through `AsyncLocalStorage`.
  */
 export interface Part {
   /**
@@ -50,8 +54,9 @@ export class JobLocks {
    */
   readonly #held = new Map<Release, boolean>()
   /**
-   * The locks that the job held when it began to wait. Locks that appear later may belong to other
-   * jobs, because a shared concurrency limiter can run their code in this job's context.
+   * The locks that keep the job in its worker, recorded when it began to wait. Locks that are
+   * registered later are ignored. They may belong to other jobs, because a shared concurrency
+   * limiter can run their code in this job's context.
    */
   #keeping: ReadonlyArray<Release> | undefined
   #warning: Effect.Effect<void>
@@ -102,14 +107,17 @@ export class JobLocks {
     for (const hold of acquired ?? []) {
       hold.isKept = true
       this.#stranded.watch(hold)
-      // If the handler fails, the lock is left behind: the next attempt skips the finished step, so
-      // it never gets this lock's `release` function.
+      // If the handler fails, mark the lock as left behind. The next attempt skips the finished
+      // step that took the lock, so that attempt has no `release` function to call.
       this.#work?.catch(() => this.#stranded.isLeft.openUnsafe())
     }
     this.#strandedLocks?.noteChange()
   }
 
-  /** Notes that the calling code awaits a step or wait of this run. */
+  /**
+   * Records that the calling code awaits `call`, a step or wait of this run. If that call never
+   * returns, the locks which this code holds are known to be left behind.
+   */
   noteAwait(call: Call): void {
     if (call.isSettled) return
     for (let part = current.getStore(); part?.run === this; part = part.outer) {
@@ -152,7 +160,9 @@ export class JobLocks {
     return this.#keeping.some((release) => !release.isOpen())
   }
 
-  /** Notes that a step will never return. */
+  /**
+   * Records that a step will never return, so that this run can't release the locks that await it.
+   */
   abandonStep(): void {
     if (!this.#isOver) this.#watchAll()
     this.#isOver = true
@@ -204,8 +214,8 @@ export const requesting = <A>(begin: () => Promise<A>): Promise<A> => {
 }
 
 /**
- * Begins work that may outlast the job, such as an election. Its locks don't keep the job in its
- * worker.
+ * Calls `begin` to start work that may outlast the job, such as an election. The locks of that work
+ * don't keep the job in its worker.
  */
 export const lasting = <A>(begin: () => A): A => {
   const { run, within } = current.getStore() ?? {}
@@ -237,8 +247,9 @@ export const holding = async <A>(work: () => Promise<A> | A, controller: AbortCo
 }
 
 /**
- * When Titan releases a stranded lock, this keeps the caller's promise pending until the work ends,
- * because the caller's `catch` and `finally` must not run.
+ * Passes on the result of work under a lock. If Titan has released that lock because the run left
+ * it behind (`StrandedLocks.ts`), the promise stays pending until the work itself ends. Rejecting
+ * it earlier would run the `catch` and `finally` blocks of a handler that was abandoned.
  */
 export const unlessStranded = <A>(ended: Promise<A>): Promise<A> =>
   current.getStore()?.run === undefined
@@ -246,9 +257,9 @@ export const unlessStranded = <A>(ended: Promise<A>): Promise<A> =>
     : ended.catch((error: unknown) => error instanceof Stranded ? error.outcome() : Promise.reject(error))
 
 /**
- * Registers a lock or lease with the caller's part, until it is released or lost. A lease taken
- * inside a step is not registered with the job, because the program may keep it. A lock is, because
- * a lock that a step keeps would block the next run of the job.
+ * Registers a lock or lease with the calling code, until it is released or lost. If it is taken
+ * inside a step, only a lock is also registered with the job, because a lock that outlasts its step
+ * would block the job's next run. A lease is not, because the program may keep it on purpose.
  */
 export const counted = async <H extends { readonly signal: AbortSignal; readonly release: () => Promise<void> }>(
   kind: "lock" | "lease",

@@ -41,8 +41,9 @@ type Json = any
  * then give such code more time before they leave. If the program has stopped before that code gets
  * so far, the job stays delayed until the wait ends or you `retry` it.
  *
- * A step that is never awaited causes a warning if it fails, and no unhandled rejection. A stuck
- * run aborts `job.signal` and rejects its steps, and no step in `catch` runs.
+ * A step that is never awaited causes a warning if it fails, and no unhandled rejection. If the
+ * job's history doesn't fit the handler's code, the run is stuck: `job.signal` aborts, the run's
+ * steps reject, and no step in `catch` runs.
  *
  * **Pauses of steps**
  *
@@ -135,7 +136,10 @@ export interface Steps {
   ) => Promise<ReadonlyArray<Json>>
 }
 
-/** Returns a function that runs later work in the asynchronous context of this call. */
+/**
+ * Returns a function that runs the work of a step or clean-up later, but in the asynchronous
+ * context (`AsyncLocalStorage`) that is current now.
+ */
 const contextOfStep = ({ locks }: Attempt) => {
   const here = AsyncLocalStorage.snapshot()
   return <A>(within: StepWork | undefined, work: () => Promise<A> | A) => here(() => locks.enterStep(within, work))
@@ -163,8 +167,9 @@ export const stepsOf = (attempt: Attempt): Steps & { readonly patched: (name: st
     (host ??= new StepHost(attempt)).call(effect, kind)
   const isStopped = (): boolean => attempt.controller.signal.aborted || host?.hasRefused === true
   /**
-   * Interrupts a step once the run is stopped. An error after that is probably caused by the stop,
-   * and the job's history must not record it as the step's outcome.
+   * Runs the work of a step. Once the run has been stopped, it interrupts the step instead of
+   * starting the work or passing on its error. Such an error is probably caused by the stop, so the
+   * job's history must not record it as the step's outcome.
    */
   const unlessStopped = <A>(work: () => Promise<A>): Effect.Effect<A, unknown> =>
     isStopped() ? Effect.interrupt : Effect.catchIf(fromProgram(work), isStopped, () => Effect.interrupt)

@@ -150,7 +150,7 @@ export interface PromiseLocks {
   readonly nextIds: (name: string, count: number, options?: Abortable) => Promise<Counter.Block>
 }
 
-/** Provides the store of one call. */
+/** Returns a function that gives an effect `store` as its `KeyValueClient`. */
 export const on = (store: Service) => <A, E>(effect: Effect.Effect<A, E, KeyValueClient>): Effect.Effect<A, E> =>
   Effect.provideService(effect, KeyValueClient, store)
 
@@ -198,8 +198,9 @@ export const running = <A>(
   })
 
 /**
- * Aborts the signal of a leader as soon as the client begins to close, because its work has no end
- * of its own. The leader keeps the leadership and its store until the work has ended.
+ * Wraps the work of an elected leader, so that its signal aborts as soon as the client begins to
+ * close. Such work usually runs until it is told to stop. The program keeps the leadership, and can
+ * write to the lock's `store`, until the work has ended.
  */
 const stoppingWith = <A>(stopping: AbortSignal, work: Work<A>): Work<A> => async (lock) => {
   try {

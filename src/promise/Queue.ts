@@ -250,7 +250,10 @@ export interface Queue<A = Json, B = Json> {
    * idempotency keys. The job must not run, or have children that have yet to complete.
    */
   readonly restart: (id: string, options?: Abortable) => Promise<void>
-  /** Retries a job, and runs a failed step again. In a workflow, no step may have followed it. */
+  /**
+   * Retries a job, and runs its failed step `step` again. In a workflow, this works only if no
+   * other step has run after that one.
+   */
   readonly retryStep: (id: string, step: string, options?: Abortable) => Promise<void>
   /** Lets all failed jobs run again. Returns their number. */
   readonly retryFailed: (options?: Abortable) => Promise<number>
@@ -317,7 +320,10 @@ const report = (context: Context.Context<never>, effect: Effect.Effect<void, unk
   return stored
 }
 
-/** Returns the work of a job as an effect. `stopping` aborts when its worker stops. */
+/**
+ * Turns the program's handler `perform` into a function that runs one attempt at a job as an
+ * effect. The signal `stopping` aborts when the worker stops.
+ */
 const attempting = <A, B>(
   { untilDisposed, untilSettled }: Pick<Promises, "untilDisposed" | "untilSettled">,
   queue: string,
@@ -342,8 +348,8 @@ const attempting = <A, B>(
       if (suspension === undefined) {
         return { reason: stopping.aborted ? stopping.reason : ownReason(), isPatient: false }
       }
-      // The job has left its worker because the store is full. Abort the steps that are still
-      // running, because the next run repeats them.
+      // If `isPostponed`, the job has left its worker because the store is full. Abort the steps
+      // that are still running, because the next run repeats them.
       if (isPostponed) controller.abort(new DOMException("the job has left until the store has room", "AbortError"))
       return { afterwards: isPostponed ? Effect.void : wentOn }
     })

@@ -78,8 +78,8 @@ type Runtime = ManagedRuntime.ManagedRuntime<KeyValueClient, unknown>
 type Others<O> = Omit<O, "signal"> | undefined
 
 /**
- * The time that a client waits for work that ignores its signal, in milliseconds. When it closes,
- * it then waits as long for the end of its leases.
+ * The time that a client waits for work that ignores its abort signal, in milliseconds. After that
+ * wait, a closing client waits up to the same time again for its leases to be released.
  */
 const releaseMsMax = 1000
 
@@ -88,8 +88,9 @@ const isCloseOptions = (given: unknown): given is CloseOptions =>
 
 /**
  * Reads `finishWithin` from the argument of `close`. Programs may pass `close` itself as a
- * callback, as in `process.once("SIGTERM", titan.close)`. So only a plain object or text that is a
- * duration counts, and any other argument is ignored.
+ * callback, as in `process.once("SIGTERM", titan.close)`. The argument is then something else, such
+ * as the signal's name. So this accepts only a plain object or a duration as text, and ignores any
+ * other argument.
  */
 const finishTime = (given: unknown): Durations.Input | undefined => {
   // Accept a bare duration. Otherwise, `close("30s")` would abort the work at once.
@@ -213,9 +214,10 @@ const iterating = (runtime: Runtime, closed: AbortSignal) => {
       return Iterators.make(() => () => open(ask, options, site), site)
     },
     /**
-     * Runs a stream of changes. `from` is the first revision after this call, unless the options
-     * name one. The stream still begins at the first `next`, so an unused one costs servers
-     * nothing.
+     * Returns an iterator over a stream of changes. Unless the options say where to start, `ask`
+     * gets the first revision after this call as `from`, so that no later change is missed. The
+     * stream itself opens only at the first `next`, so the servers keep no watch for an unused
+     * iterator.
      */
     follow: <A, E, O extends Abortable & WatchOptions>(
       ask: (store: Store, others: Others<O>, from: number | undefined) => Stream.Stream<A, E>,
@@ -233,7 +235,10 @@ const iterating = (runtime: Runtime, closed: AbortSignal) => {
         return () => open(asked, options, site)
       }, site)
     },
-    /** Like `follow`, but `begin` determines where the stream starts. It runs at the call. */
+    /**
+     * Like `follow`, for a stream that finds its own starting point. `begin` runs at once to fix
+     * that point, and returns the stream, which opens at the first `next`.
+     */
     followStarted: <A, E, O extends Abortable>(
       begin: (others: Others<O>) => Effect.Effect<Stream.Stream<A, E>>,
       options: O | undefined
@@ -362,10 +367,10 @@ export interface Ending {
 export const timeLimitReached = () => new DOMException("the work has reached its time limit", "TimeoutError")
 
 /**
- * Runs work that may return a promise. If the effect is interrupted, `ending` decides what happens.
- * With an `Ending`, it aborts the controller and waits for the work: briefly, or until the client
- * has closed. With `afterwards`, it lets the work go on, and runs `afterwards` if the work ever
- * ends.
+ * Runs work that may return a promise. A promise can't be interrupted, so if the effect is
+ * interrupted, the result of `ending` says what to do instead. If that is an `Ending`, this aborts
+ * `controller` and waits for the work to end, for as long as `isPatient` says. If it is
+ * `{ afterwards }`, the work goes on undisturbed, and `afterwards` runs if the work ever ends.
  */
 const untilSettled = (abandoned: Effect.Effect<void>) =>
 <A>(

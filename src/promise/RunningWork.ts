@@ -30,7 +30,9 @@ export class RunningWork {
   readonly #stopping = new AbortController()
   /** The controllers of running work. */
   readonly #controllers = new Set<AbortController>()
-  /** The reason with which all work was aborted. */
+  /**
+   * The error with which `close` has aborted all work, or `undefined` if it has not done so yet.
+   */
   #endedBy: Closed | undefined
   readonly #stopRequest = new Trigger<void>()
   readonly #abandoned = Deferred.makeUnsafe<void>()
@@ -44,8 +46,8 @@ export class RunningWork {
   /** Aborts when no new work may begin. */
   readonly closing: AbortSignal = this.#closing.signal
   /**
-   * Aborts together with `closing`, and is for work under `elect`. Its reason has the outcome
-   * "unknown", because that work had begun.
+   * The signal for work under `elect`. It aborts at the same moment as `closing`, but its reason
+   * has the outcome "unknown", because that work had already begun.
    */
   readonly stopping: AbortSignal = this.#stopping.signal
   /** Completes when the client no longer waits for work that has not ended. */
@@ -56,8 +58,10 @@ export class RunningWork {
   })
 
   /**
-   * Runs work, and gives it an abort signal and a `StopRequest`. Work that other work has begun is
-   * not asked to stop, unless it has no end of its own (`isLasting`).
+   * Runs work. `begin` gets an abort signal, and an effect that completes when `close` asks the
+   * work to finish. If other running work has started this work, that effect never completes,
+   * because the outer work needs this work to finish first. The exception is work that never ends
+   * by itself (`isLasting`), which is always asked.
    */
   run<A>(
     work: Work,
@@ -70,7 +74,8 @@ export class RunningWork {
     const controller = new AbortController()
     const onAbort = () => {
       // An elected leader may pass its signal to a queue worker. That signal aborts as soon as
-      // `close` is called, but the worker must still let its running jobs finish.
+      // `close` is called. Don't pass such an abort on, because the worker must still let its
+      // running jobs finish.
       const isStopRequest = work.isLasting === true && given?.reason === this.stopping.reason
       if (!isStopRequest) controller.abort(given?.reason)
     }

@@ -59,7 +59,9 @@ const withStarts = <M extends PlainMachine.PlainMachine>(
   machine: ReturnType<typeof PlainMachine.on<M, ProposeError, ReadError>>,
   starts: StartBarrier
 ) => {
-  // A subscription that the servers can't serve must not keep commands from working.
+  // The machine's present position, at which a new subscription starts. `propose` waits for it too,
+  // so ignore a refusal (`Malformed`): commands must work even if the servers can't serve
+  // subscriptions.
   const present = Effect.catchTag(machine.position, "Malformed", () => Effect.undefined)
   return {
     ...machine,

@@ -19,7 +19,10 @@ export interface Attempt {
   readonly context: Context.Context<never>
   readonly locks: JobLocks
   readonly controller: AbortController
-  /** Returns true if the work may have returned early because of its signal. */
+  /**
+   * Returns true if the handler has read its signal and the signal has aborted, so that the handler
+   * may have returned early.
+   */
   readonly mayBeCut: () => boolean
   /** Returns the reason of the aborted signal, and notes that the work has seen it. */
   readonly readReason: () => unknown
@@ -31,8 +34,8 @@ export const lockWarning = (steps: () => JobSteps): Effect.Effect<void> =>
   Effect.suspend(() => Effect.logWarning(`${steps().title} has begun a wait, but its work still ${lockAdvice}`))
 
 /**
- * A test's fake timers must not stop steps, so a fake `nextTick` is not used. A fake is recognized
- * by its field `clock`.
+ * Node's `nextTick`, or `undefined` if a test's fake timers have replaced it, because steps would
+ * then hang. A fake is recognized by its field `clock`.
  */
 const nextTick = "clock" in process.nextTick ? undefined : process.nextTick
 
@@ -55,7 +58,7 @@ const handleRejections = (run: JobLocks): void => {
   const collect = (promise: Promise<unknown>): void => {
     if (currentPart()?.run === run) settled.push(promise)
   }
-  // Deno and Bun may lack the hook.
+  // Deno and Bun may lack `promiseHooks`.
   const stop = Result.getOrUndefined(
     Result.try(() => process.getBuiltinModule("node:v8").promiseHooks.onSettled(collect))
   )
@@ -76,13 +79,13 @@ export class StepHost implements Host {
    */
   readonly #abandoned: Array<(error: unknown) => void> = []
   /**
-   * The `reject` functions of steps that are about to be refused. They are rejected together under
-   * one promise hook, because there can be thousands.
+   * The `reject` functions of steps that are about to be refused. There can be thousands, so they
+   * are rejected together, with a single call of `handleRejections`.
    */
   readonly #refused: Array<(error: unknown) => void> = []
   /**
-   * Limits the rejections of steps, so that a handler that catches each one and calls the step
-   * again can't loop forever.
+   * The number of further steps that `#refuse` rejects. Later ones stay pending, so that a handler
+   * that catches each rejection and calls the step again can't loop forever.
    */
   #refusalsLeft = stepsMax
   #refusal: DOMException | undefined
@@ -115,8 +118,9 @@ export class StepHost implements Host {
   }
 
   /**
-   * True if the job was evicted from its worker or its run is stuck. Its steps are then rejected,
-   * whereas after a wait they stay pending.
+   * True if the job was forced to leave its worker in the middle of its work, or if its history
+   * doesn't fit the handler ("stuck"). Its steps are then rejected, whereas they stay pending if
+   * the job leaves for a wait.
    */
   get #isCutOff(): boolean {
     const { isEvicted, suspension } = this.#attempt.steps()
@@ -140,7 +144,8 @@ export class StepHost implements Host {
     return Effect.map(Effect.andThen(Effect.yieldNow, Effect.raceFirst(isDrained.await, hasEnded.await)), () => {
       this.hasRefused ||= hasEnded.isOpen()
       handleRejections(locks)
-      // The handler is still running, so abort its signal, as happens when its worker stops.
+      // If the run was cut off, the handler is still running. So abort its signal, as happens when
+      // its worker stops.
       if (this.#isCutOff) controller.abort(this.#refusal)
       for (const refuse of this.#refused.splice(0)) refuse(this.#refusal)
     })

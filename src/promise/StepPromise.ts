@@ -4,7 +4,7 @@
  */
 
 export interface Watcher {
-  /** Runs in the asynchronous context of the code that awaits. */
+  /** Called when code awaits the promise, in the asynchronous context of that code. */
   readonly onAwait: () => void
   /** The errors of the rejected promises that no code has awaited. */
   readonly ignored: Map<object, unknown>

@@ -114,7 +114,11 @@ export interface PromiseStore {
   /** Deletes the history up to and including a revision, by default all of it. */
   readonly compact: (revision?: number, options?: Abortable) => Promise<{ readonly revision: number }>
   readonly describe: (options?: Abortable) => Promise<Description>
-  /** The present timeline, or `undefined` until all servers have a version that knows timelines. */
+  /**
+   * Returns the cluster's timeline, which gets a new id whenever the cluster is created, restored
+   * or recovered. Returns `undefined` until all servers run a version of Titan that supports
+   * timelines.
+   */
   readonly timeline: (options?: Abortable) => Promise<Timeline | undefined>
   /**
    * Returns the same store for values of one type, stored as JSON. Takes a schema of zod, valibot

@@ -2,9 +2,10 @@
  * Releases the locks that a run of a job has left behind. It waits until the job has ended, because
  * later runs of the job still rely on holding these locks.
  *
- * A lock is stranded if its holder awaits a step that never returns, or if a step has kept it. It
- * is not enough that the lock was taken in the run's asynchronous context. Its work may just be
- * slow, or belong to another job that a shared concurrency limiter runs in that context.
+ * A lock is *stranded* if the code that holds it awaits a step that never returns, or if a step has
+ * acquired it and ended without releasing it. Other locks that were taken in the run's asynchronous
+ * context are left alone. Their work may just be slow, or belong to another job that a shared
+ * concurrency limiter runs in that context.
  */
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
@@ -31,12 +32,15 @@ export interface Hold extends Activity {
 
 const isBlocked = ({ awaited }: Activity): boolean => [...awaited].some(({ isSettled }) => !isSettled)
 
-/** The time from the abort to the release, in which the steps of a cancelled job can stop. */
+/**
+ * The time between aborting a stranded lock's signal and releasing the lock. It lets the steps of a
+ * cancelled job stop first.
+ */
 const graceMs = 5000
 
 /**
- * The time for which a lock must stay stranded before its abort. A step's promise settles only
- * after its outcome is stored, so a holder can look blocked just before it goes on.
+ * The time for which a lock must stay stranded before its signal is aborted. A step's promise
+ * settles only after its outcome is stored, so a holder can look blocked just before it goes on.
  */
 const settleMs = 1000
 
@@ -58,7 +62,10 @@ export class StrandedLocks {
     this.#untilJobEnded = untilJobEnded
   }
 
-  /** Releases a lock after the end of the job, once it is stranded. */
+  /**
+   * Watches a lock until its holder releases it. If the job has ended and the lock is stranded,
+   * releases it instead.
+   */
   watch(hold: Hold): void {
     if (this.#watched.has(hold)) return
     this.#watched.add(hold)
@@ -66,7 +73,10 @@ export class StrandedLocks {
     this.#fork(Effect.ensuring(watching, Effect.sync(() => this.#watched.delete(hold))))
   }
 
-  /** Notes that a step or a holder has ended, or has begun to await a call. */
+  /**
+   * Wakes the checks for stranded locks. Call it when a step or the work under a lock has ended, or
+   * has begun to await a call.
+   */
   noteChange(): void {
     const changed = this.#changed
     this.#changed = undefined

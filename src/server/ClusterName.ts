@@ -13,7 +13,7 @@ import type { StorageError } from "../services/Storage.ts"
 
 const fileName = "cluster"
 
-/** Larger than the file of any valid name. */
+/** The most bytes that are read from the file. With any valid name, the file is smaller. */
 const bytesMax = 64 << 10
 
 const Json = Schema.fromJsonString(Schema.Struct({ version: Schema.Literal(1), name: Schema.String }))

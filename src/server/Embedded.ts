@@ -77,7 +77,7 @@ const prepare = Effect.fnUntraced(function*({ description, name, token }: Settin
   return yield* Startup.prepare(checked, Effect.succeed(token))
 })
 
-/** The client of this program. */
+/** Returns the layer of the `RaftClient` that the program around this server uses. */
 const client = (
   { composition: { cluster, security: { tls } } }: Startup.Prepared,
   options: Omit<RaftClientHttp.Options, "endpoints">,

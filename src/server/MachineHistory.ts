@@ -77,9 +77,10 @@ export interface Change<S> {
   readonly before: S
   readonly state: S
   /**
-   * True if a later snapshot or checksum of the servers confirms this state: replaying up to that
-   * point gives the same state as they had. With `upgrade`, this flag and the other `…Verified`
-   * flags are about the versions that the cluster ran, not about the newest one.
+   * True if this state was checked against the servers: they have recorded a snapshot or a checksum
+   * at a later index, and the replay reaches the same state there. With `upgrade`, this flag and
+   * the other `…Verified` flags are about the versions that the cluster ran, not about the newest
+   * one.
    *
    * @since 0.7.0
    */

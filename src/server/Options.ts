@@ -23,7 +23,9 @@ import * as OptionNames from "./settings/OptionNames.ts"
 import * as SettingNames from "./settings/SettingNames.ts"
 import type { Description } from "./start/Startup.ts"
 
-/** The options whose types differ from those of their flags. */
+/**
+ * The options that `Options` declares itself, because they take other types than their flags do.
+ */
 type WithOtherTypes = "peers" | "databases" | "backupEvery" | "archive" | "archiveKeep" | "replaceAfter"
 
 /**
@@ -316,7 +318,7 @@ const withElectionTimeout = (options: Given, described: Described): Described =>
 export const describeAlone = (options: Given): Effect.Effect<Described, SettingsError> =>
   Effect.map(describe(options), (described) => withElectionTimeout(options, described))
 
-/** Returns the settings of a server that reads nothing but its options. */
+/** Like `describeAlone`, but also fails if the options name no data directory. */
 export const read = (options: Given): Effect.Effect<Described, SettingsError> =>
   Effect.filterOrFail(
     describeAlone(options),

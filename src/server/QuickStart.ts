@@ -1,4 +1,7 @@
-/** Starts a server with databases without reading all of its snapshot, which holds their pages. */
+/**
+ * Speeds up the start of a server with SQL databases. Its snapshot holds all pages of the
+ * databases, so the server avoids reading the whole snapshot just to verify it.
+ */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { Verifying } from "../layers/storage/SnapshotBlocks.ts"

@@ -130,7 +130,9 @@ const ownHosts = (
     known.has(host) || AccessControl.parseHosts(Effect.runSync(status).configuration.addresses.values()).has(host)
 }
 
-/** The metrics of a server. */
+/**
+ * Returns the layer that collects the server's metrics, and shares them if `shareMetrics` is set.
+ */
 const observed = (
   connections: ConnectionLimits.Connections,
   eventLoop: EventLoop.EventLoop,
@@ -204,10 +206,12 @@ const ownRouter: Layer.Layer<HttpRouter.HttpRouter> = Layer.provide(
 )
 
 /**
- * Serves Titan's routes and those that `further` builds. `further` receives the server's connection
- * tracker. Provide the services that the routes need outside of `HttpRouter.serve`. A layer that is
- * first built inside `serve` is not shared with the rest of the server, and would be built a second
- * time.
+ * Returns the HTTP server, with Titan's routes and those that `further` builds. `further` receives
+ * the server's connection tracker.
+ *
+ * The caller must provide the services that the routes need to the returned layer, and not inside
+ * `further`. `HttpRouter.serve` doesn't share a layer that is first built inside it, so the rest of
+ * the server would build a second copy.
  */
 export const served = <E, R>(
   options: Options,
@@ -251,8 +255,8 @@ export const served = <E, R>(
       ServerTransport.routes,
       observed(connections, eventLoop, options)
     ).pipe(
-      // A request passes the limits, the gateway, the dashboard, and then the access control of the
-      // API.
+      // A request passes these in order, from the bottom up: the connection limits, the gateway
+      // that forwards to the leader, and the dashboard. Then it reaches the API's access control.
       Layer.provideMerge(DashboardRoutes.layer(options, urlOf)),
       Layer.provideMerge(Gateway.layer({ node: raftNode, urlOf, tls: authorities, forwardAll })),
       Layer.provideMerge(ConnectionLimits.layer({ connections, node: id, drain: RequestBody.drain })),

@@ -37,7 +37,10 @@ interface Options {
   readonly storage?: OwnLayers.OwnStorage | undefined
 }
 
-/** Returns the identity of the directory's log, if a program's storage keeps it elsewhere. */
+/**
+ * Reads the file `own-storage`, and returns the identity of the log that a program's own storage
+ * keeps for this directory. Returns `undefined` if there is no such file.
+ */
 export const readMark = Effect.fnUntraced(function*(directory: string) {
   const path = join(directory, fileName)
   const bytes = existsSync(path) ? yield* WholeFile.read(directory, fileName, bytesMax) : undefined
@@ -50,8 +53,9 @@ export const readMark = Effect.fnUntraced(function*(directory: string) {
 })
 
 /**
- * The error for a directory that belongs to another storage. If the server started anyway, it would
- * forget its votes and its acknowledged writes.
+ * The error for a data directory that was last used with a different storage than the one that the
+ * server has now. If the server started anyway, it would forget its votes and its acknowledged
+ * writes.
  */
 const otherStorage = (directory: string, diskId: string): StorageError =>
   new StorageError({

@@ -29,7 +29,10 @@ export interface SqlDatabases {
   readonly local: Layer.Layer<LocalSql.LocalSql>
   /** Applies the migrations in the background. */
   readonly migrating: Layer.Layer<never, SettingsError, RaftNode | ServerTransport.Peers>
-  /** Returns the client for this server's program, whose statements wait for the migrations. */
+  /**
+   * Wraps the client of the program around this server, so that its SQL statements wait until the
+   * migrations are applied.
+   */
   readonly forProgram: (client: RaftClient.RaftClient["Service"], deadlineMs?: number) => typeof client
 }
 

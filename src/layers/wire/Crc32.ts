@@ -1,6 +1,9 @@
 /** Computes the CRC-32 of joined byte strings from their own CRCs, without their bytes. */
 
-/** A CRC is a polynomial modulo this one. Its highest bit stands for x⁰. */
+/**
+ * The CRC-32 polynomial. A CRC is the remainder of a division by it. In these 32-bit numbers, the
+ * highest bit stands for x⁰.
+ */
 const modulus = 0xedb88320
 const one = 2 ** 31
 

@@ -153,8 +153,8 @@ export const list = <T>(item: Format<T>): Format<ReadonlyArray<T>> => ({
 })
 
 /**
- * A list in a request, whose size is limited because servers read it at once. Its items may contain
- * such lists themselves.
+ * The format of a list in a request. Its length is limited, because a server reads it without
+ * yielding. Its items may contain such lists themselves.
  */
 export const shortList = <T>(item: () => Format<T>): Format<ReadonlyArray<T>> => ({
   write: (out, values) => writeAll(out, item(), values),

@@ -161,7 +161,8 @@ export const wrap = <E>(
   const hash = createHash("sha256")
   const pages = Stream.fromIterable([metaPage(0, pagesInAll), metaPage(1, pagesInAll), free, namesPage(buckets)]).pipe(
     Stream.concat(
-      // The last bucket declares the pages that hold the backup as its overflow pages.
+      // The backup follows the last bucket's page, which counts the backup's pages as its own
+      // continuation ("overflow pages" in bbolt).
       Stream.map(
         Stream.fromIterable(buckets),
         (one) => rowsPage(one, revision, one === buckets.at(-1) ? pagesBehind : 0)
@@ -175,7 +176,10 @@ export const wrap = <E>(
   return { sizeBytes: pagesInAll * pageBytes + checksumBytes, bytes: Stream.concat(pages, checksum) }
 }
 
-/** Returns true if this size fits a saved database: whole pages, followed by a checksum. */
+/**
+ * Returns true if a file of this size can be a bbolt database as etcd's clients save it: whole
+ * pages, followed by a checksum.
+ */
 export const mayBe = (sizeBytes: number): boolean => sizeBytes % pageBytes === checksumBytes && sizeBytes > pageBytes
 
 /**
@@ -184,8 +188,9 @@ export const mayBe = (sizeBytes: number): boolean => sizeBytes % pageBytes === c
 export interface Finder {
   readonly add: (bytes: Uint8Array) => void
   /**
-   * Returns the place of the backup, which is the whole file if its end has no valid checksum.
-   * Returns `undefined` for a database that etcd itself has saved.
+   * Returns where the backup is in the file. A file that doesn't end with the checksum of a saved
+   * database is taken for a plain backup, so the place is the whole file. Returns `undefined` for a
+   * database that etcd itself has saved.
    */
   readonly place: () => Place | undefined
 }

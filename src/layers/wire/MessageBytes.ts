@@ -16,8 +16,9 @@ export const malformed = (problem: string): never => {
 const scratchBytes = 4 << 10
 
 /**
- * A finished message is normally copied out of its buffer. Above this size, a message that nearly
- * fills the buffer keeps it instead. The unused rest is at most 3% of the memory.
+ * A finished message is normally copied out of the buffer in which it was written. A message above
+ * this size is returned without a copy if it nearly fills that buffer. At most 3% of the buffer is
+ * then wasted.
  */
 const copiedBytesMax = 128 << 10
 
@@ -91,7 +92,7 @@ export class Output {
     this.#at += 1 + value.length
   }
 
-  /** Returns the message in memory of its own. */
+  /** Finishes the message and returns its bytes, which later messages don't overwrite. */
   done(): Uint8Array {
     if (this.#at > copiedBytesMax && this.#bytes.length - this.#at <= scratchBytes) {
       return this.#bytes.subarray(0, this.#at)
@@ -138,7 +139,7 @@ export class Input {
     }
   }
 
-  /** Returns a view on the message. */
+  /** Reads a length and that many bytes. Returns a view on the message, not a copy. */
   bytes(): Uint8Array {
     const length = this.number()
     if (length > this.left) return malformed("the message ends too early")
@@ -151,12 +152,12 @@ export class Input {
     if (++this.#depth > depthMax) malformed(`lists are nested more than ${depthMax} deep`)
   }
 
-  /** Called after such a list. */
+  /** Called after a `shortList` was read. */
   leaveShort(): void {
     this.#depth--
   }
 
-  /** Called before each item of such a list. */
+  /** Called before each item of a `shortList` is read. Limits the total of such items. */
   countShortItem(): void {
     if (++this.#shortItems > shortItemsMax) malformed(`the message has more than ${shortItemsMax} items`)
   }

@@ -27,7 +27,7 @@ const WireEntryId = Schema.Struct({ term: Counter, index: Counter })
 const WireAppendEntries = Schema.TaggedStruct("AppendEntries", {
   term: Counter,
   prev: WireEntryId,
-  /** A block of `EntryCodec.ts`; empty in a heartbeat. */
+  /** The entries, encoded as a block by `EntryCodec.ts`. Empty in a heartbeat. */
   entries: Schema.Uint8Array,
   leaderCommit: Counter,
   round: Counter

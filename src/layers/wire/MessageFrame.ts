@@ -28,7 +28,10 @@ const kinds = { any: 0, appendEntries: 1, matched: 2 } as const
 
 let made: Codec<WireMessage> | undefined
 
-/** Makes the codec when it is first used, because that takes 15 ms. */
+/**
+ * Returns the Schema codec for messages that are not encoded by hand. It is made on first use,
+ * because making it takes 15 ms.
+ */
 const anyMessage = (): Codec<WireMessage> => made ??= codec(WireMessage)
 
 /** The bytes are not a valid frame. */

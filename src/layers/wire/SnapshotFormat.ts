@@ -113,7 +113,7 @@ export const asShared = (begun: Buffer): Uint8Array => {
   return head.subarray(0, 16)
 }
 
-/** Returns true if the first bytes of a file say that it is a shared one. */
+/** Returns true if a file that begins with these bytes shares its pages with other snapshots. */
 export const isShared = (begun: Buffer): boolean => begun.length >= 12 && begun.readUInt32BE(8) === sharedVersion
 
 /** Encodes the trailer. `crc` is the CRC of all bytes before it. */
@@ -282,9 +282,9 @@ export const mismatch = (checked: Checked, announced: Snapshot, clusterId: strin
 }
 
 /**
- * Returns true if a log with `entries` after `prev` contains the last entry of a snapshot. If it
- * does not, the log ends earlier or has diverged, because a crash came between the installation of
- * the snapshot and the reset of the log. The snapshot then replaces the whole log.
+ * Returns true if a log with `entries` after `prev` contains `last`, the last entry of a snapshot.
+ * It may not, if the server crashed after it installed the snapshot and before it reset its log.
+ * The log then ends too early or has another entry there, and the snapshot replaces the whole log.
  */
 export const logContains = (last: EntryId, prev: EntryId, entries: ReadonlyArray<Entry>): boolean =>
   (last.index === prev.index ? prev : entries[last.index - prev.index - 1])?.term === last.term

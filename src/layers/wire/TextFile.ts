@@ -1,8 +1,9 @@
 /** Decodes text files in UTF-8, or in UTF-16 as PowerShell's `>` writes them. */
 
 /**
- * A byte-order mark names the encoding. Without one, a zero beside the first byte shows UTF-16,
- * because these files begin with an ASCII character.
+ * Returns the encoding of a file from its first two bytes, which may be a byte-order mark. Without
+ * a mark, a zero among them means UTF-16, because the files that Titan reads begin with an ASCII
+ * character.
  */
 export const detectEncoding = ([first, second]: Uint8Array): string => {
   if (first === undefined || second === undefined) return "utf-8"

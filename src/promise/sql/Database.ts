@@ -185,8 +185,9 @@ const following = (given: Run): readonly [Run, settled: () => Promise<void>] => 
       // `forEach(async …)`.
       await RealTime.sleep(1)
     }
-    // Throw an earlier error that nothing awaited, or else any error during this wait. The
-    // transaction's function has returned, so it can't handle the latter.
+    // Rethrow the error of a call that failed earlier and that the program never awaited. Otherwise
+    // rethrow the first error that occurred during the wait above. The transaction's callback had
+    // already returned by then, so it can't have handled that error.
     await (earlier.find(({ isUsed }) => !isUsed) ?? failed[0])
   }
   // Keep the result, so that a second `commit` fails with the same error as the first.

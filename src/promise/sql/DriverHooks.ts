@@ -11,7 +11,10 @@ export const encloseKey: unique symbol = Symbol.for("titan-raft/sql/enclose")
 export const enterKey: unique symbol = Symbol.for("titan-raft/sql/enter")
 
 export interface BeginOptions {
-  /** Treats the rest of the calling async function as the transaction's callback. */
+  /**
+   * For drivers that can't pass the transaction's callback to Titan. The rest of the async function
+   * that calls `begin` then counts as running inside the transaction (`NestedCalls.ts`).
+   */
   readonly [enterKey]?: boolean
   readonly deferred?: boolean | undefined
   /** Overrides `deferred`. */

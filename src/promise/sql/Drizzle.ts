@@ -96,8 +96,9 @@ const answerOf = (result: Result, method: string): Answer => {
       named: () => rows.map((row) => toRow(columns, row))
     }
   }
-  // The program gets this object. `lastInsertRowid` is a getter, so that a transaction depends on
-  // the rowid only if the program reads it.
+  // Drizzle returns this object to the program. `lastInsertRowid` is a getter, because reading the
+  // rowid inside a transaction can cause a conflict with other inserts. That should happen only if
+  // the program uses it.
   const changed: Changed = {
     changes,
     get lastInsertRowid() {
@@ -109,8 +110,8 @@ const answerOf = (result: Result, method: string): Answer => {
 }
 
 /**
- * Returns the rows of plain SQL as objects, like Drizzle's other drivers and unlike the remote
- * session that it extends.
+ * Extends Drizzle's session for remote SQLite, so that a query in plain SQL returns its rows as
+ * objects, as Drizzle's other drivers do.
  */
 class Session extends SQLiteRemoteSession<Schema, TablesRelationalConfig> {
   constructor(on: Database | Transaction, { dialect, logger, schema }: Setup) {
@@ -308,7 +309,8 @@ export const migrate = async (db: { readonly $client: Database }, config: Migrat
   for (const { folderMillis, hash, sql } of migrations) {
     const at = Number(folderMillis)
     if (at <= before) continue
-    // The primary key refuses the migration if another program has applied it in the meantime.
+    // The migration begins by inserting its own record. If another program has applied it in the
+    // meantime, that insert violates the primary key, so the migration isn't applied twice.
     const record = `insert into ${table} (id, hash, created_at) values (${at}, '${hash}', ${at});\n`
     await database.migrate(record + sql.join("\n;\n")).catch(async (error: unknown) => {
       if (await database.get(`select 1 from ${table} where id = ? and hash = ?`, [at, hash]) === undefined) throw error

@@ -76,8 +76,9 @@ class Connection implements Kysely.DatabaseConnection {
 
   async begin({ accessMode }: Kysely.TransactionSettings): Promise<void> {
     if (this.open !== undefined) throw new Error("this connection has an open transaction; use a savepoint within it")
-    // `enterKey` marks the rest of the caller's async function, in which Kysely runs the callback.
-    // That works only synchronously, so no `await` may come before `begin`.
+    // `enterKey` marks the rest of the caller's async function as being inside the transaction,
+    // because Kysely runs the callback there. The mark reaches the caller only if it is set
+    // synchronously, so no `await` may come before `database.begin`.
     const options: BeginOptions = { deferred: accessMode === "read only", [enterKey]: true }
     this.open = this.lent === undefined
       ? await this.config.database.begin(options)
@@ -101,7 +102,8 @@ const driverOf = (config: TitanDialectConfig): Kysely.Driver => ({
   acquireConnection: async () => new Connection(config),
   beginTransaction: (connection: Connection, settings) => connection.begin(settings),
   commitTransaction: async (connection: Connection) => {
-    // After a failure, Kysely rolls back. Until then, no statement may run outside the transaction.
+    // If the commit fails, `connection.open` stays set until Kysely rolls back, so that no
+    // statement runs outside the transaction meanwhile.
     await connection.open?.commit().catch(withAdvice)
     connection.open = undefined
   },

@@ -15,7 +15,7 @@ const enclosing = new AsyncLocalStorage<ReadonlyArray<Nesting.Outer>>()
  */
 let running = 0
 
-/** Returns a function that runs the callback of `tx`. */
+/** Returns a function that runs a callback, and marks all code in it as being inside `tx`. */
 export const enclose = (tx: OpenTransaction) => async <A>(body: () => Promise<A>): Promise<A> => {
   running++
   try {

@@ -1,6 +1,7 @@
 /**
- * Stops a transaction whose function writes with the database instead of `tx`. Such a write can
- * conflict with its own transaction, and would then be applied again in every attempt.
+ * Stops a transaction whose callback writes through the database object instead of through `tx` (an
+ * "outside write"). Such a write can make the transaction conflict, so that the callback runs again
+ * and repeats the write in every attempt.
  */
 import { AsyncLocalStorage } from "node:async_hooks"
 import { changesRows } from "../../features/sql/model/SqlText.ts"
@@ -17,8 +18,9 @@ const written = new AsyncLocalStorage<Set<string>>()
 let observed = 0
 
 /**
- * The number of attempts in a row with an outside write, after which the transaction is refused.
- * One attempt is no proof, because shared timers can carry the context into unrelated code.
+ * The number of attempts in a row with an outside write, after which the transaction is refused. A
+ * single attempt is no proof: a shared timer can run unrelated code in the callback's asynchronous
+ * context, and that code's writes then look like the callback's.
  */
 const repeatsMax = 3
 

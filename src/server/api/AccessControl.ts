@@ -51,13 +51,15 @@ const routes: ReadonlyArray<Route> = [
   [["POST"], /^\/v1\/(?:sessions|leases(?:\/\d+\/keep-alive)?)$/, "write", "part"],
   // `Transactions.ts` and `Sql.ts` require the role `write` if the body may change something.
   [["POST"], /^\/v1\/(?:txn|sql\/[^/]+)$/, "read", "part"],
-  // The client of a libSQL stream sends the token with each statement.
+  // "read" is enough here, because the server runs each libSQL statement with the caller's token,
+  // so a write is checked then (`Libsql.ts`).
   [["POST"], /^\/v1\/sql\/(?:(?:[^/]+\/)?v[23]\/pipeline|[^/]+\/v3\/cursor)$/, "read", "part"],
   [reading, /^\/v1\/sql\/[^/]+\/v[23]$/, "read", "part"],
   // These need only "read" here. `guardedNodes` then checks the role of the called procedure.
   [reading, /^\/v1\/machines(?:\/[^/]+)?$/, "read", "part"],
   [["POST"], /^\/v1\/machines\/[^/]+\/[^/]+$/, "read", "part"],
-  // These paths are invalid, or belong to a program's own routes.
+  // Titan has no route for the remaining paths under `/v1/leases/` and `/v1/sql/`. A program's own
+  // route may serve them without checking a token's limits, so they need the role for all data.
   [["POST", "DELETE"], /^\/v1\/leases\//, "write", "all"],
   [["POST"], /^\/v1\/sql\//, "read", "all"],
   [["POST"], /^\/v1\/compaction$/, "write", "all"],
@@ -101,7 +103,10 @@ export const tokenOf = ({ headers }: Pick<Request, "headers">): string =>
 
 const admitted = new WeakMap<Request["headers"], Tokens.Grant>()
 
-/** Returns the grant with which a request was admitted. It may have been revoked since. */
+/**
+ * Returns the rights of the request's token, as they were when the request was admitted. The token
+ * may have been revoked since.
+ */
 export const grantOf = (tokens: Tokens.Tokens, { headers }: Request): Tokens.Grant | undefined =>
   admitted.get(headers) ?? tokens.grantOf(headers["authorization"])
 
@@ -128,9 +133,9 @@ export const refuseRole = (
 }
 
 /**
- * Returns the refusal of a request whose token may not use its route. On a server without the
- * store, the store's paths need the role for all data. They may belong to a program's own routes,
- * which don't check a token's limits.
+ * Returns the refusal of a request whose token may not use its route. If the server has no
+ * key-value store, a path such as `/v1/kv` may be served by a program's own route, which doesn't
+ * check a token's limits. Such a path then needs the role for all data.
  */
 export const refuseRoute = (
   tokens: Tokens.Tokens,

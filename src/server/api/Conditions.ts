@@ -11,8 +11,8 @@ import type { Request } from "./Responses.ts"
 export const formatTag = (revision: number): string => `"${revision}"`
 
 /**
- * The entity tags of a header. `If-Match` uses strong comparison, so weak tags never match.
- * `If-None-Match` uses weak comparison.
+ * The entity tags of a header, or `isAny` for `*`. `If-Match` is compared with `strong`, which
+ * leaves out weak tags such as `W/"7"`. `If-None-Match` is compared with `all`.
  */
 interface Tags {
   readonly isAny: boolean

@@ -37,7 +37,10 @@ export interface PageOptions extends Options {
   readonly hasStore: boolean
 }
 
-/** The time in which a leader must be found, in milliseconds: the API's limit for requests. */
+/**
+ * The longest wait for a leader to be known, in milliseconds. It equals the API's default time
+ * limit for a request.
+ */
 const leaderlessMsMax = RaftNode.defaults.requestTimeoutMs
 
 const retryMs = 50
@@ -85,7 +88,10 @@ const isUnsized = ({ headers, method }: Request): boolean =>
   (method === "PUT" || method === "POST") && headers["content-length"] === undefined &&
   headers["transfer-encoding"] === undefined
 
-/** Streams an answer, because a watch never ends. */
+/**
+ * Converts the leader's response into this server's. Streams the body instead of buffering it,
+ * because the response to a watch never ends.
+ */
 const toAnswer = ({ method }: Request, response: IncomingMessage): Answer => {
   const options = { status: response.statusCode ?? 502, headers: pick(response.headers, isKept) }
   if (method === "HEAD" || options.status === 204 || options.status === 304) {

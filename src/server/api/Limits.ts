@@ -39,5 +39,5 @@ export const payloadBytesMax = 4 << 20
  */
 export const sqlBodyBytesMax = 48 << 20
 
-/** The most JSON values in such a body. Each takes up to 100 bytes of memory. */
+/** The most JSON values in a body with SQL statements. Each takes up to 100 bytes of memory. */
 export const sqlValuesMax = 2_000_000

@@ -124,8 +124,9 @@ export const read = <A, E1, E2>(
 }
 
 /**
- * Turns a redirect into `ReadUnconfirmed`. A `follower` read is never redirected, because the
- * client chose this server and may ask it again.
+ * Converts the errors of a read with the consistency `follower`. A `NotLeader` that names a leader
+ * would become a redirect, so this turns it into `ReadUnconfirmed`. Such a read is never
+ * redirected, because the client chose this server and may ask it again.
  */
 export const atFollower = <E>(error: E): E | RaftNode.ReadUnconfirmed =>
   error instanceof RaftNode.NotLeader && error.leader !== undefined ? new RaftNode.ReadUnconfirmed() : error

@@ -27,7 +27,8 @@ export const completeHeaders = HttpEffect.appendPreResponseHandler((request, res
   Effect.map(reportUnknownOutcome(request, response), (known) => {
     const headers = {
       ...(known.headers["cache-control"] === undefined ? { "cache-control": "no-store" } : {}),
-      // Closes the connection, because a body without a length would be read as the next request.
+      // A 411 refuses a request that didn't declare the length of its body. Close the connection,
+      // because that body would otherwise be read as the next request.
       ...(known.status === 411 ? { connection: "close" } : {})
     }
     return HttpServerResponse.setHeaders(known, headers)

@@ -103,8 +103,8 @@ const isDisguised = (path: string): boolean => {
 }
 
 const checkOther = (url: string, method: string, path: string, query: string): Checked => {
-  // No id and no route of this server needs an escape, and the router would cut the path at a `;`.
-  // Only the name of a procedure may be any text.
+  // A path is plain if it has no percent escapes, which no route or server id needs, and no `;`, at
+  // which the router would cut it. The name of a procedure may be any text, so it may have escapes.
   const isPlain = /^[A-Za-z0-9._/-]*$/.test(path) || /^\/v1\/machines\/[\w.-]+\/[^/;#]+$/.test(path)
   if (!isPlain) {
     return isDisguised(path)

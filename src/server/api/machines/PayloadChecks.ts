@@ -101,9 +101,10 @@ interface Rule {
 }
 
 /**
- * Returns the checks for the JSON that `link` converts to a value of `ast`. The checks assume the
- * standard format, so the conversion is first tried on a sample in that format. A program's own
- * format, such as `31.01.2024` or `12%`, gets no checks.
+ * Returns the checks that a JSON value must pass before `link` converts it to the type `ast`, such
+ * as a text to a date. The checks assume the type's standard format. To see whether `link` uses
+ * that format, this first tries it on a sample. A program's own format, such as `31.01.2024` or
+ * `12%`, gets no checks.
  */
 const ruleOf = (ast: SchemaAST.AST, { to, transformation }: SchemaAST.Link): Rule | undefined => {
   const type = findRepresentation(ast)?.id?.replace("effect/schema/", "") ?? ast._tag
@@ -170,7 +171,9 @@ const mappedParts = (ast: SchemaAST.AST, replace: (part: SchemaAST.AST) => Schem
 }
 
 /**
- * Adds `recordCheck` to the encoded side, because an ordinary check sees the keys already merged.
+ * Returns the fields of `ast` that apply `recordCheck` to a record before it is decoded. An
+ * ordinary check runs after decoding, when keys such as `"1"` and `"01"` have already merged into
+ * one.
  */
 const recordChecks = (ast: SchemaAST.AST): object => {
   if (ast._tag !== "Objects") return {}

@@ -22,10 +22,16 @@ export interface Callable
 
 export interface Running {
   readonly name: string
-  /** The name by which requests address the machine. It is `undefined` for one that runs alone. */
+  /**
+   * The name by which requests to the node address the machine. It is `undefined` if the machine is
+   * the server's only one, and runs instead of the key-value store.
+   */
   readonly address: string | undefined
   readonly version: number
-  /** True if there is an earlier version, or the program has a later one. */
+  /**
+   * True if the machine has versions besides the running one: an earlier one, or a later one that
+   * this program already has.
+   */
   readonly hasVersions: boolean
   readonly procedures: ReadonlyArray<Callable>
   readonly on: LiveProtocol<AnyRequest, AnyReply, AnyRequest, AnyReply>["on"]

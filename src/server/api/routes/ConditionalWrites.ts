@@ -40,7 +40,8 @@ export const write = Effect.fnUntraced(
       if (refusal !== undefined) return yield* refusal
       const result = yield* send({ ...command, ifRevision: revision })
       if (result._tag !== "RevisionMismatch") return result
-      // In a session, a second attempt would only get the same answer again.
+      // Don't retry in a session. The retry would have the same sequence number, so the store would
+      // only repeat its first answer.
       if (sequenced !== undefined) {
         return yield* Conditions.refusal(condition, result.revision) ?? new Errors.RevisionMismatch(result)
       }

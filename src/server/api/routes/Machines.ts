@@ -59,9 +59,9 @@ export const describe = (caller: Caller, machine: string) =>
   }))
 
 /**
- * Returns typed access to the machine that sends the running version's number with each request
- * (`Envelope.ts`). Otherwise a waiting request could be misread if the machine switches to the next
- * version.
+ * Returns a typed client of the machine. The client puts the running version's number into each
+ * request (`Envelope.ts`). Without it, a request that is still waiting when the machine switches to
+ * the next version could be misread.
  */
 const accessOn = ({ address, on }: Running, { propose, read, readStale }: Target) =>
   on(passingAll({ propose, read, readStale }), address)
@@ -75,9 +75,10 @@ const propose = Effect.fnUntraced(function*(node: Node, machine: Running, comman
   const [parameter] = Object.keys(asked.query)
   if (parameter !== undefined) return yield* bad(`${parameter}: only for queries, but ${command._tag} is a command`)
   const inSession = yield* parseSession(asked.headers)
-  // If the session's stored reply doesn't decode, `write` advises the client to retry with a new
-  // sequence number. That is unsafe after a switch of versions: an earlier version may have stored
-  // the reply for this very command, and the retry would run it twice.
+  // If the reply that the session has stored for this sequence number doesn't decode, `write`
+  // advises the client to retry with a new number. That is unsafe after a switch of versions: an
+  // earlier version may have stored the reply for this very command, and the retry would run it
+  // twice. So in that case, report the outcome as unknown instead.
   const mayBeOlder = inSession !== undefined && machine.version > 1
   const isOwn = ({ _tag }: AnyReply): boolean => _tag === command._tag || _tag === `${command._tag}.Failed`
   const reply = yield* write(node, inSession, (target) =>
@@ -123,9 +124,9 @@ const keyAdvice = ({ hasKey, kind, name }: Callable): string => {
 }
 
 /**
- * Answers a request that the running version doesn't accept. That is decided before the session is
- * looked up, so the request may repeat a command that another version has applied. Its outcome is
- * then reported as unknown.
+ * Answers a request that the running version of the machine doesn't accept. This refusal comes
+ * before the session is looked up. So a request in a session may be a retry of a command that
+ * another version has already applied, and its outcome is reported as unknown.
  */
 const refuse = (machine: Running, { request }: Asked, error: Errors.BadRequest | Errors.NotFound) => {
   if (!machine.hasVersions || ErrorResponse.refusedOutcome(request) === "not-applied") return Effect.fail(error)

@@ -1,6 +1,7 @@
 /**
- * The routes that list and delete ranges, and read earlier revisions. A list with only
- * `basicParameters` uses the query of Titan 0.1.0, because the cluster may still have such servers.
+ * The routes that list and delete ranges, and read earlier revisions. If a list request uses only
+ * `basicParameters`, it is run as the simpler query that Titan 0.1.0 understands, because the
+ * cluster may still have servers of that version.
  */
 import * as Effect from "effect/Effect"
 import { toKeys } from "../../../layers/kv/client/KeyRange.ts"

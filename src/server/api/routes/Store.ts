@@ -46,7 +46,7 @@ const grant = Effect.fnUntraced(function*(node: Node, request: Request, headers:
 
 const listKeys = (keys: ReadonlyArray<Uint8Array>) => SlicedJson.list(keys, (key) => [`{${SlicedJson.keyText(key)}}`])
 
-/** The room for a key in an answer, beyond its own bytes. */
+/** The bytes that are added to each key's length when it is counted against `listedBytesMax`. */
 const keyOverheadBytes = 32
 
 /**

@@ -50,7 +50,10 @@ const toRequest = (query: Query, lastEventId: string): WatchRequest => ({
   ...(query.only === undefined ? {} : { only: query.only })
 })
 
-/** An `EventSource` connects again after a response that ends, but not after an error. */
+/**
+ * Returns true if the client seems to be an `EventSource`. Such a client reconnects after a
+ * response that ends normally, but gives up after an error status.
+ */
 const isEventSource = ({ headers }: Request): boolean => headers["accept"]?.includes("text/event-stream") === true
 
 const eventStream = (events: Stream.Stream<string>): Answer =>
@@ -65,14 +68,18 @@ const eventStream = (events: Stream.Stream<string>): Answer =>
     }
   })
 
-/** Tells a person at a terminal why the watch has ended. */
+/**
+ * Formats the reason why a watch has ended as a comment line. Programs ignore that line, but a
+ * person who reads the stream in a terminal sees it.
+ */
 const ending = ({ message }: SubscriptionFailed | Forbidden): string => `: ${message.replaceAll(/\s+/g, " ")}\n\n`
 
 const refuse = (request: Request, error: SubscriptionFailed): Effect.Effect<Answer, Errors.BadRequest | Malformed> => {
   const { message, reason } = error
   if (reason === "Refused") return bad(message)
-  // All other reasons are temporary, so let an `EventSource` reconnect. For example, a server that
-  // has just started may not know yet that the cluster is upgraded.
+  // All other reasons are temporary, so give an `EventSource` a stream that ends instead of an
+  // error, which makes it reconnect. For example, a server that has just started may not know yet
+  // that the cluster is upgraded.
   if (isEventSource(request)) return Effect.succeed(eventStream(Stream.make(ending(error))))
   return reason === "Unsupported"
     ? Effect.fail(new Malformed({ message, reason: "TooNew" }))
@@ -80,8 +87,8 @@ const refuse = (request: Request, error: SubscriptionFailed): Effect.Effect<Answ
 }
 
 /**
- * Ends the response in good order when this server stops, so that the client sees no broken
- * connection. Every write is a whole event.
+ * Ends the response normally when this server stops, so that the client sees no broken connection.
+ * That never cuts an event in two, because each write to the response holds whole events.
  */
 const endOnInterrupt = (request: Request) => (events: Stream.Stream<string>): Stream.Stream<string> =>
   Stream.onExit(events, (exit) =>

@@ -96,7 +96,10 @@ class Parser {
     return name
   }
 
-  /** Returns the end of a piece of a string. It is never within an escape or a character. */
+  /**
+   * Returns the position at which the next slice of a long string ends. That position is never
+   * inside an escape sequence or a multi-byte character.
+   */
   #endOfPiece(): number {
     const bytes = this.#bytes
     const limit = Math.min(bytes.length, this.#at + this.#sliceBytes)

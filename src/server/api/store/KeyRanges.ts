@@ -43,7 +43,10 @@ export const rangeFields = {
   endBase64: base64("end")
 }
 
-/** The parameter in which a client names the timeline that its revision comes from. */
+/**
+ * The parameter with the id of the timeline that a client's revision comes from. A cluster gets a
+ * new timeline when it is restored or recovered, and then refuses requests that name the old one.
+ */
 export const timeline = text(
   "The id of the timeline that the request belongs to, from GET /v1/store. Refused in another one."
 )

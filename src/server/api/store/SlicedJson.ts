@@ -18,7 +18,7 @@ type Text = Iterable<string>
 /** The length of text after which a slice ends. Writing it takes one or two milliseconds. */
 const sliceLength = 64 << 10
 
-/** Returns an object. Fields that are `undefined` are absent. */
+/** Yields the JSON text of an object with these fields. Leaves out those that are `undefined`. */
 export function* object(
   fields: Readonly<Record<string, string | number | boolean | Exclude<Text, string> | undefined>>
 ): Generator<string> {
@@ -67,8 +67,8 @@ const itemList = (items: ReadonlyArray<KeyValue>, without?: "value") =>
   list(items, (item) => [`{${itemText(item, without)}}`])
 
 /**
- * Returns the result of `operation`, as `TxnJson.ts` declares it. A response also has the revision
- * of the store.
+ * Yields the JSON text of an operation's result, in the form that `TxnJson.ts` declares. Pass the
+ * store's `revision` if this result is a whole response, and not one part of a transaction's.
  */
 export const result = (
   operation: Operation | undefined,
