@@ -51,7 +51,7 @@ const riskOf = (folder: string): Risk | undefined => {
 const ancestry = (path: string): ReadonlyArray<string> =>
   Path.dirname(path) === path ? [path] : [...ancestry(Path.dirname(path)), path]
 
-/** Returns the longest beginning of an absolute path that exists. */
+/** Returns the deepest existing path among the absolute `path` and its parent folders. */
 export const existingPart = (path: string): string => ancestry(path).findLast((one) => existsSync(one)) ?? path
 
 /** Resolves the symbolic links in a path whose end need not exist. */
@@ -82,8 +82,8 @@ const search = (given: string): Found | undefined => {
     // Allow the system's temporary folder even if it is inside this folder. Some test runners put
     // it into a cache.
     if (isWithin(temporary, path) && isWithin(real(folder), temporary)) return []
-    // Only warn if the directory is on another device than the folder. A volume that is mounted
-    // there usually belongs to a container, in which no build runs.
+    // If the directory is on another device than the folder, warn instead of refusing. A volume
+    // that is mounted there usually belongs to a container, in which no build runs.
     return [{ folder, path, risk: deviceOf(folder) === deviceOf(path) ? risk : "Possible" }]
   })
   return found.find(({ risk }) => risk === "Certain") ?? found[0]

@@ -17,8 +17,8 @@ export const segmentBytesDefault = 16 << 20
 export const segmentBytesMax = 1 << 30
 
 /**
- * A segment takes at most 1/64 of its disk, rounded down to a multiple of `smallSegmentBytes`, but
- * is not made smaller than that.
+ * On a small disk, segments are made smaller so that at least this many fit. Their size is rounded
+ * down to a multiple of `smallSegmentBytes`, which is also its minimum.
  */
 export const segmentsPerDiskMin = 64
 export const smallSegmentBytes = 1 << 20
@@ -30,8 +30,9 @@ export const slowWriteMsDefault = 1000
 export const fullPauseMs = 1000
 
 /**
- * The time that the holder of a directory has to answer or to end, in milliseconds. The system
- * keeps a killed process, with its locks and its port, until its last write has reached the disk.
+ * How long a starting server waits for the process that has locked its directory to answer or exit,
+ * in milliseconds. The system keeps a killed process, with its locks and its port, until its last
+ * write has reached the disk.
  */
 export const lockHolderMs = 10_000
 
@@ -44,5 +45,7 @@ export const unsyncedBytesMax = 4 << 20
  */
 export const checkedBytesPerSecond = 32 << 20
 
-/** A backup leaves this room for the log to grow, unless that is more than a tenth of the disk. */
+/**
+ * The free space that a backup leaves for the log to grow, or a tenth of the disk if that is less.
+ */
 export const logRoomBytes = 1 << 30

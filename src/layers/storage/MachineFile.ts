@@ -24,7 +24,10 @@ const magic = "TITANMAC"
 const version = 1
 const idAt = 16
 const notesAt = 48
-/** An upper bound for the size of schemas and an initial state. */
+/**
+ * The size limit of the file. It is generous, because the notes may contain schemas and an initial
+ * state.
+ */
 const bytesMax = 64 << 20
 
 export type Name = "machine" | "verdict" | "checksums"

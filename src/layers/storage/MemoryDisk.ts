@@ -37,7 +37,7 @@ export interface Disk {
    * Simulates a crash in the middle of a write: the first `units` of the pending writes survive.
    * The units of one write are, in order: its term and vote, if any; the snapshot that it installs,
    * if any; the new beginning of the log, if any; and each of its entries. If a snapshot survives
-   * without the new beginning, recovery completes the step.
+   * without the new beginning, recovery resets the log to begin after it.
    */
   readonly tear: (units: number) => Effect.Effect<void>
   /**
@@ -46,8 +46,8 @@ export interface Disk {
    */
   nextFailure: "DiskFull" | "Failed" | undefined
   /**
-   * The error of the first call that broke the contract of `Storage`. The caller caused it, not the
-   * disk.
+   * Returns the error of the first call that broke the contract of `Storage`, if any. Such an error
+   * is a bug in the caller, and no simulated fault of the disk.
    */
   readonly misuse: () => StorageError | undefined
   /**

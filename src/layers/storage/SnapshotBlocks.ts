@@ -22,8 +22,8 @@ import * as File from "./wal/File.ts"
  * The ways in which a storage verifies its snapshot:
  *
  * - `Whole`: all of it, at the start and before each use. The storage keeps no checksums of blocks.
- * - `Blocks`: each block when it is read. `recover` then misses most damage. It shows only later,
- *   when restoring the state from the snapshot fails.
+ * - `Blocks`: each block when it is read. `recover` then misses most damage, which appears only
+ *   later, when restoring the state from the snapshot fails.
  * - `BlocksAfterWhole`: the same, but `recover` verifies all of it.
  */
 export type Verifying = "Whole" | "Blocks" | "BlocksAfterWhole"
@@ -162,7 +162,8 @@ export class Blocks {
         const at = block * blockBytes
         return [whole.subarray(Math.max(0, from - at), Math.max(0, end - at)), block + 1] as const
       })
-    // The last block may hold only the trailer. It is verified too, because followers get it.
+    // Verify the last block even if it holds only the trailer, because followers receive the whole
+    // file.
     return Stream.unfold(Math.floor(from / blockBytes), (block) => block < this.count ? next(block) : Effect.undefined)
       .pipe(Stream.filter(({ length }) => length > 0))
   }

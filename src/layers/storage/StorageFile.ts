@@ -65,8 +65,8 @@ export { segmentBytesDefault, segmentBytesMax } from "./Limits.ts"
  */
 export interface Options {
   /**
-   * Created if it does not exist, with its parent directories. No data is created in a folder that
-   * tools delete, such as `node_modules` or `.next`.
+   * The server's data directory. It is created if it does not exist, with its parents. A new server
+   * refuses a directory inside a folder that tools delete, such as `node_modules` or `.next`.
    */
   readonly directory: string
   /**
@@ -78,7 +78,7 @@ export interface Options {
   readonly nodeId: NodeId
   /**
    * The size of a segment file, in bytes. A larger write gets a larger file. The default is 16 MiB.
-   * On a small disk, a file takes at most 1/64 of it, or 1 MiB.
+   * On a small disk, the size is reduced to 1/64 of the disk, but not below 1 MiB.
    */
   readonly segmentBytes?: number | string
   /**
@@ -212,8 +212,8 @@ const recover = Effect.fnUntraced(function*(
       // The last process may have ended between a rename and its sync, so a visible name may not be
       // durable yet.
       yield* File.syncDirectory(directory)
-      // Delete these before anything is appended, because an append may create the next segment
-      // under the same name.
+      // Delete the blank segment files before anything is appended, because an append may create
+      // the next segment under the same name.
       for (const path of blanks) yield* File.unlink(path)
       if (found.log.configuration === undefined) {
         yield* writer.append({ hardState: undefined, start: { ...beginning(initial), keepsLog: true }, entries: [] })
@@ -277,8 +277,8 @@ const persist = (opened: Opened, write: Write): Effect.Effect<Writer.Tried, Stor
   const reset = { ...resetTo(install.snapshot), hardState: undefined, entries }
   const installed = Effect.as(persistInstall(opened, write, install), "Durable" as const)
   const noRoom = Effect.succeed("NoRoom" as const)
-  // Reserve room for both steps first, so that an installed snapshot never waits for the reset of
-  // the log.
+  // First reserve disk space for both log writes: the vote, and the reset of the log. Otherwise the
+  // snapshot could be installed while the reset still has to wait for space.
   return Effect.andThen(
     writer.barrier,
     Effect.uninterruptible(

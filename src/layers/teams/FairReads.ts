@@ -44,7 +44,10 @@ export class FairReads implements ReadTurns {
     this.#queues.set(read.origin?.name, queue.add(read))
   }
 
-  /** Returns the next slice of each team. A read leaves its queue when a slice yields it. */
+  /**
+   * Returns one slice for each team: an iterable that yields the team's reads until its time is up.
+   * Each read is removed from its queue when it is yielded.
+   */
   round(): ReadonlyArray<Iterable<ReadyRead>> {
     return Array.from(this.#queues, ([team, queue]) => this.#slice(team, queue))
   }

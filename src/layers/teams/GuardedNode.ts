@@ -72,7 +72,10 @@ export const hasSomewhere = (holder: Holder | undefined, needed: Role): holder i
 
 const usualRole = RequiredRoles.roleFor({})
 
-/** Returns the bytes that the node must get instead of `request`, or the refusal. */
+/**
+ * Decides whether the token may send `request`. Returns the refusal, or else the bytes to pass to
+ * the node, which the state machine may have rewritten.
+ */
 const decide = (
   { permit, roleFor = usualRole }: Pick<Service, "permit" | "roleFor">,
   holder: Holder | undefined,
@@ -121,8 +124,9 @@ const attempt = (decide: Decide, request: Uint8Array): Uint8Array | Exit.Exit<ne
 type Answers<E> = ReadonlyArray<Exit.Exit<Uint8Array, E>>
 
 /**
- * Checks a batch. Sends the permitted requests with their positions in it, and answers the others
- * with `Forbidden`. `send` gets `undefined` if all requests are permitted unchanged.
+ * Checks a batch, and answers the refused requests with `Forbidden`. Passes the permitted ones to
+ * `send`, each with its position in the batch. If all are permitted unchanged, `send` gets
+ * `undefined` instead, and must send the original batch.
  */
 const several = <E>(
   decide: Decide,
@@ -165,7 +169,10 @@ const sessionsOf = (node: Service, holder: Holder | undefined): OwnedRequests =>
   return (isOwner ? node.ownedBy?.(holder.name) : undefined) ?? node
 }
 
-/** `holder` returns the present permissions of the token, or `undefined` if it has none. */
+/**
+ * Wraps `node` for one token. `holder` returns the token's present permissions, or `undefined` if
+ * it has none.
+ */
 export const make = (node: Service, holder: () => Holder | undefined): GuardedNode => {
   const deciding = (kind: RequestKind): Decide => (request) => {
     const decision = decide(node, holder(), kind, request)

@@ -30,8 +30,8 @@ const windowBytes = 2 << 20
 const commandBytes = 512
 
 /**
- * The most commands that are refused for waiting too long between two yields. Refusing this many
- * takes a few milliseconds.
+ * Commands that have waited too long are refused in groups of this size, with a yield after each
+ * group. One group takes a few milliseconds.
  */
 const refusedMax = 1000
 
@@ -50,7 +50,10 @@ export class WritePacing {
   readonly #parts: PacingParts
   /** Only teams with waiting commands have a queue. */
   readonly #queues = new Map<string, LinkedSet<Proposal>>()
-  /** The number of waiting attempts of each command of a session. */
+  /**
+   * For each command of a session, the number of its attempts (the original and its retries) that
+   * wait here.
+   */
   readonly #attempts = new Map<string, number>()
   readonly #inFlight = new Shares()
   #inFlightBytes = 0
@@ -149,9 +152,9 @@ export class WritePacing {
   }
 
   /**
-   * Returns what each team has added to the log since the snapshot that is being written began, or
-   * `undefined` if there is none. Teams are limited to a share of the log's room only during a
-   * snapshot, because its completion is sure to make new room for those that wait.
+   * Returns what each team has added to the log since the node began to write its current snapshot,
+   * or `undefined` if it isn't writing one. A team's share of the log is limited only during a
+   * snapshot, because only then is it certain that room will be freed for the commands that wait.
    */
   #growthIn({ isTakingSnapshot, snapshot }: NodeState): Growth | undefined {
     if (!isTakingSnapshot) this.#growth = undefined

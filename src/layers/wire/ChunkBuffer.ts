@@ -1,7 +1,7 @@
 /**
- * Collects bytes that arrive in chunks of any size. Each array takes about 100 bytes of memory
- * besides its content, and a view keeps its whole buffer. So small chunks are copied together, and
- * the memory stays in proportion to the bytes that have arrived.
+ * Collects bytes that arrive in chunks of any size. Small chunks are copied into larger blocks, so
+ * that memory stays in proportion to the bytes received. Keeping them as they are would cost about
+ * 100 bytes extra for each, and a chunk that is a view would keep its whole buffer alive.
  */
 
 /** Chunks of at least this size are kept as they are. */

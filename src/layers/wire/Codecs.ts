@@ -2,7 +2,8 @@
  * Encodes messages, entries, configurations and snapshots for your own `Storage` or `Transport`.
  *
  * Every format carries its version, and later releases read the earlier versions. Only snapshots
- * have a checksum. Decoded values share their memory with the bytes, so don't reuse those.
+ * have a checksum. Decoded values share their memory with the bytes, so don't overwrite bytes that
+ * you have decoded.
  *
  * **Example** (Encoding and decoding a message)
  *

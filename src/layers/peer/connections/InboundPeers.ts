@@ -38,8 +38,8 @@ const otherLists = checkPlaces +
 const noDataAdvice = (id: NodeId): string => `${ClusterMismatch.wrongListAdvice(id)}. ${lostDataAdvice(id)}`
 
 /**
- * Refuses a server of another cluster. The refusal tells a new server which cluster exists already
- * (`ClusterChoice.ts`).
+ * Refuses a caller that has another cluster id. If the caller is new, it learns from the refusal
+ * that this cluster already exists (`ClusterChoice.ts`).
  */
 const otherCluster = (inbox: PeerInbox["Service"], hello: PeerRpc.Greeting) => {
   const { clusterId, id } = inbox
@@ -47,8 +47,9 @@ const otherCluster = (inbox: PeerInbox["Service"], hello: PeerRpc.Greeting) => {
   const own = inbox.standing?.()
   const servers = inbox.servers?.() ?? []
   const isMember = own === "Member" && inbox.isMember?.(hello.from) === true
-  // A member calls only members of its cluster. So if a member calls this new server, its cluster
-  // already lists this server, and the advice must not be to add it.
+  // A member calls only members of its cluster. So if the caller is a member and this server is not
+  // one yet, the caller's cluster already lists this server's id. The message must then not advise
+  // adding this server.
   const isOwnMember = own !== undefined && own !== "Member" && hello.standing === "Member"
   const advice = own === "Member" && hello.standing === "Member"
     ? ClusterMismatch.otherId({ id, clusterId }, { id: from, clusterId: hello.clusterId })
@@ -174,8 +175,8 @@ const warning = (inbox: PeerInbox["Service"]) => {
 
 export const make = (inbox: PeerInbox["Service"]): InboundPeers => {
   const warn = warning(inbox)
-  // Each peer has at most one token, so the number of members and strangers bounds both maps. The
-  // oldest token comes first.
+  // Each peer has at most one token. So both maps are bounded by the number of members plus the
+  // limit on callers that are not members. The oldest token comes first.
   const tokenOf = new Map<NodeId, string>()
   const callers = new Map<string, Caller>()
   const fragments = new Fragments.Joiner()

@@ -32,7 +32,7 @@ export const encodeTime = (timeMs: number): Uint8Array => {
 export const decodeTime = (body: Uint8Array): number | undefined =>
   body.length < 8 ? undefined : new DataView(body.buffer, body.byteOffset).getFloat64(0)
 
-/** The longest body before both sides have been introduced. */
+/** The longest frame body that is accepted until `Hello` has been answered. */
 export const introductionBytesMax = 64 << 10
 
 /**

@@ -1,6 +1,6 @@
 /**
- * The service that takes callers and their messages from the server side of the protocol to the
- * transport, and the reasons why this server may not take part.
+ * The service through which the routes at `/raft` hand incoming calls and messages to the
+ * transport. Also has the errors that keep this server from taking part in its cluster.
  */
 import * as Context from "effect/Context"
 import * as Data from "effect/Data"
@@ -12,8 +12,8 @@ import type { Inbound } from "../../../services/Transport.ts"
 import type { Greeting, MemberState, Refused, Welcome } from "./PeerRpc.ts"
 
 /**
- * This server may not take part, because another disk or process is known under its name. `message`
- * explains why, and what to do.
+ * This server may not take part in the cluster, because the others know its id with another disk or
+ * process. `message` explains why, and what to do.
  *
  * @see `TransportHttp.diskRefused`, which fails with it
  * @category errors
@@ -21,13 +21,16 @@ import type { Greeting, MemberState, Refused, Welcome } from "./PeerRpc.ts"
  */
 export class DiskRefused extends Data.TaggedError("DiskRefused")<{
   readonly message: string
-  /** True if the server's data directory is a copy: the original runs, or had more entries. */
+  /**
+   * True if the server's data directory is a copy. Either the original is still running, or the
+   * original had log entries that this copy lacks.
+   */
   readonly isCopy?: boolean
 }> {}
 
 ErrorIdentity.share({ DiskRefused })
 
-/** A cluster that exists already, and the listed server that belongs to it. */
+/** An existing cluster that a new server has found, and the peer that reported it. */
 export interface OtherCluster {
   readonly clusterId: string
   readonly member: NodeId
@@ -68,14 +71,17 @@ export class PeerInbox extends Context.Service<PeerInbox, {
   /** Returns true if `id` is neither a member nor a server that this process was started with. */
   readonly isStranger: (id: NodeId) => boolean
   readonly isMember?: (id: NodeId) => boolean
-  /** Returns the members, or the list of a new server, as `ID=URL`. */
+  /** Returns the members as `ID=URL`. A new server returns the voters that it was started with. */
   readonly servers?: () => ReadonlyArray<string>
   /**
    * Handles a call from a server of this cluster. Returns once the caller's messages may be
    * accepted. `diskId` comes from its `Hello`.
    */
   readonly greet: (hello: Greeting, diskId: DiskId) => Effect.Effect<Welcome, Refused>
-  /** Refuses a caller that has this server's own id, and meant to call a server with another id. */
+  /**
+   * Returns the refusal for a caller that has the same id as this server, and that meant to call a
+   * different server.
+   */
   readonly refuseOwnId?: (hello: Greeting) => Refused
   /**
    * Returns a check that must succeed before messages from `from` with that disk are accepted, or

@@ -11,11 +11,12 @@
  *   Deliver { token, messages } →     ← (nothing)  or  Refused { reason: "UnknownToken" }
  * ```
  *
- * Each side reports its own disk and the disks with which it has met the other servers, including
- * the other side. So if either side has met the other with a different disk, both learn of it. The
- * called server also reports whether it counts the caller among the members. It accepts the caller
- * even if not, because a server answers every caller (rule V4). Its standing and voters tell a new
- * server which cluster exists already (`ClusterChoice.ts`).
+ * Each side reports the id of its own disk, and the disk id that it remembers for every other
+ * server, including the other side. So if either side remembers the other with a different disk,
+ * both learn of it. The called server also reports whether it counts the caller among the members.
+ * It accepts the caller even if not, because a server answers every caller (rule V4). Its standing
+ * (`MemberState`) and its voters tell a new server which cluster exists already
+ * (`ClusterChoice.ts`).
  *
  * Every version must be able to read `Hello`, so only optional fields may be added to it.
  * Everything else may change together with `protocolVersion`.
@@ -73,8 +74,8 @@ export class Refused extends Schema.TaggedError<Refused>()("Refused", {
    */
   isCopy: Schema.optionalKey(Schema.Boolean),
   /**
-   * Present if the caller's disk is refused: the log index since which, as far as the called server
-   * knows, the caller's id has belonged to another disk.
+   * Present if the caller is refused because the called server knows its id with another disk: the
+   * log index from which the id has belonged to that other disk.
    */
   since: Schema.optionalKey(Schema.Int),
   /** If the caller's disk is refused: true if the called server leads. */
@@ -103,7 +104,10 @@ export const Welcome = Schema.Struct({
   /** Absent if the called server knows no configuration yet. */
   isMember: Schema.optionalKey(Schema.Boolean),
   standing: Schema.optionalKey(MemberState),
-  /** The voters according to the called server. A new server reports those of its list. */
+  /**
+   * The voters according to the called server. A new server reports the voters that it was started
+   * with.
+   */
   voters: Schema.optionalKey(Schema.Array(Schema.String)),
   /** The feature level that the called server supports; absent for 0. */
   level: Schema.optionalKey(Schema.Int),
@@ -134,7 +138,7 @@ export class Hello extends Rpc.make("Hello", {
     url: Schema.optionalKey(Schema.String),
     /** The disk of the caller. */
     diskId: Schema.optionalKey(Schema.String),
-    /** The disk that the caller has met under the name of each server. */
+    /** The disk id that the caller remembers for each server. */
     disks: Schema.optionalKey(Disks),
     since: Schema.optionalKey(Since),
     /** True if the caller leads. */

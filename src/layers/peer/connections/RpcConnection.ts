@@ -96,7 +96,8 @@ export const connect = Effect.fnUntraced(function*(options: ConnectOptions) {
     welcome,
     broken,
     deliver,
-    // `RpcClient` has no calls without an answer, but the protocol supports them.
+    // Send the request through the protocol directly, because `RpcClient` can't make a call that
+    // expects no answer.
     notify: (messages) =>
       Effect.flatMap(
         Effect.orDie(encode({ token, messages: joined(messages) })),

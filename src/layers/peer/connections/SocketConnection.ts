@@ -81,7 +81,10 @@ class Arrived {
     return undefined
   }
 
-  /** Handles the frames of `stream` as they arrive, until one needs an effect, and runs that. */
+  /**
+   * Handles the frames of `stream` as they arrive. When `handle` returns an effect for a frame,
+   * stops reading and runs that effect.
+   */
   handleAll(stream: Duplex, handle: Handle, ended: Effect.Effect<void, unknown>): Effect.Effect<void, unknown> {
     return StreamReads.forEachChunk(stream, (chunk) => this.add(chunk) ?? this.handle(handle), ended, () => true)
   }
@@ -130,7 +133,7 @@ const framed = Effect.fnUntraced(function*(socket: Socket.Socket, bodyBytesMax: 
     forEach: (handle: Handle, stream?: Duplex) =>
       Effect.whileLoop({
         while: () => true,
-        // At the end of the stream, `more` fails with the reason.
+        // When the stream has ended, `more` fails with the reason why the connection closed.
         body: () => arrived.handle(handle) ?? (stream === undefined ? more : arrived.handleAll(stream, handle, more)),
         step: () => {}
       }),

@@ -4,8 +4,8 @@
  *
  * - There are at most `unintroducedMax` of them. Beyond that the oldest is closed, because a real
  *   server introduces itself as soon as it is connected.
- * - Only one begins in each turn of the event loop, however many arrive together, so that the
- *   server's work for its peers and clients goes on in between.
+ * - The server starts to serve only one of them in each turn of the event loop, however many arrive
+ *   together, so that the server's work for its peers and clients goes on in between.
  * - Each has `introductionMsMax` to introduce itself, and may send only as many bytes as an
  *   introduction takes.
  *
@@ -36,7 +36,7 @@ const silence = (stream: Socket): Effect.Effect<void> =>
   }).pipe(Effect.repeat({ while: (hasSpoken) => hasSpoken }), Effect.asVoid)
 
 export class UnidentifiedPeers {
-  /** Oldest first. */
+  /** The connections of unidentified callers, oldest first. */
   readonly #all = new LinkedSet<Socket>()
   readonly #turns = new WebSocketRoute.ConnectionTurns()
 

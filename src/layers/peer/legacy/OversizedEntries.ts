@@ -1,6 +1,6 @@
 /**
- * Sends entries that exceed the transport's `messageBytesMax`. Logs of earlier versions can have
- * them, and they may be committed, so the leader can neither remove nor skip them.
+ * Sends entries that exceed the transport's `messageBytesMax`. A log that an earlier version wrote
+ * can contain such entries. They may be committed, so the leader can neither remove nor skip them.
  */
 import type { AppendEntries } from "../../../domain/Message.ts"
 import * as WebSocketRoute from "../../http/WebSocketRoute.ts"

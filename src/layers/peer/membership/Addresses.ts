@@ -46,7 +46,7 @@ const isLoopback = (url: string): boolean => /^(?:localhost|127\..*|\[::1\])$/i.
 export class Addresses {
   readonly #id: NodeId
   readonly #urls: ReadonlyMap<NodeId, string>
-  /** Oldest first. */
+  /** The learned addresses of each server, oldest entry first. */
   readonly #learned = new Map<NodeId, Learned>()
   configuration = Configuration.unknown
 
@@ -104,9 +104,10 @@ export class Addresses {
   }
 
   /**
-   * Adopts a new configuration. A member's new address in it is tried first, unless this process
-   * was started with an address for that member that differs from the previous configuration's.
-   * Keeps the address of a removed server, so that the server can still be told of its removal.
+   * Adopts a new configuration. If it gives a member a new address, that address is tried first.
+   * The exception is a member for which this process was started with a different address than the
+   * previous configuration had, because this process may need that other route. Keeps the address
+   * of a removed server, so that the server can still be told of its removal.
    */
   reconfigure(next: Configuration.Configuration): void {
     const before = this.configuration
@@ -135,9 +136,10 @@ export class Addresses {
   }
 
   /**
-   * Returns true if the reported `url` means that the server has moved. The first report of `id` is
-   * no move if this process was started with an address for `id` that differs from the
-   * configuration's, because this process may have to reach it by that other route.
+   * Returns true if the reported `url` means that the server has moved. This process may have been
+   * started with an address for `id` that differs from the configuration's, because it needs
+   * another route to that server. In that case, the first address that `id` reports doesn't count
+   * as a move.
    */
   #isMove(id: NodeId, url: string): boolean {
     const given = this.#urls.get(id)
@@ -166,8 +168,8 @@ export class Addresses {
 
   /**
    * Records that `id` was not reached at any of its addresses. Returns whether to go on trying.
-   * There is no need to keep calling a server that is no member, because it calls this one when it
-   * is back. A stranger's address is forgotten, and learned again from that call.
+   * There is no need to keep calling a non-member, because it calls this server when it is back. A
+   * stranger's address is forgotten, and learned again from that call.
    */
   unreachable(id: NodeId): boolean {
     if (this.isStranger(id)) this.#learned.delete(id)

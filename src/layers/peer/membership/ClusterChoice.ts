@@ -2,7 +2,8 @@
  * Decides which cluster a new server belongs to: the one that its list of voters describes, or one
  * that exists already.
  *
- * A list of voters may have grown in code, or may name a server whose data is elsewhere. If new
+ * A server is started with a list of voters. Somebody may have added servers to that list without
+ * adding them to the running cluster, or it may name a server whose data is elsewhere. If new
  * servers followed such a list immediately, they would elect a leader among themselves and replace
  * a cluster that holds data with an empty one. So a server with an empty log first asks every
  * server of its list, and the answers decide:
@@ -100,8 +101,8 @@ export class ClusterChoice {
   }
 
   /**
-   * Records that `peer` uses another cluster id. A peer whose program reports no standing may hold
-   * data, so this server begins no cluster then.
+   * Records that `peer` uses another cluster id. If `peer` is too old to report its standing, it
+   * may hold data, so it is treated as a member of another cluster, and this server begins none.
    */
   recordOtherCluster(peer: NodeId, { standing }: Pick<Refused, "standing">): void {
     this.#answers.set(peer, standing === "New" ? "Differs" : standing === "Waiting" ? "Waits" : "IsElsewhere")
@@ -143,7 +144,7 @@ export class ClusterChoice {
 
   /**
    * Returns true if no other voter is known to have begun this cluster. Learners do not count,
-   * because they take part without asking.
+   * because they act as members without first asking the other servers.
    */
   isFirst(): boolean {
     return !this.#withAnswer("HasBegun").some((id) => this.list.voters.includes(id))

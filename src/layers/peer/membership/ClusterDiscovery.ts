@@ -26,7 +26,10 @@ interface Options {
   readonly onBeginning: (configuration: Configuration.Configuration) => void
 }
 
-/** Servers that start together have answered after this time, so nothing is logged before. */
+/**
+ * Nothing is logged about missing voters for this long, because servers that start together need
+ * about this time to answer.
+ */
 const quietMs = 2000
 
 const listed = (ids: ReadonlyArray<NodeId>): string => ids.join(" ")
@@ -34,7 +37,9 @@ const listed = (ids: ReadonlyArray<NodeId>): string => ids.join(" ")
 export class ClusterDiscovery {
   readonly #options: Options
   readonly #otherCluster = Deferred.makeUnsafe<OtherCluster>()
-  /** `undefined` for a server that knows its cluster. */
+  /**
+   * The search for this server's cluster, or `undefined` if the server already knows its cluster.
+   */
   #choice: ClusterChoice | undefined
   /** True once the node was told that a member has to add this server. */
   #isWaiting = false
@@ -43,7 +48,9 @@ export class ClusterDiscovery {
     this.#options = options
   }
 
-  /** `undefined` for a server that is not new, or no longer new. */
+  /**
+   * This server's standing while it searches for its cluster, and `undefined` at any other time.
+   */
   get standing(): MemberState | undefined {
     if (this.#choice === undefined) return undefined
     return isToBeAdded(this.#choice.verdict) ? "Waiting" : "New"

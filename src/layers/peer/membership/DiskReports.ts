@@ -10,9 +10,10 @@
  * - A server that waited to be added installs its first snapshot, in which it does not vote. That
  *   snapshot covers the removal of its former self (rule M8), and the index is the snapshot's.
  *
- * A higher index doesn't prove that the reported disk is right. A server that has replayed the
- * addition late believes the first disk that answers, and a downgrade drops indices. So a report
- * replaces a known disk only if this server's own log has shown no configuration after that index.
+ * A higher `since` in another server's report doesn't prove that the reported disk is right. The
+ * reporter may have replayed the addition late, and then believed the first disk that answered. A
+ * downgrade also drops these indices. So a report replaces a known disk only if this server has
+ * missed the change: its own log has shown no configuration after the reported index.
  */
 import * as Configuration from "../../../domain/Configuration.ts"
 import type { LogIndex } from "../../../domain/Entry.ts"
@@ -21,7 +22,10 @@ import { type DiskId, isDiskId } from "../../../services/Storage.ts"
 import type { NodeView } from "../../../services/Transport.ts"
 import type * as PeerRpc from "../connections/PeerRpc.ts"
 
-/** The disks that a server knows, and the index from which each counts. An absent index is 0. */
+/**
+ * The disks that a server knows. `since` has the log index from which each id has had its disk, or
+ * no entry for 0.
+ */
 export interface Report {
   readonly disks: ReadonlyMap<NodeId, DiskId>
   readonly since: ReadonlyMap<NodeId, LogIndex>
@@ -41,7 +45,10 @@ export const reportIn = ({ disks, since = [] }: Pick<PeerRpc.Welcome, "disks" | 
   since: new Map(since.slice(0, reportedDisksMax).filter(([id, index]) => isNodeId(id) && index > 0))
 })
 
-/** Returns the ids that were added by the entries that only `after` has, each with its `since`. */
+/**
+ * Returns the ids that were added by configurations that are in `after` but not in `before`. Each
+ * id is mapped to its `since` (see the header).
+ */
 export const additions = (before: Configuration.InForce, after: Configuration.InForce): ReadonlyMap<NodeId, LogIndex> =>
   new Map(after.along.flatMap((one, i) => {
     const previous = after.along[i - 1]

@@ -1,4 +1,7 @@
-/** Recognizes servers of another cluster that has the same id, by the disks that they have met. */
+/**
+ * Recognizes a peer that belongs to a different cluster with the same cluster id, by comparing the
+ * disk ids that the peer and this server remember for other servers.
+ */
 import type { NodeId } from "../../../domain/NodeId.ts"
 import { stillJoining } from "../../../services/errors/ReleasedTexts.ts"
 import type { DiskId, Identity } from "../../../services/Storage.ts"
@@ -17,11 +20,11 @@ interface Known {
 }
 
 /**
- * Returns true if `peer` must have begun another cluster with the same id. It is called for a
- * member that doesn't vote here yet, but already takes part in some cluster. The evidence is that
- * this server doesn't know its disk, and that no disk in its report (`others`) is one that this
- * server knows. It proves nothing that `peer` has met this server, because `peer` counts every
- * server on its list.
+ * Returns true if `peer` must have begun another cluster with the same id. `peer` is a member that
+ * doesn't vote here yet, but already takes part in some cluster. It counts as foreign if this
+ * server knows neither its disk nor any disk in its report (`others`). This server's own disk in
+ * that report is no evidence either way, because `peer` remembers every server that it was started
+ * with.
  */
 const isMemberOfOther = ({ disks: { known } }: Known, peer: NodeId, others: ReadonlyMap<NodeId, DiskId>): boolean =>
   !known.has(peer) && ![...others].some(([one, its]) => known.get(one) === its)
@@ -51,7 +54,7 @@ export const foreignProblem = (
     ? !isMemberOfOther(known, peer, others)
     : known.disks.haveMet(peer, diskId, others, known.identity.diskId)
   if (own !== "Member" || isVoter || mayBeNew || isKnown) return undefined
-  // A server that is catching up has met nobody yet, which proves nothing about `peer`.
+  // If this server is still catching up and knows no disks yet, not knowing `peer` proves nothing.
   if (known.disks.known.size === 0 && !configuration.voters.includes(known.id)) {
     return `${known.id} ${stillJoining}, and does not know ${peer} yet. This passes by itself once ${known.id} has caught up with the leader`
   }

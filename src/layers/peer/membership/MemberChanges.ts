@@ -1,4 +1,7 @@
-/** Updates the known disks when this server's log changes the members. */
+/**
+ * Updates the disk ids that this server remembers for its peers (`PeerDisks.ts`) when its log adds
+ * or removes members.
+ */
 import * as Effect from "effect/Effect"
 import * as Configuration from "../../../domain/Configuration.ts"
 import type { NodeId } from "../../../domain/NodeId.ts"
@@ -51,7 +54,7 @@ export class MemberChanges {
     this.#seen = view
   }
 
-  /** Records a change. Returns the writes that follow from it. */
+  /** Records a change of members. Returns an effect that writes the updated list of known disks. */
   record(changed: Changed, view: NodeView | undefined): Effect.Effect<void> {
     const disks = this.#disks
     const before = this.#seen ?? view

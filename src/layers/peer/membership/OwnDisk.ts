@@ -1,10 +1,10 @@
 /**
  * Decides whether this server stops when another one knows a different disk under its name.
  *
- * A new disk is useless if the former one was lost without a removal, so its server stops. But the
- * other server may have been down while the name was removed and added again. It must not stop the
- * rightful member. So a server with a new disk (`Admission.isFirstLife`) goes on in three
- * situations:
+ * A server that has lost its disk, and comes back with a new one without having been removed, must
+ * stop. But the objecting server may just be out of date: it may have been down while the id was
+ * removed and added again. Its objection must not stop the rightful member. So a server with a new
+ * disk (`Admission.isFirstLife`) goes on in three situations:
  *
  * - Its own disk counts from a later index than the one that the other knows (`DiskReports.ts`).
  * - It waits to be added, and the other does not lead. It has no rights until a leader adds it.
@@ -24,7 +24,10 @@ import { isJoining } from "./DiskReports.ts"
 /** Another server's refusal of this server's disk. */
 export interface Objection {
   readonly message: string
-  /** Present if the disk has forgotten entries, or if another process has it. */
+  /**
+   * Present if this server's disk has forgotten entries, or if another process uses the same disk.
+   * True if this server is the copy, and false if it is the original.
+   */
   readonly isCopy?: boolean | undefined
   /**
    * The log index since which, as far as the objecting server knows, this server's id has belonged
@@ -66,7 +69,9 @@ export class OwnDisk {
     Deferred.doneUnsafe(this.#refused, Exit.fail(error))
   }
 
-  /** Records that a member of a cluster has answered a call of this disk. */
+  /**
+   * Records that a member of a cluster has accepted a call from this server with its present disk.
+   */
   accepted(): void {
     this.#isAccepted = true
   }
@@ -82,8 +87,9 @@ export class OwnDisk {
     if (isCopy === false || !own.admission.isFirstLife || since < own.since()) return
     const view = own.view()
     const isWaiting = own.standing() === "Waiting" || (view !== undefined && isJoining(own.id, view))
-    // Only a leader's objection stops a waiting server. An earlier version doesn't say whether it
-    // leads, so believe it, unless a member has accepted this disk or a leader is known.
+    // A server that waits to be added stops only if the leader objects. An objector of an earlier
+    // version doesn't say whether it leads. Assume that it does, unless a member has accepted this
+    // disk or a leader is known.
     const isDecisive = isLeader ?? !(this.#isAccepted || view?.leaderId !== undefined)
     if (isWaiting && !isDecisive) return
     if (own.standing() === "New" && isLeader !== true && !own.hasAskedAll()) this.#pending = objection

@@ -8,9 +8,10 @@
  * before it accepts any message of a member, with which disk it first met the member. It talks to
  * no other disk under that name (`decisions/lost-disks.md`).
  *
- * Any process can call under an id, but only one answers at its address. So while this server is
- * new itself, the disk of a new caller is tentative until it is reached there. Otherwise a second
- * server with the same id could lock out the right one by calling first.
+ * Any process can call under an id, but only one answers at its address. So while this server and a
+ * caller are both new, the caller's disk is only tentative until this server has reached the caller
+ * at that address. Otherwise a second server with the same id could lock out the right one by
+ * calling first.
  *
  * A disk that has forgotten entries counts as lost: its id is replaced by a tombstone, which
  * spreads with the reports about disks.
@@ -57,7 +58,7 @@ const lostDiskText = (id: NodeId, by: NodeId): string =>
   `directory, start it with that (--data-dir). ${sameIdAdvice(id)}. ` +
   `But if another server runs as ${id}, leave that one as it is, and give the second one an id of its own`
 
-/** The circumstances in which a server has reported its disks. */
+/** The sender of a report about disks, and this server's own state when the report arrived. */
 export interface Source {
   readonly id: NodeId
   readonly diskId: DiskId
@@ -162,9 +163,9 @@ export class PeerDisks {
       const disks = new Map(this.known)
       const since = new Map(this.since)
       for (const [one, index] of report.since) {
-        // Never take this server's own index from a report. If the reporter has accepted a wrong
-        // disk, that disk would get the index, and would then ignore the rightful objections of the
-        // others.
+        // Never take the `since` of this server's own id from a report. If this server's disk is
+        // the wrong one and the reporter has accepted it by mistake, this server would get a high
+        // `since`. It would then dismiss the rightful objections of the others as outdated.
         if (one === this.#id) continue
         if (index <= (since.get(one) ?? 0)) continue
         const its = one === id ? diskId : report.disks.get(one)
@@ -185,9 +186,10 @@ export class PeerDisks {
   }
 
   /**
-   * Remembers that `id` has this disk, if it is a member, and its report about members that are not
-   * known yet or have forgotten entries. Returns once this is durable. Fails if `id` is known with
-   * another disk. `isNewCaller`: `id` has called this server, and is new.
+   * Remembers the disk of `id`, if `id` is a member. From its report, also adopts the disks of
+   * members that this server doesn't know yet, and the tombstones. Returns once this is durable.
+   * Fails if `id` is known with another disk. `isNewCaller` is true if `id` has called this server,
+   * and is new.
    */
   meet(
     id: NodeId,
@@ -277,7 +279,10 @@ export class PeerDisks {
     return this.#writing.withPermit(Effect.suspend(change))
   }
 
-  /** Updates the memory only after the write is durable, so an interrupted call admits nobody. */
+  /**
+   * Writes the known disks, and updates the memory only once they are durable. So if the write is
+   * interrupted, no peer is accepted on the basis of an unsaved disk id.
+   */
   #remember(next: KnownDisks): Effect.Effect<void, StorageError> {
     return Effect.andThen(this.#rememberDisks(next), Effect.sync(() => void (this.#known = next)))
   }

@@ -22,7 +22,10 @@ export class PeerLevels {
     this.#inForce = inForce
   }
 
-  /** The field of a `Hello` or a `Welcome`. Level 0 is left out, as earlier programs do. */
+  /**
+   * The `level` field for a `Hello` or a `Welcome`. It is omitted for level 0, so that the message
+   * looks like one from an earlier version.
+   */
   get announced(): { readonly level?: number } {
     return this.#supported === 0 ? {} : { level: this.#supported }
   }

@@ -39,7 +39,8 @@ const copyReportMs = 15 * 60_000
 /** Returns true if the process answers a ping that is sent now. */
 const answers = Effect.fnUntraced(function*({ closed, connection }: Reached) {
   const answered = yield* Deferred.make<boolean>()
-  // Detached, because an interrupted call tries to tell a peer that may not listen.
+  // Run the ping in a detached fiber. An interrupted call tries to tell the peer, and would wait if
+  // the peer isn't listening.
   yield* Effect.forkDetach(
     Effect.onExit(connection.deliver([]), (exit) => Deferred.succeed(answered, Exit.isSuccess(exit))).pipe(
       Effect.ignore
@@ -101,8 +102,9 @@ export class PeerProcesses {
         ? Effect.undefined
         : Effect.map(answers(reached), (isAlive) => isAlive ? reached : undefined)
     })
-    // The caller reports a new address. Wait for this server's own first call to that member,
-    // because right after a start it would otherwise mistake a copy for a server that has moved.
+    // The caller reports a new address, so it has either moved or is a copy. Wait for this server's
+    // own first call to that member. Right after a start there is no connection to the original
+    // yet, so a copy would be mistaken for a server that has moved.
     return hasMoved
       ? Effect.andThen(Effect.timeoutOption(Deferred.await(this.#firstCall(from)), firstCallMsMax), probe)
       : probe

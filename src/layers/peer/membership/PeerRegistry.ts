@@ -83,7 +83,10 @@ interface Options {
   readonly etcdUrl: string | undefined
   /** Returns the state of the node, or `undefined` if the transport has no node. */
   readonly view: () => NodeView | undefined
-  /** Called when a snapshot may hide changes of members. */
+  /**
+   * Called when a snapshot has replaced log entries, so that this server may have missed changes of
+   * members.
+   */
   readonly onGap: () => void
   /** Called when this server starts to take part. */
   readonly onAdmitted: () => void
@@ -112,7 +115,10 @@ interface Known extends Options {
   readonly removal: Removal
 }
 
-/** Starts to take part as soon as the admission is durable, however long that takes. */
+/**
+ * Records durably that this server is admitted, retrying as long as necessary, and then lets it
+ * take part in the cluster.
+ */
 const admit = (known: Known): Effect.Effect<unknown> =>
   known.disks.admit.pipe(
     Effect.retry(Schedule.spaced(retryMs)),
@@ -336,7 +342,7 @@ const reconfigure = (known: Known): PeerRegistry["reconfigure"] => {
 const helloTo = (known: Known): PeerRegistry["helloTo"] => (to) => {
   const { addresses, id, identity, levels } = known
   const own = addresses.own()
-  // Leaves out an address such as 0.0.0.0, with which others would call their own machine.
+  // Don't report an address such as 0.0.0.0, because others would reach their own machine with it.
   const url = own === undefined || addressProblem(own) !== undefined ? undefined : own
   return {
     protocolVersion: PeerRpc.protocolVersion,

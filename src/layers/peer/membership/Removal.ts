@@ -2,9 +2,9 @@
  * Tells a server that its cluster has removed it while it was down or cut off. It can't learn that
  * from its own log, because no leader sends it entries any more.
  *
- * Another server names a committed index at which this server's disk was no member. That proves a
- * removal only if it is beyond this server's latest configuration. So a server that was just added
- * doesn't believe a member that lags behind.
+ * A peer can report a committed index at which this server was not a member. That proves a removal
+ * only if the index is beyond this server's latest configuration. Otherwise a server that was just
+ * added would believe a lagging peer that has not seen the addition yet.
  */
 import * as Effect from "effect/Effect"
 import * as Configuration from "../../../domain/Configuration.ts"

@@ -1,6 +1,7 @@
 /**
- * Hands events from peers to the node. Events are lost while the node isn't listening, except for
- * `Begins`, which tells it its cluster: that one is kept, and delivered when it starts to listen.
+ * Hands events from peers to the node. Events are lost while the node isn't listening. The
+ * exception is `Begins`, which tells a new node which cluster it belongs to. That event is kept,
+ * and delivered when the node starts to listen.
  */
 import * as Effect from "effect/Effect"
 import type { Configuration } from "../../../domain/Configuration.ts"

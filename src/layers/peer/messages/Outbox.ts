@@ -31,7 +31,7 @@ export interface Outbox {
   url: string | undefined
   /** The feature level that the peer supports, while a connection is open. */
   level: number | undefined
-  /** The named state machines that the peer has announced. Counts only while `level` is known. */
+  /** The named state machines that the peer has announced. Valid only while `level` is defined. */
   machines: Readonly<Record<string, number>>
   waiting: Array<Waiting>
   waitingBytes: number

@@ -28,7 +28,7 @@ const plus = (count: Count, bytes: number): Count => ({ batches: count.batches +
 export class SendWindow {
   readonly #limits: WindowLimits
   #unanswered = none
-  /** Sent since an acknowledgement was last requested. */
+  /** The batches and bytes that were sent since an acknowledgement was last requested. */
   #unasked = none
   #isAsked = false
   #askedMs = -Infinity

@@ -31,7 +31,10 @@ import * as MessageSender from "./MessageSender.ts"
  */
 class Moved extends Data.TaggedError("Moved")<{ readonly message: string }> {}
 
-/** Returns true for refusals after which clients must not be redirected to that address either. */
+/**
+ * Returns true if a refusal shows that the server at this address can't serve this cluster, so that
+ * clients must not be redirected there.
+ */
 const isElsewhere = ({ reason }: PeerRpc.Refused): boolean =>
   reason === "ProtocolVersion" || reason === "ClusterId" || reason === "Target" || reason === "Self" ||
   reason === "CalledDisk"

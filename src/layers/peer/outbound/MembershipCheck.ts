@@ -10,8 +10,9 @@ import type { Outbox } from "../messages/Outbox.ts"
 import type { TransportState } from "../TransportState.ts"
 
 /**
- * Asks all peers for their disks after a snapshot, which may hide that an id was removed and added
- * again. As a leader, this server would otherwise refuse the new disk.
+ * After this server has installed a snapshot, asks all peers again which disks they know. The
+ * snapshot may hide that an id was removed and added again with a new disk. If this server then
+ * became the leader, it would refuse that new disk.
  */
 export const afterGaps = (state: TransportState, gap: Latch.Latch, callAgain: Effect.Effect<void>) =>
   Effect.forever(Effect.gen(function*() {
@@ -35,7 +36,8 @@ export const run = Effect.fnUntraced(function*(state: TransportState, outboxes: 
     const isInDoubt = view !== undefined && view.leaderId === undefined && view.lastIndex > 0 &&
       state.addresses.isMember(state.id) && state.removedBy() === undefined
     checks = isInDoubt ? checks + 1 : 0
-    // Wait for two checks in a row without a leader, since one may fall into an ordinary election.
+    // Wait for two checks in a row without a leader, because a single one may happen during an
+    // ordinary election.
     if (checks < 2) continue
     const open = [...outboxes.values()].filter(({ isOpen }) => isOpen)
     open[checks % open.length]?.moved.openUnsafe()

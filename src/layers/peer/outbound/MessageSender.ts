@@ -67,9 +67,9 @@ export const sendAll = Effect.fnUntraced(
           else heard()
           outbox.sender.wake()
         })).pipe(Effect.andThen(() => warnOfSlowLink(state, outbox)), Effect.ignore)
-      // Starts immediately, so that frames leave in the order of the batches. Detached, because an
-      // interrupted call spends up to a second trying to tell a peer that may not listen, while
-      // closing the client ends its calls at once.
+      // Start the fiber immediately, so that frames leave in the order of the batches. Detach it,
+      // so that it is never interrupted: an interrupted call spends up to a second trying to tell a
+      // peer that may not be listening. Closing the client ends the call at once instead.
       return Effect.forkDetach(answered, { startImmediately: true })
     }
     const send = (

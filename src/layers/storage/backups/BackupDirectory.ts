@@ -23,7 +23,7 @@ import * as DiskRoom from "./DiskRoom.ts"
 
 export interface Options {
   readonly directory: string
-  /** The number of backups that stay. */
+  /** The number of backups to keep. Older ones are deleted. */
   readonly keep: number
   readonly dataDirectory: string
   readonly identity: Pick<Identity, "nodeId" | "diskId">
@@ -97,7 +97,10 @@ export const findLatest = Effect.fnUntraced(function*(options: Options) {
   return undefined
 }, abandonable)
 
-/** Deletes the files that a crash has left, and all but the latest backups. `good` always stays. */
+/**
+ * Deletes partial files that a crash has left, and all but the latest `keep` backups. `good`, a
+ * verified backup, is always among those kept.
+ */
 export const prune = Effect.fnUntraced(function*(options: Options, good: Verified | undefined) {
   const files = yield* list(options)
   const others = files.filter(({ isPartial, path }) => !isPartial && path !== good?.path)

@@ -293,7 +293,8 @@ const openShared = Effect.fnUntraced(function*(path: string): Effect.fn.Return<B
 
 /**
  * Reads the file at `path`, or standard input (`-`), to its end, and fails unless it is a complete
- * backup. A pipe is copied into the temporary folder, or else into the folder `spare`.
+ * backup. A pipe is first copied into the system's temporary folder, or into the folder `spare` if
+ * that fails.
  */
 export const open = Effect.fnUntraced(
   function*(path: string, spare?: string): Effect.fn.Return<Backup, StorageError, Scope.Scope> {

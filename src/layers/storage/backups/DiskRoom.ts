@@ -15,9 +15,9 @@ export interface Need {
    * `dataDirectory` are on the same disk.
    */
   readonly snapshotRoomBytes: Effect.Effect<number, StorageError>
-  /** Names the new file, such as "the backup". */
+  /** The new file as the error message names it, such as "the backup". */
   readonly subject: string
-  /** Completes "Free space, or …". */
+  /** The end of the error message's advice, which begins "Free space, or …". */
   readonly advice: string
 }
 

@@ -271,7 +271,9 @@ interface Beginning {
   readonly movesTo: LogIndex
 }
 
-/** Refuses a new cluster whose log would begin after the largest index. */
+/**
+ * Fails if `index`, at which the new cluster's log would begin, exceeds the largest possible index.
+ */
 export const checkRoom = (directory: string, index: LogIndex): Effect.Effect<void, StorageError> =>
   index <= Succession.indexMax ? Effect.void : Effect.fail(refused(
     directory,

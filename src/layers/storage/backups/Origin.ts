@@ -1,6 +1,6 @@
 /**
- * Records the moment of an archive from which a cluster was restored, as JSON in the file `origin`
- * beside the log. The server uploads it, because a restore may only read the archive.
+ * Records from which point in an archive a cluster was restored, as JSON in the file `origin`
+ * beside the log. The restore may only read the archive, so the server later uploads this record.
  */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
@@ -27,7 +27,7 @@ const Json = Schema.fromJsonString(Origin)
 
 export const fileName = "origin"
 
-/** Larger than any valid record. */
+/** The size limit for reading the file. Any valid record is smaller. */
 export const bytesMax = 64 << 10
 
 export const encode = (origin: Origin): Buffer => Buffer.from(Schema.encodeSync(Json)(origin))

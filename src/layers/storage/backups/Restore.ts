@@ -12,9 +12,9 @@
  * time. These are indices, so none of them may be reused. Other systems may have seen revisions as
  * fencing tokens, also those of a cluster that was restored from the same backup before.
  *
- * Members rise to the highest feature level together, once all of them are connected. Until then,
- * the store could not tell leases of the lost cluster from its own. So the new cluster begins with
- * the highest level (`levelMin`).
+ * Normally a cluster reaches the highest feature level only once all members are connected. At a
+ * lower level, the store can't tell leases of the lost cluster from its own. So the new cluster
+ * begins at the highest level right away (`levelMin`).
  *
  * A restore from an archive also has the entries that follow the backup. They go into the snapshot,
  * and the server applies them at its first start (`services/node/recovery/Replay.ts`). The
@@ -64,7 +64,10 @@ import * as Succession from "./Succession.ts"
 
 /** A backup, and the committed entries that follow it. Each stream is read once. */
 export interface Source extends Pick<Backup, "path" | "head" | "snapshot" | "content"> {
-  /** The name of the history in an archive. Histories may share a cluster id and indices. */
+  /**
+   * The archive's folder with the source's history. It is needed to identify the source, because
+   * different histories may have the same cluster id and indices.
+   */
   readonly folder?: string | undefined
   readonly log?: {
     readonly last: EntryId
@@ -147,7 +150,10 @@ const clear = Effect.fnUntraced(function*(directory: string, staging: string, ba
 interface Beginning {
   readonly last: EntryId
   readonly configuration: Configuration.Configuration
-  /** Absent if it is 0. A replay may raise it. */
+  /**
+   * The feature level, which is absent if it is 0. Replaying the entries after the backup may raise
+   * it.
+   */
   readonly level?: Levels.Raised
   /** Present if entries follow the backup. */
   readonly replay?: ReplayContent.Head
@@ -256,7 +262,8 @@ export const begin = Effect.fnUntraced(function*(
   const snapshot = yield* refusing(storage.prepareSnapshot(beginning, Stream.orDie(contentOf(source, beginning))))
   yield* storage.persist({
     // Terms are used as fencing tokens, and the lost cluster may have reached later terms than its
-    // backup has. Servers need not start with the same term.
+    // backup has. So derive the term from the clock if that gives a higher one. The servers' clocks
+    // may differ, but they need not start with the same term.
     hardState: { term: Math.max(last.term, termAt(yield* Clock.currentTimeMillis)), votedFor: undefined },
     install: { snapshot, keepsLog: false },
     entries: []

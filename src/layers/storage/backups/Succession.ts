@@ -4,9 +4,10 @@
  * cluster, so the order comes from the time.
  *
  * Normally, the cluster begins at the *clock's index*, which is computed from the present time
- * (`indexAt`). That is too close to a source whose own cluster was restored or recovered in the
- * last hours, because servers recognize lost indices by a gap of `lostIndicesMax`. The new cluster
- * then begins ahead of the clock:
+ * (`indexAt`). Servers recognize lost indices by a gap of at least `lostIndicesMax`. If the source
+ * (the backup or directory) comes from a cluster that was itself restored or recovered in the last
+ * hours, the clock's index is too close to leave that gap. The new cluster then begins ahead of the
+ * clock:
  *
  * ```
  *   index
@@ -71,9 +72,9 @@ export interface Source {
 }
 
 /**
- * Returns the clock's index at the time when the source's cluster began. That time normally follows
- * from its term. For a restored cluster it comes from the cluster id instead, because its first
- * snapshot still has a term of the previous cluster.
+ * Returns the clock's index for the time at which the source's cluster began. That time is normally
+ * derived from the term of the source's last entry. For a restored cluster it is read from the
+ * cluster id instead, because the first snapshot still has a term of the previous cluster.
  */
 const clockAtBeginning = ({ clusterId, last }: Source): LogIndex => {
   const restoredAt = RestoredId.timeIn(clusterId)

@@ -1,7 +1,8 @@
 /**
- * Keeps a follower's database pages from being freed while a leader is about to send it a snapshot,
- * so that the leader need not send them. These are the pages that the leader has asked about, and
- * those of interrupted transfers. A restart keeps only the pages that `KeptFile.ts` lists.
+ * Before a leader sends a snapshot, it asks which database pages the follower already has. This
+ * module keeps those pages from being freed, so that the leader need not send them. It also keeps
+ * the pages received in interrupted transfers. A restart keeps only the pages that `KeptFile.ts`
+ * lists.
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
@@ -34,7 +35,10 @@ export class Claims {
   readonly #file: KeptFile
   /** Held while `KeptFile` changes, so that the file never lists a free slot. */
   readonly #listing = Semaphore.makeUnsafe(1)
-  /** The kept slots whose pages a leader has sent. The first `#syncedCount` have had their sync. */
+  /**
+   * The slots of the kept pages that a leader has sent. The first `#syncedCount` are already
+   * synced.
+   */
   #received: Array<number> = []
   #syncedCount = 0
   /**
@@ -77,7 +81,7 @@ export class Claims {
     return this.#file.add(synced.filter((slot) => !slots.damaged.has(slot)), slots)
   }
 
-  /** Keeps pages that a leader has sent, and records them every few MiB. */
+  /** Keeps pages that a leader has sent. Every few MiB, syncs them and lists them in `KeptFile`. */
   keepReceived(slots: ReadonlyArray<number>, fd: number): Effect.Effect<void, StorageError> {
     const keeping = Effect.sync(() => {
       for (const slot of slots) this.#keep(slot)
@@ -128,7 +132,7 @@ export class Claims {
     return Effect.orElseSucceed(Effect.scoped(claiming), () => has)
   }
 
-  /** Keeps a page until a later transfer doesn't need it. */
+  /** Keeps the page in `slot` until a later transfer turns out not to need it. */
   #keep(slot: number): void {
     this.#pins = "Fresh"
     this.#store.slots.pin(slot, this.#transfer.number)

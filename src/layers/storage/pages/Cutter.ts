@@ -9,7 +9,7 @@ const nothing = Buffer.alloc(0)
 
 export class Cutter<Kind> {
   readonly #plan: Plan<Kind>
-  /** The kind of everything after the end of the plan. */
+  /** The part that takes all bytes that follow the end of the plan. */
   readonly #rest: Part<Kind>
   #part: Part<Kind>
   #doneBytes = 0

@@ -1,5 +1,6 @@
 /**
- * A snapshot for a follower that has some of its pages. It is sent like a snapshot, and ends with
+ * A *difference* is a snapshot for a follower that already has some of its pages. It contains only
+ * the missing pages, and refers to pages by their keys. It is sent like a snapshot, and ends with
  * the same check of all bytes.
  *
  * ```

@@ -56,7 +56,10 @@ export class KeptFile {
     this.#path = Path.join(directory, name)
   }
 
-  /** Returns `undefined` without a file. An unreadable file, or another version, has no entries. */
+  /**
+   * Reads the listed pages. Returns `undefined` if there is no file. A file that is unreadable or
+   * has another version counts as empty.
+   */
   readonly read: Effect.Effect<Iterable<Entry> | undefined> = Effect.suspend(() =>
     Effect.match(WholeFile.read(this.#directory, name, bytesMax), {
       onSuccess: (bytes) => bytes && decode(bytes),
@@ -64,7 +67,10 @@ export class KeptFile {
     })
   )
 
-  /** Lists synced pages. After a failure, a restart only has to fetch them again. */
+  /**
+   * Adds synced pages to the file. A failure is harmless: after a restart, those pages are just
+   * fetched again.
+   */
   add(synced: ReadonlyArray<number>, slots: Slots): Effect.Effect<void> {
     const adding = Effect.gen({ self: this }, function*() {
       const isNew = this.#position === head.length

@@ -1,6 +1,6 @@
 /**
- * The file `pages`, in which all snapshots of a directory keep the pages of databases. It has slots
- * of 4096 bytes and nothing else; the snapshots have their keys.
+ * The file `pages`, in which all snapshots of a directory keep the pages of databases. It consists
+ * only of slots of 4096 bytes. The keys (hashes) of the pages are stored in the snapshots.
  *
  * A slot is written only while no snapshot needs it, and synced before the next snapshot gets its
  * name. So a crash can't hurt the latest snapshot.
@@ -121,7 +121,10 @@ export class PageStore {
     )
   }
 
-  /** Reads those of the slots that this process has not seen yet, so that their state is known. */
+  /**
+   * Reads and verifies those of `slots` that this process has not yet read or written, so that it
+   * knows whether they are intact.
+   */
   verify(fd: number, slots: ReadonlyArray<number>): Effect.Effect<unknown> {
     return Effect.suspend(() => this.read(fd, slots.filter((slot) => this.slots.isUnread(slot))))
   }

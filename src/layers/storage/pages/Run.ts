@@ -22,11 +22,13 @@ const joinPage = joining(pageBytes)
 export class Run {
   readonly #table: Slots
   readonly bytes: number
-  /** The slot of each page. The run holds them until its last user has released it. */
+  /** The slot of each page. The slots stay allocated until the run's last user has released it. */
   readonly slots: Array<number> = []
   #users = 1
   #crc: number | undefined
-  /** A copy of this run in lower slots. */
+  /**
+   * The run that replaces this one, after its pages were copied to lower slots to shrink the file.
+   */
   moved: Run | undefined
 
   constructor(table: Slots, bytes: number) {
@@ -68,7 +70,10 @@ export class Run {
 export interface Filling {
   readonly store: PageStore
   readonly fd: number
-  /** Pages in this slot or a higher one are written again, to a lower one. */
+  /**
+   * The run may not reuse this slot or a higher one. A page that is only stored there is written
+   * again, to a lower slot.
+   */
   readonly limit: number
   /**
    * Returns the slot that held the page at this position before, if the page hasn't changed. The
@@ -118,7 +123,10 @@ export const fill = Effect.fnUntraced(function*(run: Run, bytes: Uint8Array, fil
   }
 })
 
-/** Gives an empty run the pages of `earlier`, apart from the replaced ones. */
+/**
+ * Fills an empty run with the pages of `earlier`, except at `positions`, where it gets the new
+ * `pages`.
+ */
 export const fillFrom = (
   run: Run,
   earlier: Run,

@@ -26,13 +26,19 @@ const runHeadBytes = 10
 const entryBytes = 4 + keyBytes
 
 export interface Placed {
-  /** The number of plain bytes before the run. */
+  /**
+   * The number of plain bytes before the run. Plain bytes are those that are stored in the
+   * snapshot's own file.
+   */
   readonly plainAt: number
   readonly run: Run
 }
 
 export interface Shared {
-  /** The first bytes of the snapshot, which differ from those of the file. */
+  /**
+   * The first bytes of the original snapshot. The file begins differently, because its head has
+   * version 3.
+   */
   readonly opening: Uint8Array
   readonly plainBytes: number
   readonly runs: ReadonlyArray<Placed>
@@ -146,7 +152,9 @@ export const describeDamage = ({ path }: PageStore, slot: number): string =>
     slot * pageBytes
   }: the page that begins here is missing, can't be read, or does not match its CRC`
 
-/** An open snapshot, whose runs the reader holds. */
+/**
+ * A snapshot that is open for reading. Its runs are held, so their pages are not freed meanwhile.
+ */
 export interface Source {
   readonly path: string
   readonly shared: Shared

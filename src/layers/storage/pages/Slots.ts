@@ -1,6 +1,6 @@
 /**
- * Knows which page is in each slot of the file `pages`, and who needs it. It lives in memory: each
- * start fills it from the latest snapshot.
+ * Tracks which page is in each slot of the file `pages`, and how many users it has. This table
+ * exists only in memory, and is rebuilt from the latest snapshot at each start.
  */
 import * as Latch from "effect/Latch"
 import { Buffer } from "node:buffer"
@@ -93,7 +93,10 @@ export class Slots {
     return states[this.#get(slot, fields.state)] ?? "Empty"
   }
 
-  /** The result is valid while the slot is in use. */
+  /**
+   * Returns the key of the page in `slot`. It is a view, which is valid only while the slot is in
+   * use.
+   */
   keyOf(slot: number): Buffer {
     return this.#groupOf(slot).keys.subarray(keyAt(slot), keyAt(slot) + keyBytes)
   }
@@ -135,7 +138,10 @@ export class Slots {
     return this.stateOf(slot) === "Unverified" || this.stateOf(slot) === "Listed"
   }
 
-  /** Notes the result of reading a slot. Damage lasts until the slot is free. */
+  /**
+   * Records whether a read found the slot intact. A slot that is marked as damaged stays so until
+   * it is freed.
+   */
   judge(slot: number, isIntact: boolean): void {
     if (this.stateOf(slot) === "Empty" || (isIntact && this.damaged.has(slot))) return
     this.#set(slot, fields.state, states.indexOf(isIntact ? "Verified" : "Damaged"))

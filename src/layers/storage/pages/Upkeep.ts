@@ -1,4 +1,7 @@
-/** Finds damage and gaps in the file `pages`, which no new snapshot would remove by itself. */
+/**
+ * Finds damaged pages and gaps of free slots in the file `pages`. New snapshots reuse stored pages,
+ * so writing one removes neither by itself.
+ */
 import * as Effect from "effect/Effect"
 import type { PageStorage } from "../../../services/snapshot-content/SharedPages.ts"
 import { isDifference } from "./Difference.ts"

@@ -56,7 +56,10 @@ export class PartialSnapshot {
   #pagesFd: number | undefined
   readonly #earlierFailedSync: StorageError | undefined
   readonly #runs: Array<SharedSnapshot.Placed> = []
-  /** Present from the first run on. `crc` covers the bytes written so far. */
+  /**
+   * Set once the snapshot has got its first run of pages, which switches it to the shared format
+   * (`SharedSnapshot.ts`). `crc` covers the bytes written so far.
+   */
   #sharing: { readonly opening: Uint8Array; crc: number } | undefined
   /**
    * False once the file was deleted or renamed. After a rename, the runs belong to the renamed

@@ -21,7 +21,8 @@
  * has to complete the reset (`SnapshotRecovery.decide`).
  *
  * A damaged or unreadable snapshot is never used. Its file stays until a later one is durable,
- * because it may help to repair the disk. If only pages are damaged, a transfer uses the others.
+ * because it may help to repair the disk. If only some of its pages are damaged, a transfer from
+ * the leader reuses the intact ones.
  *
  * If an older, intact snapshot has not been deleted yet, the server
  * uses that one. If the log is complete, the state can be rebuilt from it. Otherwise this server
@@ -160,7 +161,8 @@ const publish = Effect.fnUntraced(function*(
   if (layout !== undefined) yield* SnapshotBlocks.store(path, layout.checksums)
   const previous = state.latest
   state.latest = complete
-  // Only now may the slots of the previous snapshot be written again.
+  // Release the previous snapshot's slots only now that the new one is durable, because they may
+  // then be overwritten.
   yield* release(previous)
   if (state.incomplete !== undefined) yield* SharedSnapshot.release(state.incomplete)
   state.incomplete = undefined
@@ -232,7 +234,10 @@ const inBackground = ({ fail }: State, work: Effect.Effect<void, StorageError>):
     Effect.tapError(work, (error) => error.reason === "Failed" ? fail?.(error) ?? Effect.void : Effect.void)
   )
 
-/** Writes the latest snapshot again with its pages in the lowest slots, and shortens their file. */
+/**
+ * Shrinks the file `pages`. Rewrites the latest snapshot with its pages in the lowest slots, and
+ * then truncates that file.
+ */
 const shrink = (state: State): Effect.Effect<void> =>
   Effect.gen(function*() {
     const { latest, naming, store } = state
@@ -283,8 +288,8 @@ const tidy = Effect.fnUntraced(function*(state: State, kind: "Own" | "Installed"
 })
 
 /**
- * Opens the latest snapshot until the scope closes. A later snapshot only unlinks the file, so
- * reading can continue.
+ * Opens the latest snapshot until the scope closes. Reading can continue if a later snapshot
+ * replaces it, because an open file stays readable after it is unlinked.
  */
 const openLatest = (state: State): Snapshots["open"] =>
   Effect.suspend(() => state.shrinking === undefined ? Effect.void : Fiber.await(state.shrinking)).pipe(
@@ -297,8 +302,8 @@ const openLatest = (state: State): Snapshots["open"] =>
   )
 
 /**
- * Returns `Snapshots.check`. If the start did not verify the whole snapshot, that does so, but only
- * for as long as the snapshot is the latest one.
+ * Builds `Snapshots.check`. If recovery did not verify the whole snapshot, the check does. It stops
+ * early once that snapshot is no longer the latest one.
  */
 const checkFound = (state: State): Snapshots["check"] => {
   const found = state.latest

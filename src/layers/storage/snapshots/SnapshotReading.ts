@@ -117,7 +117,10 @@ const sharedReader = Effect.fnUntraced(function*(source: SharedSnapshot.Source, 
   return { content: SnapshotSeek.attach(ending(Infinity), ending), read }
 })
 
-/** Opens a snapshot. Without `layout`, its content begins with a check of the whole file. */
+/**
+ * Opens a snapshot. Without `layout` there are no checksums of blocks, so the `content` stream
+ * verifies the whole file before it yields anything.
+ */
 export const open = Effect.fnUntraced(function*(
   path: string,
   { layout, snapshot, store }: Pick<Examined, "layout" | "snapshot" | "store">

@@ -12,7 +12,7 @@ import type { PartialSnapshot } from "./PartialSnapshot.ts"
 
 export interface Receiving {
   readonly write: (bytes: Uint8Array) => Effect.Effect<void, StorageError>
-  /** Returns the result for all bytes that were written. */
+  /** Call this after the last write. Returns whether the written bytes form a valid snapshot. */
   readonly end: () => SnapshotFormat.Checked
 }
 
@@ -36,7 +36,7 @@ class ReceivedDifference implements Receiving {
   readonly #claims: Claims
   #checker = SnapshotFormat.checker(0)
   readonly #cutter = new Cutter(Difference.plan((size) => this.#checker = SnapshotFormat.checker(size)), "Other")
-  /** True after a key whose page was neither here nor sent. */
+  /** True once the difference has referred to a page that this server neither has nor was sent. */
   #lacksPage = false
 
   constructor(file: PartialSnapshot, claims: Claims) {
@@ -81,7 +81,10 @@ class ReceivedDifference implements Receiving {
       : this.#checker.end()
 }
 
-/** `sizeBytes` is the announced size. The first bytes tell which form arrives. */
+/**
+ * Starts to receive into `file`. `sizeBytes` is the size that the leader announced. The first bytes
+ * show whether a whole snapshot or a difference arrives.
+ */
 export const make = (file: PartialSnapshot, sizeBytes: number, claims: Claims): Receiving => {
   const { magic } = Difference
   let first: Uint8Array = new Uint8Array()

@@ -166,7 +166,10 @@ export interface Found {
   readonly layout?: Layout | undefined
   /** The pages of `latest`. */
   readonly store: PageStore
-  /** The latest snapshot that only lacks pages, if it is later than `latest`. */
+  /**
+   * The latest snapshot whose own file is intact but whose pages are not, if it is later than
+   * `latest`.
+   */
   readonly incomplete?: Incomplete | undefined
   /** Why each snapshot later than `latest` can't be used. */
   readonly problems: ReadonlyArray<string>
@@ -215,8 +218,8 @@ export const examine = Effect.fnUntraced(function*(directory: string, identity: 
   const all = yield* File.list(directory)
   const names = all.filter((name) => parseIndex(name) !== undefined)
   const problems: Array<string> = []
-  // If there are several snapshots, verify all of the latest one. The start then deletes the
-  // others, so none would be left to fall back on.
+  // If there are several snapshots, verify the latest one completely. The start deletes the others,
+  // so if damage were found later, there would be none to fall back on.
   const careful = inBlocks !== undefined && names.length > 1 ? { maySkip: () => false } : inBlocks
   let latest: Omit<Examined, "head"> | undefined
   let incomplete: Incomplete | undefined

@@ -10,7 +10,10 @@ import { fillFrom, Run, runBytesMax } from "../pages/Run.ts"
 import { pagesIn, plainBefore, type Source } from "../pages/SharedSnapshot.ts"
 import type { PartialSnapshot } from "./PartialSnapshot.ts"
 
-/** The runs of earlier snapshots, by the names of their pieces. */
+/**
+ * The runs of earlier snapshots. The key is the object with which the state machine named the
+ * piece.
+ */
 export type KnownRuns = WeakMap<object, Run>
 
 /**

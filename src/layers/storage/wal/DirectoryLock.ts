@@ -87,8 +87,8 @@ interface Holder {
 
 /**
  * Describes the holder of the lock for a message. A holder with this process's pid may still be
- * another one: a thread, or a process in a container that shares the network and thus the socket
- * names.
+ * somebody else: another thread, or a process in a container that shares the network and thus the
+ * socket names.
  */
 const describeHolder = (address: string, pid: string): string =>
   own.has(address)
@@ -133,7 +133,10 @@ const findHolder = (directory: string, address: string): Effect.Effect<Option.Op
 
 const addressOf = ({ dev, ino }: Fs.Stats): string => `\0titan-storage/${dev}:${ino}`
 
-/** Returns `undefined` if the directory can't be read, and on systems without abstract sockets. */
+/**
+ * Returns the address of the directory's lock socket. Returns `undefined` if the directory can't be
+ * read, and on systems without abstract sockets.
+ */
 const findAddress = (directory: string): string | undefined => {
   try {
     return process.platform === "linux" ? addressOf(Fs.statSync(directory)) : undefined

@@ -50,7 +50,10 @@ export class DiskSpace {
     })
   }
 
-  /** Stops tracking a part that failed for another reason. Its next user gets that error. */
+  /**
+   * Stops reporting `part` as short of room, because creating it failed for another reason. The
+   * next caller that needs the part gets that error.
+   */
   forget(part: Part): void {
     this.#missing.delete(part)
   }

@@ -19,9 +19,9 @@ type Failure = NodeJS.ErrnoException | null
 const advice = "The node must stop: the contents of the disk are unknown until the next start reads them"
 
 /**
- * Returns the text for a failed system call, followed by `advice`. Deno's error for a missing
- * permission has advice of its own, so none is added. That error may quote the address of the lock
- * socket, whose NUL character is shown as `@`.
+ * Returns the message of a failed system call, followed by `advice`. Deno's error for a missing
+ * permission already says what to do, so no advice is added to it. That error may quote the address
+ * of the lock socket, which contains a NUL character, so NUL is replaced by `@`.
  */
 const explain = ({ message, name }: Error): string =>
   name === "NotCapable" ? `Deno denies it: ${message.replaceAll("\0", "@")}` : `${message}. ${advice}`
@@ -272,7 +272,8 @@ export const isFailedDirectorySync = (error: StorageError): boolean => failedDir
 
 /**
  * Makes created, renamed and deleted names in a directory durable. A failed sync never has the
- * reason "DiskFull", because callers would retry it, and a second sync can succeed without writing.
+ * reason "DiskFull", because callers retry after that reason. A second sync can report success
+ * although the names never reached the disk.
  */
 export const syncDirectory = (directory: string): Effect.Effect<void, StorageError> =>
   Effect.acquireUseRelease(

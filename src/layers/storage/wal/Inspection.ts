@@ -50,8 +50,8 @@ export interface Log {
   /** The configuration in force at `prev`. */
   readonly configuration: Configuration | undefined
   /**
-   * Set if `titan recover` has made this directory, and the log has not yet skipped ahead to the
-   * new cluster's first index. It is that index. The server makes the jump when it starts
+   * The first index of the new cluster, if `titan recover` has made this directory and the log has
+   * not yet skipped ahead to that index. The server makes the jump when it starts
    * (`domain/Bootstrap.ts`).
    */
   readonly movesTo: LogIndex | undefined

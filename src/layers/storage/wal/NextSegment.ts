@@ -31,8 +31,8 @@ interface Options {
   readonly scope: Scope.Scope
   readonly room: DiskSpace
   /**
-   * Called at once for errors other than a full disk. Otherwise they would show only when the file
-   * is needed, which may be days later.
+   * Called as soon as creating the file fails for any reason but a full disk. Otherwise the error
+   * would appear only when the file is needed, which may be days later.
    */
   readonly onFailure: (error: StorageError) => void
 }

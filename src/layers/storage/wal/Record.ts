@@ -17,11 +17,11 @@
  * not after the last entry truncates the log there. A record without parts marks a clean stop: it
  * only proves that everything before it is durable.
  *
- * A start moves the beginning of the log to just after `prev`, because a snapshot covers everything
- * up to there. `last` is where the log before this record ends. Kind 0 keeps the entries after
- * `prev`, and kind 1 drops the whole log. The entries of the same record follow. A start always
- * comes with a configuration, and the last configuration is the one that counts. Records without a
- * start are of the same version 1.
+ * A `start` part moves the beginning of the log to just after `prev`, because a snapshot covers
+ * everything up to there. `last` is where the log before this record ends. Kind 0 keeps the entries
+ * after `prev`, and kind 1 drops the whole log. The entries of the same record follow. A start
+ * always comes with a configuration, and the last configuration is the one that counts. Records
+ * without a start are of the same version 1.
  *
  * ## A torn tail, and damage
  *
@@ -101,7 +101,7 @@ export interface Unplaced {
   readonly votedFor: Buffer | undefined
   readonly configuration: Buffer | undefined
   readonly start: Start | undefined
-  /** Consecutive pieces of the block. */
+  /** The encoded entries (the record's block), in consecutive pieces. */
   readonly block: ReadonlyArray<Uint8Array>
   readonly bodyBytes: number
   /** The size of the record in its segment, in bytes. */
@@ -203,7 +203,10 @@ export const encodeInPieces = (record: Unplaced, mark: Uint8Array, sequence: num
 /** The result of decoding at a position where a record may begin. */
 export type Found =
   | { readonly _tag: "Whole"; readonly sequence: number; readonly parts: Parts; readonly end: number }
-  /** The CRC is correct, but this version never writes such a record. No crash can cause this. */
+  /**
+   * The CRC is correct, but the content is something that this version never writes. No crash can
+   * cause this.
+   */
   | { readonly _tag: "Nonsense"; readonly problem: string }
   /** There is no record, or only a part of one. */
   | { readonly _tag: "Broken"; readonly problem: string }

@@ -129,7 +129,10 @@ const lastReplayed = ({ before, entries }: Replay): EntryId => entries[entries.l
 
 const name = ({ index, term }: EntryId): string => `index ${index} of term ${term}`
 
-/** Applies the start of a record. Returns a description of the problem, if there is one. */
+/**
+ * Applies a record's `start` part, which moves the beginning of the log. Returns a description of
+ * the problem, if there is one.
+ */
 const applyStart = (state: Replay, { keepsLog, last, prev }: Record.Start): string | undefined => {
   const found = lastReplayed(state)
   if (found.index !== last.index || found.term !== last.term) {
@@ -185,8 +188,8 @@ const continueAfterMissing = (state: Replay, parts: Record.Parts): string | unde
 }
 
 /**
- * Replays the records of one segment up to the first position without a complete record, and
- * returns the reason.
+ * Replays the records of one segment, up to the first position that has no complete record. Returns
+ * the reason why it stopped there.
  */
 const replaySegment = Effect.fnUntraced(function*(state: Replay, { header, path }: Stored, bytes: Buffer) {
   state.position = Segment.headerBytes
@@ -225,10 +228,10 @@ export const endOfContent = (bytes: Buffer, from: number): number => {
 }
 
 /**
- * Overwrites the torn tail with zeros, rewrites the last record and syncs. The rewrite is necessary
- * because a sync may have failed before the restart. The record may then be only in the page cache,
- * marked as clean, so that the bytes that were read are not on the disk. The same holds for the
- * version in the header, which changes in place.
+ * Overwrites the torn tail with zeros, rewrites the last complete record, and syncs. The rewrite is
+ * necessary because a sync may have failed before the restart. The page cache may then still have
+ * the record, marked as clean, although it never reached the disk. The version in the header is
+ * rewritten for the same reason, because it changes in place.
  */
 const cutTornTail = Effect.fnUntraced(function*(fd: number, { header, path }: Stored, state: Replay, end: number) {
   if (end > state.position) {
@@ -345,8 +348,8 @@ const gap = (state: Replay, { header: { firstSequence } }: Stored): string | und
 
 /**
  * Marks a segment as closed, even if it already looks closed, because the mark that was read may be
- * only in the page cache. So may the name of the next segment, which must be durable before the
- * mark, so the directory is synced first.
+ * only in the page cache. The name of the next segment may also be only in the cache. That name
+ * must be durable before the mark is, so the directory is synced first.
  */
 const closeSegment = Effect.fnUntraced(function*({ header, path }: Stored, next: number) {
   yield* File.syncDirectory(Path.dirname(path))

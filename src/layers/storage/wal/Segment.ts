@@ -20,8 +20,9 @@
  * counts, as long as the log begins before that index. Segments that are created after the log has
  * moved there have version 4 again.
  *
- * Version 6 is version 5 whose entries may open sessions with owners. Its field is 0 unless the log
- * has to move. The version changes in place before the first such entry. Later segments keep it.
+ * Version 6 is version 5 whose entries may open sessions with owners. Its field for the first index
+ * is 0 unless the log still has to skip ahead after a recovery. The version changes in place before
+ * the first such entry. Later segments keep it.
  *
  * Version 2 is the same as 3, but without a closing: the CRC covers the zeros in its place. Version
  * 2 segments can be read and written to, but are never closed.
@@ -95,11 +96,11 @@ export interface Header {
   readonly firstSequence: number
   readonly sizeBytes: number
   readonly mark: Buffer
-  /** False in version 2. */
+  /** True if the header has room for a closing (see `closingAt`), as in all versions after 2. */
   readonly isClosable: boolean
   /** True from version 4 on, whose entries may raise the feature level. */
   readonly hasLevels: boolean
-  /** True in version 6. */
+  /** True in version 6, whose entries may open sessions that have owners. */
   readonly hasOwners: boolean
   /** See `Recovered.movesTo`. It is 0 before version 5. */
   readonly movesTo: LogIndex
@@ -346,8 +347,9 @@ export const allowLevels = (
 }
 
 /**
- * Gives the last segment of a log version 5, durably. The log must be closed, and no server may use
- * its directory yet, because a crash can leave a damaged header.
+ * Records durably in the log's last segment that the log must skip ahead to `movesTo`, which gives
+ * the segment version 5. The log must not be open, and no server may use its directory yet, because
+ * a crash can leave a damaged header.
  */
 export const awaitMove = (path: string, header: Header, movesTo: LogIndex): Effect.Effect<void, StorageError> =>
   Effect.acquireUseRelease(
@@ -371,7 +373,9 @@ const encodeClosing = (mark: Buffer, next: number): Buffer => {
 export const close = ({ fd, header, path }: Segment, next: number): Effect.Effect<void, StorageError> =>
   header.isClosable ? File.writeDurably(fd, path, encodeClosing(header.mark, next), closingAt) : Effect.void
 
-/** "Torn" is a closing that was only partly written. */
+/**
+ * The state of a segment's closing (see `closingAt`). "Torn" means that it was only partly written.
+ */
 export type Closing = "None" | "Whole" | "Torn"
 
 /** Checks whether a segment, given all its bytes, has a closing that names `next`. */

@@ -68,14 +68,16 @@ export interface Writer {
    * they fail instead.
    */
   readonly begin: () => void
-  /** Retries an operation on one file or name until the disk has room for it. */
+  /**
+   * Retries a single file operation, such as a write or a rename, until the disk has room for it.
+   */
   readonly whileFull: WhileFull
   /**
-   * Changes the format of the log, so that programs without feature levels refuse the directory.
-   * Entries that raise the level do this by themselves.
+   * Raises the version of the current segment, so that versions of Titan without feature levels
+   * refuse the directory. Appending an entry that raises the level does this automatically.
    */
   readonly allowLevels: Effect.Effect<void, StorageError>
-  /** Fails, and makes every later call of `append` fail with the same error. */
+  /** Fails with `error`, and makes every later call of `append` fail with it too. */
   readonly fail: (error: StorageError) => Effect.Effect<never, StorageError>
   /**
    * Deletes the segments that only have entries up to `prev`. It may run at the same time as
@@ -84,7 +86,10 @@ export interface Writer {
   readonly deleteOld: Effect.Effect<void, StorageError>
   /** Fails if an earlier `append` has failed. Otherwise, all earlier ones are durable. */
   readonly barrier: Effect.Effect<void, StorageError>
-  /** Writes a stop mark and closes the files. Later calls of `append` fail. */
+  /**
+   * Appends an empty record that marks a clean stop, and closes the files. Later calls of `append`
+   * fail.
+   */
   readonly close: Effect.Effect<void>
 }
 
@@ -116,7 +121,7 @@ interface State {
    */
   previous: Older | undefined
   failed: StorageError | undefined
-  /** True if a write waits for room on a full disk. */
+  /** True if writes wait for room on a full disk instead of failing (see `Writer.begin`). */
   waitsForRoom: boolean
 }
 
@@ -204,7 +209,8 @@ const rotate = Effect.fnUntraced(function*(
   const segment = yield* Segment.open(blank, of, whileFull).pipe(
     Effect.onError(() => File.close(blank.fd))
   )
-  // If the old segment never got a record, the new one has just replaced it under the same name.
+  // If the old segment never got a record, there is nothing to close: the new segment has the same
+  // name, and has just replaced it.
   if (state.position > Segment.headerBytes) {
     const closed = whileFull(Segment.close(state.segment, state.sequence + 1))
     yield* Effect.onError(closed, () => File.close(segment.fd))
@@ -312,7 +318,9 @@ const makeWhileFull = (state: State, room: DiskSpace, pause: ReturnType<typeof m
   return whileFull
 }
 
-/** Changes the version of the current segment, unless its header has this property already. */
+/**
+ * Raises the version of the current segment, unless its header already allows the given feature.
+ */
 const allow = (
   state: State,
   whileFull: WhileFull,
