@@ -1,7 +1,7 @@
 /**
- * Finds the mistakes in a machine that can lose or change data, but that servers only warn about,
- * because released programs have them. Simulated servers log nothing, so a test would otherwise
- * never show these warnings.
+ * Finds mistakes in a user's machine that can lose or change data. Servers only warn about these
+ * mistakes instead of refusing the machine, because programs already in use have them. Simulated
+ * servers log nothing, so a test would otherwise never show the warnings.
  */
 import * as Arr from "effect/Array"
 import { describe } from "../../services/machine/encoding/Reply.ts"
@@ -57,8 +57,8 @@ const problems = {
 }
 
 /**
- * Finds a type in the commands whose decoding depends on the version of Node, through its parser of
- * URLs or its table of time zones.
+ * Finds a type in the commands' schema that different versions of Node may decode differently,
+ * because decoding it uses Node's URL parser or its table of time zones.
  */
 const nodeTypeIn = ({ schemas }: Definition): string | undefined =>
   allParts(schemas.command.ast)
@@ -66,8 +66,8 @@ const nodeTypeIn = ({ schemas }: Definition): string | undefined =>
     .find((name) => /^(URL|TimeZone|TimeZoneNamed|DateTimeZoned)$/.test(name ?? ""))
 
 /**
- * Each command adds this many bytes to the budget for trial snapshots of the state. A large state
- * is therefore checked less often.
+ * Checking what a snapshot of the state would lose costs the state's size from a budget. Each
+ * command adds this many bytes to that budget, so a large state is checked less often.
  */
 const surveyBytesPerCommand = 2000
 

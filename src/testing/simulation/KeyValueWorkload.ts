@@ -28,7 +28,7 @@ const toCommand = ({ expected, key, op, value }: Asks) => {
     : { _tag: "Put", key, value: encoder.encode(value ?? ""), ...condition } as const
 }
 
-/** A request whose outcome is known, as far as it will ever be. Times are in nanoseconds. */
+/** A request that has ended, with its outcome, which may be unknown. Times are in nanoseconds. */
 interface Ended {
   readonly client: Client
   readonly asks: Asks
@@ -74,8 +74,9 @@ const staleProblems = ({ answer, appliedIndex, key, minIndex }: StaleRead): Read
   const said = `${key}, at ${appliedIndex}, asked for ${minIndex}: ${answer._tag} ${revision}`
   return [
     ...(revision > appliedIndex ? [`a stale answer matches the index that it names: ${said}`] : []),
-    // This also holds for a missing key. Its `revision` is that of the store's last mutation, which
-    // is the write that the reader saw, or a later one.
+    // The answer must be at least as new as `minIndex`, even for a missing key. That answer's
+    // `revision` is the store's last mutation, which is the write that the reader saw or a later
+    // one.
     ...(revision < minIndex || appliedIndex < minIndex ? [`a stale answer is as new as its reader asked: ${said}`] : [])
   ]
 }

@@ -251,9 +251,9 @@ const mustChange = Effect.fnUntraced(function*(running: Running, operator: Opera
 })
 
 /**
- * Returns true if a follower can receive more than the clients of `loaded` write. With tiny windows
- * it rightly falls behind. If the log is compacted every few entries, it needs one snapshot after
- * another.
+ * Returns true if the plan's settings let a follower keep up with the writes of `loaded`. It can't
+ * keep up with tiny replication windows, or if the log is compacted every few entries, so that it
+ * needs one snapshot after another. Falling behind is then no bug.
  */
 const takesLoad = (plan: Plan): boolean => {
   const { appendBytesMax, appendEntriesMax, inflightBytesMax, inflightMessagesMax, snapshotEntries } = completeSettings(

@@ -79,7 +79,8 @@ const start = (
         ...named.map(({ name, session }) => () => session.request(addressed(client, name), isRead)),
         () => store.request(client, isRead)
       ]
-      // Client 0 makes the checks after the faults, when every machine must be open and answer.
+      // Client 0 checks the cluster after the faults, so it asks every machine: all must exist and
+      // answer by then. Other clients ask one machine at random.
       return client.number === 0 ? untilUnanswered(requests) : client.draws.pick(requests)()
     },
     // Subscribe only to the machines that exist from the start, because a machine that a deployment

@@ -35,7 +35,10 @@ export interface Maintainer {
   /** Starts a node that is down. */
   readonly restart: (cluster: TestCluster, id: string) => ReturnType<TestCluster["restart"]>
   readonly observe: (observed: Observed) => void
-  /** Runs during the faults. Afterwards every server can run again, with the present program. */
+  /**
+   * Performs the tasks during the faults. When it ends, every server must be able to run again,
+   * with the current version of the program.
+   */
   readonly perform: (parts: Parts, tasks: ReadonlyArray<Task>) => Effect.Effect<void, Violation>
   /** Checks the cluster once it has recovered. */
   readonly check: (parts: Parts) => Effect.Effect<void, Violation>
@@ -43,7 +46,10 @@ export interface Maintainer {
 
 export interface Maintenance {
   readonly tasks: ReadonlyArray<Task>
-  /** Replaces the workload of the run with `KeyValueWorkload`, which works at every level. */
+  /**
+   * If true, the run uses `KeyValueWorkload` instead of its own workload, because that one works at
+   * every feature level.
+   */
   readonly usesSingleKeys: boolean
   readonly start: (stateMachine: Layer.Layer<StateMachine>) => Maintainer
 }

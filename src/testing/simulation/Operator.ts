@@ -375,8 +375,9 @@ export class Operator {
           orElse: () => Effect.succeed<Ended>({ _tag: "Unknown", message: "no answer in time" })
         })
       )
-      // Allow damaged snapshots again, unless the outcome is unknown. Such a request may still be
-      // waiting at a paused server, and reduce the voters later.
+      // The fault injector was told above to damage no snapshots, because that is unsafe while
+      // voters are being removed (see `#isUnwise`). Lift that, unless the outcome is unknown. The
+      // request may then still be waiting at a paused server, and reduce the voters later.
       if (mayShrink(order) && ended._tag !== "Unknown") this.#injector.releaseDamage()
       const counted = ended._tag === "Refused" ? "refused" : ended._tag === "Unknown" ? "uncertain" : undefined
       this.counts[counted ?? (order._tag === "Change" ? "changed" : "transferred")]++

@@ -59,8 +59,9 @@ export interface WorkloadOptions<C, R, Q, A, S = unknown> {
 }
 
 /**
- * The length of the request number in front of every command. It lets the log identify the request.
- * An idempotency key stays in front of the number, where the leader looks for it.
+ * The length of the request number that this workload puts in front of every command. The number
+ * lets the checks match each log entry with its request. If a command has an idempotency key, the
+ * key still comes first, because the leader looks for it there.
  */
 const tagBytes = 8
 
@@ -84,8 +85,8 @@ const untagged = (bytes: Uint8Array): Uint8Array =>
 const decodeId = (bytes: Uint8Array): number => new DataView(bytes.buffer, bytes.byteOffset).getFloat64(0)
 
 /**
- * Calls `saw` for the entries that carry the leader's time. A wrapper such as `untagging` never
- * sees those entries.
+ * Wraps a machine so that `saw` is called for the entries that carry the leader's time. `untagging`
+ * reports only the clients' commands, so it doesn't cover those entries.
  */
 const reportingTimes = (
   machine: Layer.Layer<StateMachine.StateMachine>,

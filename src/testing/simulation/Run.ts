@@ -113,7 +113,8 @@ const electionMs = ({ settings }: Plan): number =>
 
 /**
  * Checks that all members have applied every entry, and that subscribers have caught up. It is a
- * plain generator, because wrapping it in an effect would change the order of fibers for each seed.
+ * plain generator, because wrapping it in an effect would change the order in which fibers run, and
+ * existing seeds would no longer repeat their runs.
  */
 function* checkEnd(running: Running, caughtUp: Effect.Effect<void> | undefined): Effect.fn.Return<void, Violation> {
   const { cluster } = running
@@ -248,7 +249,7 @@ class Notes {
   }
 }
 
-/** The most that is recorded of a run. Later happenings replace earlier ones. */
+/** Limits on what is recorded of a run. Beyond them, later events replace earlier ones. */
 const recorded: Limits = { happenings: 500_000, states: 100_000, snapshotBytes: 512 << 20 }
 
 /** Starts the cluster of a run, and creates its operator. */

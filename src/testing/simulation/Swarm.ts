@@ -148,8 +148,8 @@ export const kinds: ReadonlyArray<Kind> = [
 ]
 
 /**
- * `drawFaults` draws these kinds in a second or third pass over the kinds, so that their draws
- * don't change what a seed decides about the other kinds.
+ * The pass in which `drawFaults` draws each of these kinds of faults. All other kinds are drawn
+ * first, in pass 0, so that these don't change what a seed decides about the others.
  */
 const rounds: Partial<Record<Kind, number>> = { NoRoom: 1, SlowApply: 1, Busy: 2 }
 
@@ -162,8 +162,8 @@ const makeIds = (size: number): ReadonlyArray<NodeId> => Array.from({ length: si
 const drawSize = (draws: Draws): number => draws.pick([3, 3, 3, 3, 5, 5, 5, 1, 2, 4, 6, 7])
 
 /**
- * Most runs take snapshots so often, and send them in such small pieces, that one is always under
- * way.
+ * Draws the settings for snapshots. Most runs take snapshots so often, and send them in such small
+ * pieces, that one is always under way.
  */
 const drawSnapshots = (draws: Draws): Partial<Settings.Settings> => {
   const isRare = draws.happens(0.2)
@@ -218,8 +218,8 @@ const drawSettings = (draws: Draws, given: Partial<Settings.Settings>): Partial<
 }
 
 /**
- * Draws delays that are long enough to matter, but well below the election timeout. With longer
- * ones there need not be progress (paper §5.6).
+ * Draws the delays that apply even without faults. They are long enough to matter, but well below
+ * the election timeout, because Raft guarantees no progress with longer ones (paper §5.6).
  */
 const drawCalm = (draws: Draws, size: number, electionTimeoutMsMin: number): Calm => {
   const delayMsMax = draws.below(Math.max(1, Math.floor(electionTimeoutMsMin / 12)) + 1)
@@ -411,8 +411,9 @@ export const numbersOf = (plan: Plan): ReadonlyArray<number> => {
 
 /** Draws limits under which sessions expire by their number, by time, or not at all. */
 const drawLimits = (draws: Draws, electionMs: number): Partial<Settings.Settings> => ({
-  // No run reaches any of these values. Keep the draw anyway: without it, all later draws would
-  // change, and recorded seeds would no longer repeat their runs.
+  // No learner lags by this many entries in a run, so the choice has no effect. Keep the draw
+  // anyway: without it, all later draws would change, and recorded seeds would no longer repeat
+  // their runs.
   promotionLagEntriesMax: draws.pick([1e6, 1e7, 1e8, 1e9]),
   // At least as many as there are clients, because a leader refuses new sessions while all others
   // are in use.

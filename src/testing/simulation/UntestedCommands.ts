@@ -1,6 +1,6 @@
 /**
- * Warns of the commands of a `Machine` that never succeed in a simulation. No rule ever sees their
- * effect, so they are untested.
+ * Warns about the commands of a `Machine` that never succeed in a simulation. The user's invariants
+ * are never checked against the effect of such a command, so it is untested.
  */
 import type { Previous } from "../../services/Machine.ts"
 import type { Change } from "../../services/StateMachine.ts"
@@ -18,8 +18,9 @@ export class UntestedCommands {
   }
 
   /**
-   * Adds an invariant that always holds, and notes each command that succeeds. Unlike the clients,
-   * an invariant also sees the commands of timers.
+   * Returns the workload with an extra invariant, which always holds and only notes each command
+   * that succeeds. An invariant is used because it also sees the commands of timers, which clients
+   * don't.
    */
   observing<C, R, Q, A, S>(workload: WorkloadOptions<C, R, Q, A, S>): WorkloadOptions<C, R, Q, A, S> {
     if (this.#tags.size === 0) return workload
@@ -33,7 +34,10 @@ export class UntestedCommands {
     return { ...workload, invariant: { ...Object.fromEntries(rules), "~titan/successes": note } }
   }
 
-  /** Prints a warning of the process, because `it.effect` hides Effect's log. */
+  /**
+   * Reports the untested commands with `process.emitWarning`, because `it.effect` hides Effect's
+   * log.
+   */
   warn(): void {
     if (this.#tags.size === 0) return
     process.emitWarning(

@@ -81,7 +81,10 @@ export const restored = ({ next, previous }: Twins, state: unknown): unknown => 
 
 const rewritten = ({ decode, encode }: Codec<unknown>, bytes: Uint8Array): Uint8Array => encode(decode(bytes))
 
-/** Returns true if `reader` understands all parts of a command that `writer` does. */
+/**
+ * Returns true if the first definition decodes a command without losing any part that the second
+ * one, which wrote it, knows.
+ */
 const readsAll = ({ codecs: reader }: Definition, { codecs: writer }: Definition, bytes: Uint8Array): boolean => {
   const whole = attempted(() => hexadecimal(rewritten(writer.command, bytes)))
   const part = attempted(() => hexadecimal(rewritten(writer.command, rewritten(reader.command, bytes))))
@@ -263,7 +266,10 @@ const hasEffect = (definition: Definition, before: unknown, bytes: Uint8Array, a
   return [...events, ...entriesOf(timers)].length > 0 || stateText(definition, state) !== stateText(definition, before)
 }
 
-/** Returns true if a command changes nothing, and its result shows no sign of it. */
+/**
+ * Returns true if this version silently ignores a command: the state stays the same, and the result
+ * doesn't tell the caller so.
+ */
 const ignores = (definition: Definition, before: unknown, bytes: Uint8Array, at: EntryId): boolean => {
   const { result } = applied(definition, before, bytes, at)
   const ofEmpty = attempted(() => applied(definition, before, definition.codecs.command.encode({}), at).result)

@@ -43,8 +43,8 @@ interface Command {
 }
 
 /**
- * The switch of versions could have come after any command. So the conversions are tried after each
- * command, up to this many times.
+ * In production, the switch to the new version could come after any command. So the conversion of
+ * the state is tried after each command of the log, up to this many times.
  */
 const trialsMax = 100
 

@@ -45,7 +45,7 @@ const Dashboard = (): VNode => {
   const [shown, title, Page] = pages.find(([path]) => path === page) ?? pages[0]
   const name = cluster.view?.clusterId
   useEffect(() => {
-    // Tells tabs and bookmarks apart.
+    // Put the page's name into the title, so that the user can tell tabs and bookmarks apart.
     document.title = [title, name, "Titan"].filter((part) => part !== undefined).join(" · ")
   }, [title, name])
   if (cluster.problem?.status === 401) {

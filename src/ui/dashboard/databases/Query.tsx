@@ -17,7 +17,7 @@ interface Answer {
   readonly isOfChange?: boolean
 }
 
-/** Keeps only the answer to the latest statement. */
+/** A hook that runs statements, and ignores an answer if a later statement has been sent since. */
 const useAnswer = (database: string) => {
   const [answer, show] = useState<Answer>({})
   const latest = useRef(0)

@@ -76,7 +76,9 @@ export interface Size {
   readonly rows: number
   /** Includes the indexes. */
   readonly bytes: number
-  /** True if the measurement has stopped early, so that the table is larger. */
+  /**
+   * True if the measurement stopped at its limit of pages, so the table is larger than reported.
+   */
   readonly isPartial: boolean
 }
 

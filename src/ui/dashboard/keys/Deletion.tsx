@@ -1,4 +1,4 @@
-/** Asks before a key, or all keys with a prefix, are deleted. */
+/** The dialogs that ask for confirmation before a key, or all keys with a prefix, are deleted. */
 import type { ComponentChildren, VNode } from "preact"
 import { useEffect, useRef, useState } from "preact/hooks"
 import { counted } from "../../../services/text/Wording.ts"

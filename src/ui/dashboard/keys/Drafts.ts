@@ -1,6 +1,6 @@
 /**
- * Values that the user has begun to edit. They are kept until the page is closed, so that neither
- * another key nor another part of the dashboard discards them.
+ * Values that the user has begun to edit. They are kept until the page is closed, so that the user
+ * doesn't lose them by selecting another key or another part of the dashboard.
  */
 import type { Key } from "../state/KeyNames.ts"
 import { ofEditor, toEditor } from "./EditedText.ts"

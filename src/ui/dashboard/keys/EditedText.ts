@@ -1,6 +1,7 @@
 /**
- * Text in an editor of the browser, which knows only `\n` as a line break and hides a byte order
- * mark. Everything that the user doesn't change keeps its exact bytes.
+ * Converts between stored text and the text in the browser's editor, which knows only `\n` as a
+ * line break and hides a byte order mark. Everything that the user doesn't change keeps its exact
+ * bytes.
  */
 
 const lineBreak = /\r\n?|\n/g

@@ -13,7 +13,7 @@ export const decode = (bytes: Uint8Array): string | undefined => {
   }
 }
 
-/** Control characters that no text has. */
+/** Matches control characters whose presence marks a value as binary rather than text. */
 // oxlint-disable-next-line no-control-regex
 const binary = /[\0-\x08\x0E-\x1A\x1C-\x1F]/
 

@@ -21,8 +21,8 @@ const useHistory = (key: Key, { revision, stored }: KeyAt): readonly [Loaded | u
   const source = useRef<AsyncGenerator<PastChange>>(undefined)
   const reading = useRef<AsyncGenerator<PastChange>>(undefined)
   const read = async (from: AsyncGenerator<PastChange>, before: ReadonlyArray<PastChange>) => {
-    // Ignore a second click before the answer, because two reads would each get only some of the
-    // next changes.
+    // Ignore a second request for more changes while the first is pending. Both would read from the
+    // same iterator, and each would get only some of the next changes.
     if (reading.current === from) return
     reading.current = from
     const changes = [...before]

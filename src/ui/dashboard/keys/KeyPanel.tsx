@@ -44,7 +44,10 @@ const Heading = ({ current, keyName }: { readonly keyName: Key; readonly current
   )
 }
 
-/** Returns the draft of a key. It survives this component, and can change without it. */
+/**
+ * Returns the draft of a key, and its setter. The draft is stored in `Drafts.ts`, so it outlives
+ * this component. The hook renders again when other code changes the draft.
+ */
 const useDraft = (key: Key): readonly [Draft | undefined, (draft: Draft | undefined) => void] => {
   const [, update] = useState(0)
   useEffect(() => listenToDrafts(() => update((count) => count + 1)), [])

@@ -25,7 +25,7 @@ export interface Entry {
 
 export interface Listing {
   readonly prefix: Key
-  /** The first key that can be listed. A later page begins after the previous one. */
+  /** The key at which this page begins. For a later page, that is the previous page's `next`. */
   readonly start: Key
   readonly entries: ReadonlyArray<Entry>
   /** The key from which the next page begins, or `undefined` if this is everything. */

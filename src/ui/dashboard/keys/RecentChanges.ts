@@ -1,6 +1,7 @@
 /**
- * Keeps the latest changes from the watch. The answer to a read can arrive after changes that it
- * doesn't contain yet, and the page then applies those changes to the answer.
+ * Keeps the latest changes from the watch, to bring the answers of reads up to date. An answer can
+ * arrive after the watch has delivered newer changes, and the dashboard then applies those changes
+ * to it.
  */
 import type { Change } from "./Listing.ts"
 

@@ -13,7 +13,9 @@ export type Outcome =
   /** Another client has changed the key, so nothing was written. */
   | { readonly _tag: "Conflict"; readonly stored: StoredKey | undefined }
   | { readonly _tag: "Refused"; readonly message: string }
-  /** The answer is lost, and the key has not changed so far. */
+  /**
+   * The server's answer was lost, and the key has not changed so far. The write may still arrive.
+   */
   | { readonly _tag: "Missing" }
 
 /**

@@ -17,7 +17,8 @@ interface Group {
   owner: Owner
   readonly contenders: Map<string, Contender>
   /**
-   * For a barrier: the programs whose fencing token is at most this one have passed the barrier.
+   * For a barrier: the highest fencing token that has been let through. All programs with a token
+   * up to this one have passed.
    */
   opened: number
 }
@@ -46,7 +47,8 @@ export class LockIndex {
     this.#groups.set(owner.prefix, group)
     this.#changed.add(owner.prefix)
     if (owner.kind !== "barrier" || owner.size !== undefined) {
-      // Replace the owner, because a semaphore or barrier can be used again with another size.
+      // Update the lock's description (`owner`), because a semaphore or barrier can be used again
+      // with another size.
       group.owner = owner
       group.contenders.set(contender.key, contender)
     } else if (contender.key === `${owner.prefix}gate`) group.opened = Number(contender.label)

@@ -79,8 +79,9 @@ export const toContender = (item: Item): Contender => {
 }
 
 /**
- * Returns when a program has begun its lease, by the clock of its machine, in milliseconds since
- * 1970. It can't have taken the lock earlier. Clients of etcd don't say it.
+ * Returns the time at which a program's lease began, which the program has encoded in its key. It
+ * is in milliseconds since 1970, by that program's clock. The program can't have taken the lock
+ * earlier. Returns `undefined` for clients of etcd, whose keys have no such time.
  */
 export const leaseBeganMs = ({ key, lease }: Contender): number | undefined => {
   const [, began] = new RegExp(`/${lease}-([0-9a-z]{6,10})-[0-9]+$`).exec(key) ?? []

@@ -15,9 +15,9 @@ import { type Item, type KeyFields, keyText, ownerOf, toContender } from "./Lock
 export interface Lease {
   readonly lease: string
   readonly ttlMs: number
-  /** When it ends at the earliest, by the clock of `performance.now`. */
+  /** The earliest time at which the lease can end, by the clock of `performance.now`. */
   readonly endsAtMs: number | undefined
-  /** When the page asked for it, by the same clock. */
+  /** When the page requested this information about the lease, by the same clock. */
   readonly askedMs: number
 }
 
@@ -25,7 +25,7 @@ export interface Snapshot {
   readonly locks: ReadonlyArray<Lock>
   readonly leases: ReadonlyArray<Lease>
   /**
-   * By lease, the keys of those leases that belong to no lock of Titan, as far as they are known.
+   * Maps each lease that no lock of Titan uses to its keys, as far as they are known.
    */
   readonly otherKeys: ReadonlyMap<string, ReadonlyArray<KeyFields>>
 }
@@ -45,8 +45,8 @@ interface Changes {
 const polled = ["_titan/barriers/", "_titan/semaphores/"] as const
 
 /**
- * The prefixes that the watch follows. Its range also covers the keys of rate limiters, which are
- * short.
+ * The prefixes that the watch follows. One watch covers both with `watchedRange`. That range also
+ * includes the keys of rate limiters, which sort between them, but those are short.
  */
 const watched = ["_titan/elections/", "_titan/locks/"] as const
 const watchedRange = { start: "_titan/elections/", end: "_titan/locks0" }
@@ -60,7 +60,10 @@ interface LeaseList {
   readonly leases: ReadonlyArray<LeaseKeys & { readonly ttlMs: number; readonly remainingMs?: number }>
 }
 
-/** During an upgrade, the leader may be of a version that refuses the parameter `keys`. */
+/**
+ * Lists the leases with their keys. Falls back to a list without keys, because during an upgrade
+ * the leader may still run a version that refuses the parameter `keys`.
+ */
 const listLeases = (): Promise<LeaseList> =>
   json<LeaseList>("v1/leases?keys=true").catch((error: unknown) =>
     error instanceof RequestFailed && error.tag === "BadRequest" ? json<LeaseList>("v1/leases") : Promise.reject(error)

@@ -19,7 +19,7 @@ interface Props {
   readonly mayEnd: (lease: string) => boolean
 }
 
-/** The number of programs of one lock, and of locks, that are shown at first. */
+/** At first, the table shows at most this many programs for each lock, and this many locks. */
 const programsMax = 50
 const locksMax = 100
 

@@ -31,7 +31,10 @@ const useNow = (): number => {
   return nowMs
 }
 
-/** A lease may have been renewed since an answer that is older than this. */
+/**
+ * A server's answer about a lease counts as old after this time, because the lease may have been
+ * renewed since.
+ */
 const freshMs = 3000
 
 /**

@@ -103,5 +103,8 @@ const valueOf = (shape: Shape, all: Definitions): unknown => {
   }
 }
 
-/** Returns JSON with the required fields, for the user to complete. It may fail other checks. */
+/**
+ * Returns example JSON with the schema's required fields, for the user to complete. The example
+ * values may violate the schema's other constraints.
+ */
 export const example = (shape: Shape): string => JSON.stringify(valueOf(shape, shape.$defs ?? {}))

@@ -16,7 +16,8 @@ export interface Situation {
   /** The voters that answer, but refuse each other. */
   readonly refusing?: ReadonlyArray<Pair>
   /**
-   * True if the cluster already has all the voters that it keeps, so a new server waits as a spare.
+   * True if the cluster already has the number of voters that `--keep-voters` asks for. A new
+   * server then waits as a spare.
    */
   readonly hasAllVoters?: boolean
 }

@@ -63,7 +63,8 @@ export const currentMembers = (statuses: ReadonlyArray<ServerStatus>, leader: st
   decidingStatus(statuses, statuses.find(({ id }) => id === leader))?.members ?? []
 
 /**
- * Returns true if the members already show the change. This settles a request that got no answer.
+ * Returns true if the members already show the change. That tells whether a request took effect
+ * although its answer was lost.
  */
 export const isInForce = ({ id, kind }: MemberChange, { leader, members }: {
   readonly leader: string | null

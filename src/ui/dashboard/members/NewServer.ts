@@ -46,7 +46,10 @@ export const suggest = (members: ReadonlyArray<Member>): NewServer => {
   return { id, url: isOneMachine && port > 1 && port < 65536 ? `${host}:${port}` : "", becomes: "voter" }
 }
 
-/** The number of members that the new server asks, in case one of them is down. */
+/**
+ * The most members that the command names for joining. It names several, in case one of them is
+ * down.
+ */
 const joinMax = 3
 
 const isAddress = (hostname: string): boolean => /^[0-9.]+$|^\[|^localhost$/.test(hostname)

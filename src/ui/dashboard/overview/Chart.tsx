@@ -13,7 +13,10 @@ const height = 56
 /** A gap between samples that is longer than this interrupts the line. */
 const gapMs = 5000
 
-/** Returns 1 or 5 minutes, so that a page that was just opened doesn't show an empty chart. */
+/**
+ * Returns the time range of the chart in minutes: 1 until there is more than a minute of data, and
+ * then 5. A page that was just opened would otherwise show a nearly empty chart.
+ */
 const minutesOf = (points: ReadonlyArray<Point>): number =>
   (points.at(-1)?.timeMs ?? 0) - (points[0]?.timeMs ?? 0) > 60_000 ? 5 : 1
 

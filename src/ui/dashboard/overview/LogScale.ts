@@ -46,8 +46,8 @@ export interface Positions {
 }
 
 /**
- * Returns the positions of a server in their order. A server may know that more is committed than
- * it has itself.
+ * Returns the positions in a server's log, adjusted so that snapshot ≤ applied ≤ committed ≤ last.
+ * The raw numbers can break that order: a server may know of commits beyond the end of its own log.
  */
 export const positionsOf = (status: ServerStatus): Positions => {
   const last = Math.max(status.lastLogIndex, status.snapshotIndex)

@@ -62,7 +62,7 @@ export const presentTopic = (view: ClusterView, topic: Topic): Topic =>
  */
 const ageMsMax = { connected: 3000, lost: 1000 }
 
-/** Returns the problem of a page that has lost its server. */
+/** Returns the problem to show if this page has lost its connection to the server. */
 export const findLostServer = (
   { viewedFrom }: ClusterView,
   ageMs: number,

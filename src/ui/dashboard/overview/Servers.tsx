@@ -22,7 +22,10 @@ const describeRole = (view: ClusterView, { id, member, problem, status }: Server
   return member === null ? "Not a member" : memberRoles[member] ?? roles[status.role]
 }
 
-/** The parts of a bar, from the longest to the shortest, because each covers the ones before it. */
+/**
+ * The parts of a bar in drawing order. The longest comes first, because each part is drawn on top
+ * of the earlier ones.
+ */
 const parts: ReadonlyArray<readonly [part: keyof Positions, title: string, meaning: string]> = [
   ["last", "Written", "on this server's disk, but not yet confirmed"],
   ["committed", "Committed", "on most servers, so it can't be lost"],
@@ -32,7 +35,10 @@ const parts: ReadonlyArray<readonly [part: keyof Positions, title: string, meani
 
 const percent = (share: number): string => `${(100 * share).toFixed(3)}%`
 
-/** Describes a bar by differences, because complete indices are too long to compare. */
+/**
+ * Describes a bar in words. It counts indices from the start of the axis, because the full numbers
+ * are too long to compare.
+ */
 const describeBar = ({ start }: Scale, { applied, committed, last, snapshot }: Positions): string => {
   const after = (index: number): string => count(Math.max(0, index - start))
   return last === 0
@@ -40,7 +46,7 @@ const describeBar = ({ start }: Scale, { applied, committed, last, snapshot }: P
     : `Last entry ${after(last)}, committed ${after(committed)}, applied ${after(applied)}, snapshot ${after(snapshot)}`
 }
 
-/** On a short axis, each entry has a cell of its own. */
+/** If the axis has at most this many entries, each is drawn as a cell of its own. */
 const cellsMax = 50
 
 const Bar = ({ scale, status }: { readonly scale: Scale; readonly status: ServerStatus | null }): VNode => {

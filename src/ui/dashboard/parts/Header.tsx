@@ -19,8 +19,8 @@ import { useCluster } from "../state/Cluster.ts"
 import { linkTo } from "../state/Route.ts"
 
 /**
- * Leaves out the amounts that change all the time, because a screen reader reads a text aloud
- * whenever it changes.
+ * Removes the amounts that change all the time from a text for screen readers, which would
+ * otherwise read it aloud again at every change.
  */
 export const withoutAmounts = (text: string): string =>
   text
@@ -66,7 +66,7 @@ const Figures = ({ view }: { readonly view: ClusterView }): VNode => {
 const isRemoved = (view: ClusterView): boolean =>
   countVoters(view) > 0 && view.servers.some(({ id, member }) => id === view.viewedFrom && member === null)
 
-/** Links to the dashboards of the other servers, for a page that has lost its own. */
+/** Links to the dashboards of the other servers, for use when this page has lost its server. */
 const OtherServers = ({ servers, viewedFrom }: ClusterView): VNode => (
   <>
     {servers.filter(({ id, problem, url }) => id !== viewedFrom && problem === null && url !== null).map((
@@ -118,7 +118,9 @@ interface Links {
   readonly shown: string
 }
 
-/** On a narrow screen the links scroll, so the current one is moved into view. */
+/**
+ * The links to the pages. On a narrow screen they scroll, so this moves the current link into view.
+ */
 const Pages = ({ pages, shown }: Links): VNode => {
   const nav = useRef<HTMLElement>(null)
   useEffect(() => {

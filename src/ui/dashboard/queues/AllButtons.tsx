@@ -10,8 +10,8 @@ import { ActionButton, type Actions, ConfirmedButton } from "../parts/Actions.ts
 import { json, RequestFailed, toFailure } from "../state/Requests.ts"
 
 /**
- * Adds to an error what earlier batches have changed, so that the page doesn't claim that nothing
- * was changed.
+ * Adds to the error of one batch how many jobs the earlier batches have changed, so that the page
+ * doesn't claim that nothing was changed.
  */
 const afterSteps = (error: unknown, changed: string): RequestFailed => {
   const { message, outcome, status, tag } = toFailure(error)

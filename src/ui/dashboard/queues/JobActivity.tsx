@@ -57,7 +57,8 @@ export const JobActivity = (
   const parameters = new URLSearchParams({ queue, id })
   if (from !== undefined) parameters.set("from", String(from))
   const { data: answer, problem } = usePolled<Activity>(`queues/activity?${parameters}`)
-  // The last page stays while the next one loads, so that its buttons keep the focus.
+  // Keep showing the previous page of steps while the next one loads, so that the paging buttons
+  // stay and keep the focus.
   const latest = useRef(answer)
   latest.current = answer ?? latest.current
   const data = latest.current

@@ -4,7 +4,10 @@ import { ChangesProvider, useChanges, whyDisabled } from "../state/AllowChanges.
 import { useCluster } from "../state/Cluster.ts"
 import { permits, type Target } from "../state/TokenRights.ts"
 
-/** More rights than this are collapsed, because the header always stays on the screen. */
+/**
+ * If the token has more rights than this, their list is collapsed. It is in the header, which
+ * always stays on the screen, and must not take up much room.
+ */
 const shownMax = 6
 
 const List = ({ rights }: { readonly rights: ReadonlyArray<string> }): VNode => (

@@ -30,7 +30,10 @@ export class RequestFailed extends Error {
     this.wouldWrite = databaseReason({ _tag, message }) === "ReadOnly"
   }
 
-  /** The message without its outcome, for a sentence that says it already. */
+  /**
+   * The message without the note on whether the request took effect. It is for sentences that state
+   * the outcome themselves.
+   */
   get reason(): string {
     return withoutOutcome(withoutOutcome(this.message, "unknown"))
   }

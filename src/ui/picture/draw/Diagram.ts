@@ -26,7 +26,10 @@ const dimmed = .22
 const isHighlighted = ({ highlighted }: View, event: number | null): boolean =>
   highlighted === undefined || (event !== null && highlighted.has(event))
 
-/** Leaves out the name of the server in whose lane a text stands. */
+/**
+ * Removes a server's name from the start of a label, because the label is drawn in that server's
+ * lane anyway.
+ */
 const withoutName = (text: string, name: string | undefined): string =>
   name !== undefined && text.startsWith(name) ? text.slice(name.length).replace(/^(?:'s| is)? /, "") : text
 

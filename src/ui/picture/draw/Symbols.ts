@@ -33,7 +33,10 @@ const symbols: { readonly [M in Mark]: Symbol } = {
   Apply: { shape: "M-5 0a5 5 0 1 0 10 0a5 5 0 1 0 -10 0z" }
 }
 
-/** Draws the symbol of a mark. `term` is the color of events without a color of their own. */
+/**
+ * Draws the symbol for a kind of event (a `Mark`). `term` is the color of the event's term, which
+ * is used if the symbol has no color of its own.
+ */
 export const drawSymbol = (pen: Pen, mark: Mark, term: Color, x: number, y: number, opacity = 1): void => {
   const { color = term, isHollow = false, lines, shape } = symbols[mark]
   pen.path(shape, { fill: "surface", stroke: "surface", width: 4 }, x, y)

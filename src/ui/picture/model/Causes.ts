@@ -68,7 +68,8 @@ const presentOf = (...events: ReadonlyArray<number | null | undefined>): Readonl
 const directCauses = (run: Run, event: number): ReadonlyArray<number> => {
   const { changes, marks } = eventAt(run, event)
   const received = receivedBy(run, event)
-  // A heartbeat that changed nothing is no reason for what the server sent afterwards.
+  // Ignore a received heartbeat that changed nothing, because it didn't cause what the server did
+  // next.
   const message = marks.length === 0 && received?.isHeartbeat === true ? undefined : received
   // A pre-vote without a message was caused by a timeout, so look for the leader's failure.
   if (message === undefined && roleName(changes["role"]) === "PreCandidate") return presentOf(findFailure(run, event))

@@ -2,7 +2,10 @@
 import type { Mark } from "../../../testing/picture/Recording.ts"
 import { eventAt, type Run } from "./Run.ts"
 
-/** A mark, or `Message` for steps that only pass a message on. */
+/**
+ * A kind of event that can be hidden: a `Mark`, such as an election or a commit, or `Message` for
+ * steps that only pass a message on.
+ */
 export type Kind = Mark | "Message"
 
 export interface Filter {

@@ -6,7 +6,7 @@ import { type Filter, makeTest } from "./Filter.ts"
 import { eventAt, has, receivedBy, roleName, type Run } from "./Run.ts"
 import { countUpTo } from "./Values.ts"
 
-/** A quiet time that takes less space than others. */
+/** A period without shown events, which is drawn compressed to a fixed height. */
 export interface Fold {
   readonly top: number
   readonly bottom: number

@@ -44,7 +44,10 @@ const linkEvents = ({ events, nodes }: Recording): Pick<Run, "before" | "after">
   return { before, after }
 }
 
-/** True for an event without a mark, or one that only reports a sync and changes no value. */
+/**
+ * Returns true if an event shows nothing of interest: it has no `marks` (such as a vote or a
+ * commit), or it only reports a disk sync and changes no value.
+ */
 const isNothing = ({ changes, marks }: RecordedEvent): boolean =>
   marks.length === 0 || (marks.every((mark) => mark === "Sync") && Object.keys(changes).length === 0)
 

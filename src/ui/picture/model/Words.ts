@@ -3,7 +3,10 @@ import { listed } from "../../../services/text/Wording.ts"
 import type { Json, Mark } from "../../../testing/picture/Recording.ts"
 import { appliedIndex, eventAt, receivedBy, roleName, type Run, termAt } from "./Run.ts"
 
-/** All marks from the most to the least important, with the name and the meaning in the legend. */
+/**
+ * All kinds of events (`Mark`), from the most to the least important, each with its name and its
+ * explanation for the legend.
+ */
 export const marks: ReadonlyArray<readonly [mark: Mark, name: string, meaning: string]> = [
   ["Violation", "Violation", "breaks a rule that must always hold"],
   ["Crash", "Crash", "stops, and loses its memory"],
@@ -28,7 +31,7 @@ const ranks: ReadonlyMap<Mark, number> = new Map(marks.map(([mark], i) => [mark,
 export const rankedMarks = (run: Run, event: number): ReadonlyArray<Mark> =>
   eventAt(run, event).marks.toSorted((a, b) => (ranks.get(a) ?? 0) - (ranks.get(b) ?? 0))
 
-/** Shortens the large numbers with which a real cluster starts to their last digits. */
+/** Shortens a large term or index to its last digits. A real cluster starts with such numbers. */
 export const shortNumber = (value: number): string => value < 100_000 ? String(value) : `…${String(value).slice(-4)}`
 
 const textOf = (value: Json | undefined): string => typeof value === "number" ? ` ${shortNumber(value)}` : ""

@@ -84,7 +84,10 @@ const Messages = (
   )
 }
 
-/** The faults at the time of an event. The diagram has little room for their texts. */
+/**
+ * Lists the faults that are active at the time of an event, because the diagram has little room to
+ * describe them.
+ */
 const Faults = ({ event, run }: { readonly run: Run; readonly event: number }): VNode | null => {
   const { atMs, node } = eventAt(run, event)
   const found = run.recording.faults.filter(({ fromMs, nodes, toMs }) =>

@@ -24,7 +24,10 @@ export const useSize = (element: RefObject<HTMLElement | null>): Size => {
   return size
 }
 
-/** Counts the changes between light and dark mode and of printing, which use other colors. */
+/**
+ * Returns a number that rises whenever the page's colors change: on a switch between light and dark
+ * mode, and when printing begins or ends.
+ */
 const useColorChanges = (): number => {
   const [count, set] = useState(0)
   useEffect(() => {
