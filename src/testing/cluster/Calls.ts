@@ -10,15 +10,16 @@ interface Wrappers {
 }
 
 const wrapped = (member: unknown, wrappers: Wrappers): unknown => {
-  // An error can itself be an effect, but `permit` returns one as a value, which must not be
-  // wrapped.
+  // Errors can be effects too. But `permit` returns an error as a plain value, so errors must not
+  // be wrapped like effects.
   if (member instanceof Error) return member
   if (Effect.isEffect(member)) return wrappers.effect(member as Effect.Effect<unknown>)
   if (Stream.isStream(member)) return wrappers.stream?.(member as Stream.Stream<unknown>) ?? member
   if (typeof member !== "function") return member
   const wrapper = (...args: Array<unknown>): unknown => wrapped(member(...args), wrappers)
-  // A function may have a second form that takes a typed call in parts. Wrap that form too, so that
-  // typed calls reach the node in the same form as on a real server.
+  // A sending function may have a second form, which takes the parts of a typed call as separate
+  // arguments (`Envelope.apartOf`). Wrap that form too, so that typed calls reach the node the same
+  // way as on a real server.
   const apart = Envelope.apartOf(member as Envelope.SendBytes<unknown>)
   if (apart !== undefined) {
     Envelope.takeApart(wrapper as Envelope.SendBytes<unknown>, (...args) => wrappers.effect(apart(...args)))

@@ -14,7 +14,8 @@ import type { Observed } from "../rules/Observed.ts"
 
 /**
  * Your own storage and transport for every node. In a simulation, they must wait only for Effect's
- * clock, and each run needs new state: keep it in a `WeakMap` by the functions' third argument.
+ * clock, and each run needs fresh state. The third argument of both functions is the run's cluster,
+ * so use it as the key of a `WeakMap` with that state.
  *
  * @category options
  * @since 0.3.0
@@ -27,14 +28,15 @@ export interface TestedLayers {
   readonly storage?: (
     id: NodeId,
     memory: Layer.Layer<Storage, StorageError>,
-    // Titan always passes one. Programs that call their own function may leave it out.
+    // Titan always passes the cluster. It is optional so that a program can call its own function
+    // with two arguments.
     ...cluster: Array<Cluster>
   ) => Layer.Layer<Storage, StorageError>
   /** Replaces a node's transport, or wraps it. The faults of the network apply in both cases. */
   readonly transport?: OwnTransport<unknown, Storage>
 }
 
-/** Returns only these two options. */
+/** Returns only the options `storage` and `transport`. */
 export const testedLayers = ({ storage, transport }: TestedLayers): TestedLayers => ({
   ...storage && { storage },
   ...transport && { transport }

@@ -1,6 +1,7 @@
 /**
- * Records a `TestCluster`, and writes the picture when its scope closes. The test can't be repeated
- * with a recorder, so every test has one, which keeps only the last events.
+ * Records the events of a `TestCluster`, and writes them as an HTML picture when its scope closes.
+ * A failed test can't be run again just to record it, so every test is recorded, but only its last
+ * events are kept.
  */
 import * as Cause from "effect/Cause"
 import type * as Clock from "effect/Clock"

@@ -13,7 +13,10 @@ import type { Work } from "../../promise/RunningWork.ts"
 import type { Database, OpenTransaction } from "../../promise/sql/Database.ts"
 import type { Call, ProgramTime } from "./ProgramTime.ts"
 
-/** The members of a client that have promises or callbacks which `Promises` doesn't see. */
+/**
+ * The methods of a client that need wrappers of their own, because they return promises or take
+ * callbacks that don't pass through `Promises`.
+ */
 export interface Client extends Pick<PromiseLocks, "acquire">, Pick<Promises, "close"> {
   readonly cache: <A>(name: string, options: CacheOptions<A>) => Cache<A>
   readonly circuitBreaker: (name: string, options?: CircuitBreakerOptions) => CircuitBreaker
@@ -25,7 +28,9 @@ const CurrentCall = Context.Reference<Call | undefined>("titan/testing/CurrentCa
 /** The folder of Titan's own modules. */
 const ownFolder = import.meta.url.replace(/^file:\/\/|testing\/cluster\/[^/]*$/g, "")
 
-/** Returns the program's line of a call, such as "at shop.test.ts:12:5". */
+/**
+ * Returns the first stack frame of a call that is outside Titan, such as "at shop.test.ts:12:5".
+ */
 const placeOf = (site: CallSite): string =>
   String(site.stack).split("\n").slice(1).find((frame) => !frame.includes(ownFolder))?.trim() ?? "of Titan"
 

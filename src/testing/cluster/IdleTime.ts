@@ -5,7 +5,7 @@
  *
  * - the monotonic clocks of the Raft nodes, and so their timers and the messages between them;
  * - the time of leases that a client renews, in the client and in the leader;
- * - the loops that only renew or look (`TestHooks.pause`).
+ * - the loops that only renew leases or poll (`TestHooks.pause`).
  *
  * Everything else goes on by the test's clock: wall clocks, the timers of the program and of state
  * machines, and leases that nobody renews. So nothing needs to be predicted. Every request and
@@ -27,16 +27,16 @@ import { Timers } from "./Timers.ts"
 /** Clocks count whole nanoseconds, so a sleep can end this much too early, in milliseconds. */
 const roundingMs = 1e-3
 
-/** How old a polling loop's last answer can be when the loop pauses, in milliseconds. */
+/** A poll may reuse an earlier answer. This is the maximum age of that answer, in milliseconds. */
 const answerMsMax = 300
 
 /** The times for which a cluster stays awake, in milliseconds. Skipped time doesn't count. */
 export interface QuietTimes {
-  /** The time after a request. */
+  /** How long the cluster stays awake after a request. */
   readonly shortMs: number
-  /** The time after a request while the cluster recovers. */
+  /** Replaces `shortMs` while the cluster recovers. */
   readonly longMs: number
-  /** The length of the recovery after the start or a disturbance. */
+  /** How long the cluster counts as recovering after its start or a disturbance. */
   readonly recoveryMs: number
 }
 
@@ -45,14 +45,15 @@ export class IdleTime {
   readonly #awake = Latch.makeUnsafe(true)
   /** The test's time at which the cluster fell asleep. */
   #asleepSinceMs: number | undefined
-  /** The time of all sleeps that have ended. */
+  /** The total duration of the cluster's past sleeps, not counting the current one. */
   #sleptMs = 0
   #activeAtMs = 0
   #disturbedAtMs = 0
   #recoveryMs = Infinity
   /**
-   * Sleeps that were suspended when the cluster fell asleep, ordered by deadline. They resume only
-   * when their deadline is near, because the cluster usually falls asleep again before it.
+   * The pending calls of `sleep` that were suspended when the cluster fell asleep, ordered by
+   * deadline. Each resumes only when its deadline is near, because the cluster usually falls asleep
+   * again before then.
    */
   readonly #parked = new Timers()
   #requests = 0
@@ -192,8 +193,9 @@ export class IdleTime {
   }
 
   /**
-   * Runs `pause` only for a fiber on the test's clock; other fibers sleep for `ms`. A program with
-   * its own clock can be frozen by the test, and the sleeping cluster would not notice that.
+   * Runs `pause`, which can skip idle time, only if the fiber uses the test's clock. Any other
+   * fiber simply sleeps for `ms`. The test can freeze a program that has its own clock, and a
+   * sleeping cluster would not notice that.
    */
   #onOwnClock(ms: number, pause: () => Effect.Effect<void>): Effect.Effect<void> {
     return Effect.clockWith((clock) => clock === this.#clock ? pause() : Effect.sleep(ms))

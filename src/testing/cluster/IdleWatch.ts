@@ -39,8 +39,8 @@ const isSamePlace = (a: NodeState, b: NodeState): boolean =>
 const routine = new Set<Event["_tag"]>(["Ticked", "Received", "Propose", "Applied", "Read", "OpenSession", "Compared"])
 
 /**
- * Returns true if a leader counts how long a member has been silent, in order to replace it. Its
- * clock would stand still in skipped time.
+ * Returns true if a leader is timing a member's silence, in order to replace that member. Time must
+ * not be skipped then, because the leader's clock would stand still.
  */
 const countsSilence = (state: NodeState, nowMs: number): boolean => {
   const { heartbeatIntervalMs, keepVoters, replaceAfterMs } = state.settings
@@ -164,7 +164,8 @@ const isSettled = (statuses: ReadonlyArray<RaftNode.Status>): boolean => {
 
 export const skipsIdleTime = (options: Options, clock: Clock.Clock): boolean => {
   const { network, observe, settings, storage, tap, transport } = options
-  // Skipped time has no messages or steps, and sessions don't age in it.
+  // A test with one of these options would notice skipped time, because no messages or steps occur
+  // in it, and sessions don't age.
   const wouldNotice =
     (tap ?? observe ?? storage ?? transport ?? network?.after ?? settings?.sessionTimeoutMs) !== undefined
   return asTestClock(clock) !== undefined && (options.skipIdleTime ?? !wouldNotice)

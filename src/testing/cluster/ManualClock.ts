@@ -1,4 +1,8 @@
-/** Watches real work and stalls for a cluster on Effect's own `TestClock`. */
+/**
+ * Watches a cluster that runs on Effect's own `TestClock`, which only the test moves. Detects real
+ * work (I/O and timers outside the simulation), and stalls, in which the test waits but nothing
+ * moves the clock.
+ */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -26,8 +30,9 @@ export const isManual = (clock: Clock.Clock): boolean => "withLive" in clock && 
 class ClockWatch {
   readonly work: RealWork = new RealWork({ onBegun: (type) => this.#onBegun(type), claim: () => this.#claim() })
   /**
-   * The id of the fiber that `keepPace` last received. Fibers with lower ids are older and belong
-   * to the test, so the clock doesn't wait for their real timers.
+   * The id of the fiber that was last passed to `keepPace`, for whose sake time is passing. Fibers
+   * with lower ids are older and belong to the test, so the clock doesn't wait for their real
+   * timers.
    */
   passingId = Infinity
   /**

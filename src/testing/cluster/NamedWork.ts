@@ -12,7 +12,10 @@ export const CurrentWork = Context.Reference<RealWork | undefined>("titan/testin
   defaultValue: () => undefined
 })
 
-/** The effect gets the real clock and scheduler, because the simulated ones wait for it. */
+/**
+ * Runs `effect` while the simulated clock stands still. The effect gets the real clock and
+ * scheduler, because the simulated ones wait for it to end.
+ */
 export const run = <A, E, R>(effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
   Effect.contextWith((context: Context.Context<R>) => {
     const work = Context.get(context, CurrentWork) ?? ManualClock.workOf(Context.get(context, Clock.Clock))

@@ -33,7 +33,10 @@ type Outer = {
 export class Process implements Scheduler.Scheduler, Scheduler.SchedulerDispatcher {
   readonly executionMode = "async" as const
   readonly clock: Clock.Clock
-  /** The same as `clock`, but it also counts and sleeps through idle time that was skipped. */
+  /**
+   * Like `clock`, but this one keeps running during skipped idle time (`IdleTime.ts`), for both
+   * readings and sleeps.
+   */
   readonly unskippedClock: Clock.Clock
   readonly #outer: Outer
   readonly #dispatcher: Scheduler.SchedulerDispatcher
@@ -90,7 +93,7 @@ export class Process implements Scheduler.Scheduler, Scheduler.SchedulerDispatch
     return this.#isPaused
   }
 
-  /** True if the process runs, and its clocks at the rate of the test's. */
+  /** True if the process is not paused, and its clocks run at the same rate as the test's. */
   get isSteady(): boolean {
     return !this.#isPaused && this.#rate === 1
   }
@@ -137,8 +140,8 @@ export class Process implements Scheduler.Scheduler, Scheduler.SchedulerDispatch
   }
 
   /**
-   * Makes the clocks run `rate` times as fast as the test's from now on. Sleeps that are under way
-   * end when they would have.
+   * Makes the clocks run `rate` times as fast as the test's from now on. Sleeps that have already
+   * begun are not affected.
    */
   setClockRate(rate: number): void {
     this.#rebase()

@@ -5,7 +5,8 @@
  * - while the test awaits a call, for up to `patienceMs`;
  * - while requests are under way, so that workers do what is due.
  *
- * `SimulatedTime` makes all three wait for real work.
+ * In all three cases, `SimulatedTime` holds the clock while the program does real work, such as
+ * I/O.
  */
 import * as Effect from "effect/Effect"
 import { AsyncLocalStorage } from "node:async_hooks"
@@ -25,9 +26,10 @@ const echoMs = 50
 const requestsMs = 6000
 
 /**
- * The simulated time that requests get at once during real work, in milliseconds. A test may wait
- * briefly in real time for its workers, which may need an election in that time. The limit is
- * shorter than the time for which an idle transaction keeps the write lock.
+ * While the program does real work, the clock may still advance this far without waiting if
+ * requests are under way, in milliseconds. A test may wait briefly in real time for its workers,
+ * and they may need an election meanwhile. This is less than the time for which an idle transaction
+ * keeps the write lock.
  */
 const headStartMs = 500
 
@@ -44,8 +46,8 @@ const threadMsMax = 200
 const hasThreads = (): boolean => isMainThread && process.getActiveResourcesInfo().includes("MessagePort")
 
 /**
- * The limits of one step of fake timers. Within them, a step is a tenth of the time since the
- * program's last action.
+ * The shortest and the longest step by which the test's fake timers are advanced. Between these
+ * limits, a step is a tenth of the time since the program's last action.
  */
 const stepMsMin = 10
 const stepMsMax = 60_000
@@ -60,7 +62,10 @@ const advice = "Only calls move the clock, each by up to a minute. "
 interface Callback {
   /** The number of Titan's promises that it awaits. */
   waits: number
-  /** How many of `waits` are sleeps. A sleep may be a time limit for real work. */
+  /**
+   * How many of `waits` are sleeps. They are counted apart, because a callback may use a sleep as
+   * the time limit for real work.
+   */
   sleeps: number
   /** Says whether the callback has begun real input or output since it last awaited Titan. */
   input: "unknown" | "begun" | "none"
@@ -75,7 +80,7 @@ const isWorking = ({ input, waits }: Callback): boolean => waits === 0 && input 
 
 const awaitsNoCall = ({ sleeps, waits }: Callback): boolean => waits === sleeps
 
-/** A call that can let time pass. */
+/** A call of Titan's API. Simulated time passes while the test awaits it. */
 export interface Call {
   readonly patienceMs?: number
   /**
@@ -102,7 +107,10 @@ const onAwaited = <A>(promise: Promise<A>, listener: () => void): Promise<A> => 
 }
 
 export class ProgramTime implements Pace {
-  /** The first error of `tick`, as a defect. `tick` throws if a fake timer's callback does. */
+  /**
+   * The first error that `tick`, the test's function that advances fake timers, has thrown, as a
+   * defect. It throws if a fake timer's callback does.
+   */
   tickFailure: Effect.Effect<never> | undefined
   readonly #time: SimulatedTime
   readonly #tick: ((ms: number) => void) | undefined
@@ -156,9 +164,9 @@ export class ProgramTime implements Pace {
   }
 
   /**
-   * Returns true while an open transaction should keep the write lock, so that the clock waits for
-   * its real work. That is false during `advance`, where the test may want the transaction to
-   * expire.
+   * Returns true if the clock must wait for an open transaction's real work, so that the
+   * transaction doesn't lose the write lock for being idle. Returns false during `advance`, where
+   * the test may want the transaction to expire.
    */
   readonly #keepsTurn = (): boolean => !this.#time.isAdjusting && this.#turns.size > 0
 

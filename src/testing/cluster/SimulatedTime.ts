@@ -124,7 +124,7 @@ export class SimulatedTime implements Scheduler.Scheduler, Scheduler.SchedulerDi
   readonly #adjusting = Semaphore.makeUnsafe(1)
   #patientUntilMs = patienceMs
   #requests = 0
-  /** The number of effects that run on the live clock. */
+  /** The number of effects that are running on the real clock, inside `withLive`. */
   #live = 0
 
   /** Fibers with lower ids were created before this clock. */
@@ -276,9 +276,9 @@ export class SimulatedTime implements Scheduler.Scheduler, Scheduler.SchedulerDi
    * the clock. The turn ends early when a step leaves promise callbacks for Node to run.
    */
   readonly #turn = (): void => {
-    // If `process.nextTick` callbacks are pending, take no step in this turn. Node also runs them
-    // whenever a slice ends, which depends on real time. Letting them run first in every turn keeps
-    // the order of steps deterministic.
+    // If `process.nextTick` callbacks are pending, take no step in this turn, so that they run
+    // first. Node would otherwise run them when the scheduler next yields to the event loop
+    // (`sliceMs`), which depends on real time. The order of steps would then not be deterministic.
     const stepsMax = this.#hasTicks ? 0 : turnStepsMax
     let hasMore = true
     this.#turns++
@@ -327,8 +327,9 @@ export class SimulatedTime implements Scheduler.Scheduler, Scheduler.SchedulerDi
   }
 
   /**
-   * Returns true if any of the three detectors sees real work. All are asked every time, so that
-   * their two-second limits run concurrently.
+   * Returns true if real work is detected, in a fiber's promise, a callback of the program, or an
+   * operation of Node. Each detector gives up after two seconds. All are asked every time, so that
+   * these limits run at the same time instead of adding up.
    */
   #detectsWork(): boolean {
     const isPromised = this.#promised.holdsClock()
@@ -362,7 +363,10 @@ export class SimulatedTime implements Scheduler.Scheduler, Scheduler.SchedulerDi
     this.#schedule()
   }
 
-  /** Ends the wait for real work, because nothing needs the clock. */
+  /**
+   * Stops measuring the wait for real work, because nothing needs the clock to move. Returns false
+   * for `#advance`.
+   */
   #rest(): false {
     this.#held = undefined
     this.work.renew()
@@ -423,7 +427,9 @@ export class SimulatedTime implements Scheduler.Scheduler, Scheduler.SchedulerDi
     })
   }
 
-  /** Passes time, and then lets the cluster finish what has become due in the last instant. */
+  /**
+   * Advances the clock, and then lets the cluster finish the work that became due at the very end.
+   */
   #adjust(lengthMs: () => number): Effect.Effect<void> {
     return this.#adjusting.withPermits(1)(Effect.gen({ self: this }, function*() {
       this.#promised.onAdjust(Fiber.getCurrent())

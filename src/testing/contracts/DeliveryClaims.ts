@@ -51,8 +51,8 @@ export const delivery: ReadonlyArray<Claim<Harness>> = [
         yield* n1.send("n2", message)
         yield* Effect.yieldNow
       }
-      // Compare only after all have arrived, because a later piece must not overwrite an earlier
-      // one.
+      // Compare only after all pieces have arrived, so that the check notices if a later piece has
+      // overwritten the bytes of an earlier one.
       const arrived = yield* Queue.takeN(events, sent.length)
       for (const [i, message] of sent.entries()) {
         Expect.equal("the received event", arrived[i], { _tag: "Received", from: "n1", message })

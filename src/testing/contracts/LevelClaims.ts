@@ -8,7 +8,7 @@ import * as Expect from "./Expect.ts"
 import { heartbeat } from "./Samples.ts"
 import { type Harness, listen, roundOf } from "./TransportCalls.ts"
 
-/** Waits until `transport` knows these levels of other servers. */
+/** Waits until `transport` reports these feature levels for the other servers. */
 const announced = (transport: Transport["Service"], ...levels: ReadonlyArray<readonly [NodeId, number]>) =>
   Effect.yieldNow.pipe(
     Effect.andThen(Effect.sync(() => [...transport.supportedLevels?.() ?? []].toSorted())),

@@ -8,7 +8,7 @@ import { type Configuration, ofVoters } from "../../domain/Configuration.ts"
 import { command, type Entry, noop } from "../../domain/Entry.ts"
 import { type Recovered, Storage, type StorageError } from "../../services/Storage.ts"
 
-/** Building this layer again opens the same storage again. */
+/** The layer of a storage under test. Each build of it must open the same stored data. */
 export type StorageLayer = Layer.Layer<Storage, StorageError>
 
 export const initial = ofVoters(["n1", "n2", "n3"])

@@ -17,7 +17,7 @@ import { walkOf } from "./StorageWalk.ts"
 export { type Check, ContractViolated } from "./Check.ts"
 
 /**
- * Options for the length of the checks.
+ * Options that limit how long the checks run.
  *
  * @category options
  * @since 0.3.0

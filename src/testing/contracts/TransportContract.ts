@@ -16,7 +16,7 @@ export { type Check, ContractViolated } from "./Check.ts"
 export type { Harness } from "./TransportCalls.ts"
 
 /**
- * Options for the length of the checks.
+ * Options that limit how long the checks run.
  *
  * @category options
  * @since 0.3.0

@@ -4,7 +4,7 @@
  * `KeyValueModel.check` or another program reads it.
  *
  * A client waits for each answer before it makes the next request. A client that gives up on a
- * request continues under another number.
+ * request continues under a new client number, because that request may still be pending.
  *
  * @since 0.1.0
  */

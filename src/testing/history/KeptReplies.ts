@@ -22,8 +22,9 @@ interface Kept<R> {
   readonly key: Key
   readonly result: R
   /**
-   * The age of the reply. It is `undefined` until the next log entry that ages the keys. That entry
-   * sets it to 0, because the time that it reports may have passed before the command.
+   * The age of the stored reply. It is `undefined` until the next log entry that reports elapsed
+   * time. That entry sets it to 0 and adds nothing, because the reported time may have passed
+   * before the command was applied.
    */
   ageMs: number | undefined
 }

@@ -2,8 +2,8 @@
  * The sequential specification of the key-value store, one key at a time, and the check of a whole
  * history against it.
  *
- * Keys are independent except for their revisions, which are positions in one log. The finding
- * "Revisions rise" is about those.
+ * Keys are independent except for their revisions, which are positions in one log. The revisions
+ * are therefore also checked across keys, and a violation is reported as "Revisions rise".
  *
  * @since 0.1.0
  */
@@ -11,11 +11,14 @@ import { byKey, type Output, type Recorded } from "./History.ts"
 import * as Linearizability from "./Linearizability.ts"
 
 type Stored = {
-  /** `undefined` stands for any value that no read has returned. */
+  /**
+   * The key's value, or `undefined` if no read in the history returned it. Such values need not be
+   * told apart.
+   */
   readonly value: string | undefined
   /**
-   * `undefined`: written by a command whose answer nobody saw. The first answer that shows the
-   * revision determines it.
+   * The key's revision, or `undefined` if the command that wrote it was never answered. The first
+   * answer that shows the revision then determines it.
    */
   readonly revision: number | undefined
   readonly version: number
@@ -29,8 +32,8 @@ type Stored = {
  */
 export interface State {
   /**
-   * The latest of the key's revisions so far that some answer shows. `Evidence` tells which shown
-   * revision must come next.
+   * The highest revision that the key has had so far, among those that appear in some answer.
+   * `Evidence` tells which of the revisions in answers must come next.
    */
   readonly last: number
   /**
@@ -64,8 +67,8 @@ type Shown = {
   /** The next lower revision of this key that an answer shows, or 0. */
   readonly previous: number
   /**
-   * The highest revision that a mutation of unknown outcome can have if it lies between this
-   * revision and the next one shown.
+   * An upper bound on the revision of any unanswered mutation that took effect between this
+   * revision and the next one that an answer shows.
    */
   readonly ceiling: number
   /** The key's version at this revision, if a read returned it. */
@@ -235,8 +238,9 @@ export const modelOf = (evidence: Evidence = noEvidence): Linearizability.Model<
   // The floor is the rank, because a state with a lower floor allows more continuations, and each
   // mutation raises all floors alike. If the revision is known, the floor equals it.
   rank: ({ floor }) => floor,
-  // Any answer that reports no mutation may be placed at once. If it shows a revision, it is
-  // possible only until the next mutation. If it shows a missing key, it never changes the state.
+  // An answer that reports no mutation counts as a read, which the search may place as soon as it
+  // is possible. Placing it later gains nothing: if it shows a revision, the next mutation makes it
+  // impossible, and if it shows a missing key, it never changes the state.
   isRead: (_, output) => output._tag !== "Written" && output._tag !== "Deleted",
   isOver: ({ floor }, { expected }) => expected !== null && expected > 0 && expected < floor,
   inputKey: ({ expected, isRead, op, value }) => `${op} ${expected ?? "-"}${isRead ? ` ${value ?? ""}` : ""}`,

@@ -7,8 +7,9 @@
  * The search is the algorithm of Wing & Gong ("Testing and verifying concurrent objects", 1993)
  * with two additions by Lowe ("Testing for linearizability", 2017): it remembers the pairs
  * (operations placed, state) that lead nowhere, and keeps the events in a list with undo.
- * Operations of unknown outcome stay concurrent with everything after them. These rules keep the
- * search short all the same, and neither lose an order nor add one:
+ * Operations of unknown outcome stay concurrent with everything after them. To *place* an operation
+ * is to append it to the order that the search is building. These rules keep the search short,
+ * without changing its verdict:
  *
  * 1. Operations of unknown outcome need not be placed, so they are placed only right before an
  *    operation of known outcome, shortest chains first.
@@ -73,8 +74,8 @@ export interface Model<S, I, O> {
   /**
    * Returns true if an operation of unknown outcome with this input can take effect neither in
    * `state` nor in any later state. Whether it took effect earlier then makes no difference. The
-   * result is equal for states with equal keys, except that a lower rank may rule out less.
-   * Default: false.
+   * result must be the same for states with equal keys, except that it may be false for a state of
+   * lower rank and true for one of higher rank. Default: false.
    */
   readonly isOver?: (state: S, input: I) => boolean
   /**
@@ -107,7 +108,8 @@ export type Verdict<I, O> =
     /** The longest order found for a prefix of the history. */
     readonly placed: ReadonlyArray<Operation<I, O>>
     /**
-     * The operations that real time allows next. Their answers are all impossible at this point.
+     * The operations that could come after `placed`, judging by their times. The model rejects the
+     * answer of each of them at this point.
      */
     readonly stuck: ReadonlyArray<Operation<I, O>>
   }
@@ -290,7 +292,8 @@ class Visited {
   private readonly costs = new Map<string, Array<ReadonlyArray<number>>>()
 
   /**
-   * Returns false if the same pair was reached before at no higher cost, as far as is remembered.
+   * Records that the search has reached the pair `key` at `cost`. Returns false if a remembered
+   * visit cost no more, so that the search can skip this one.
    */
   admits(key: string, cost: ReadonlyArray<number>): boolean {
     const known = this.costs.get(key)

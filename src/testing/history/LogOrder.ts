@@ -1,8 +1,8 @@
 /**
- * Checks linearizability with the log as the witness: the order in which commands were applied must
- * explain every answer and respect real time. This works for any state machine and takes time
- * linear in the history, because nothing is searched. `Linearizability.ts` does the search that
- * needs no witness.
+ * Checks linearizability against the known order of the log: the order in which commands were
+ * applied must explain every answer and respect real time. This works for any state machine and
+ * takes time linear in the history, because nothing is searched. Without a log,
+ * `Linearizability.ts` searches for such an order.
  *
  * Each finding begins with the name of a property. "Linearizability" means that the log's order
  * does not give an answer, or that it contradicts real time.

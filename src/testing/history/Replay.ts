@@ -1,4 +1,7 @@
-/** Applies a log to a reducer, with plain lists of timers and keys, to find the right answers. */
+/**
+ * Computes the right answers by applying a log to a reducer. Timers and idempotency keys are
+ * modeled with plain lists.
+ */
 import type { LogIndex, Term } from "../../domain/Entry.ts"
 import { firedTimersMax } from "../../services/machine/Limits.ts"
 import { entriesOf } from "../../services/machine/typed/Timers.ts"
@@ -75,7 +78,7 @@ export const replay = <S, C, R, Q, A>(
     }
   }
   for (const entry of log) {
-    // The value can be `undefined`, if the commands of the machine have the schema `Void`.
+    // Use `has`, because a command can itself be `undefined` if its schema is `Void`.
     if (commands.has(entry.id)) apply(commands.get(entry.id) as C, entry, entry.id)
     if (entry.elapsedMs !== undefined) replies.age(entry.elapsedMs)
     if (entry.timeMs === undefined) continue

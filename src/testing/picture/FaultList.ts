@@ -15,8 +15,8 @@ export class FaultList {
   }
 
   begins(kind: string, text: string, nodes: ReadonlyArray<NodeId>, fromMs: number): void {
-    // When one network fault changes, an injector ends all of them and begins them again. Merge the
-    // two parts of such a fault.
+    // When one network fault changes, the fault injector ends all network faults and begins them
+    // again. So if the same fault ended at this very moment, reopen it instead of adding another.
     const same = this.#list.find((one) => one.text === text && one.toMs === fromMs)
     if (same !== undefined) same.toMs = undefined
     else {

@@ -19,7 +19,7 @@ export const marksOf = (observed: Observed): ReadonlyArray<Mark> => {
     ["Leader", to === "Leader" && from !== "Leader"],
     ["StepDown", from === "Leader" && to !== "Leader"],
     ["Append", commands.some((command) => command._tag === "Persist" && command.write.entries.length > 0)],
-    // A leader hears from itself when its own log is durable.
+    // When a leader's own log becomes durable, it receives a message from itself.
     ["Sync", event._tag === "Received" && event.from === after.id],
     ["Commit", after.commitIndex > before.commitIndex],
     ["Snapshot", after.snapshot.last.index !== before.snapshot.last.index],

@@ -96,7 +96,10 @@ export class Messages {
     if (isSnapshot(message)) this.#copies.delete(message)
   }
 
-  /** Links a delivered message to the step that handles it, whose position is `event`. */
+  /**
+   * Links a delivered message to the step that handles it. `event` is that step's position in the
+   * recording's list of events.
+   */
   received(node: NodeId, message: PeerMessage, event: number): void {
     const copy = this.#copies.get(message)?.get(node)?.find((one) =>
       one.fate === "Delivered" && one.receivedBy === null

@@ -96,7 +96,7 @@ const writeDefault = (html: string, name: string, [folder, ...others]: ReadonlyA
   try {
     tidy(folder)
   } catch {
-    // Another process may have removed the same files.
+    // Ignore a failed cleanup, because another process may have removed the same files.
   }
   return path
 }

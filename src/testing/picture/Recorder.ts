@@ -53,7 +53,7 @@ export interface Timed {
 
 /** Limits on what a recorder keeps in memory. */
 export interface Limits {
-  /** The number of recent happenings that are always kept. Up to twice as many may be. */
+  /** The number of recent happenings that are always kept. The list may grow to twice this size. */
   readonly happenings: number
   /** The number of recent state machine states that are kept. */
   readonly states: number
@@ -103,7 +103,7 @@ export class Recorder {
     else if (this.#snapshotBytes > this.#limits.snapshotBytes) this.#keep(Math.ceil(this.#list.length / 2))
   }
 
-  /** Drops all but the last happenings. */
+  /** Drops all but the last `count` happenings. */
   #keep(count: number): void {
     this.#list = this.#list.slice(-count)
     this.#snapshotBytes = this.#list.reduce((bytes, { happening }) => bytes + snapshotBytes(happening), 0)
@@ -178,8 +178,9 @@ export interface RecordedRun {
 }
 
 /**
- * Set by a simulation, to give the clusters that this fiber makes its recorder, which may be
- * absent. If the reference itself is `undefined`, each `TestCluster` creates its own recorder.
+ * A simulation sets this to pass its recorder to the clusters that it makes. `{ recorder: undefined
+ * }` turns recording off. If the reference itself is `undefined`, each `TestCluster` creates its
+ * own recorder.
  */
 export const CurrentRecorder = Context.Reference<{ readonly recorder: Recorder | undefined } | undefined>(
   "titan/testing/CurrentRecorder",

@@ -38,7 +38,7 @@ export interface RecordedEvent {
    * state after the event.
    */
   readonly changes: { readonly [path: string]: Json }
-  /** The keys that the event is about, for the filter. */
+  /** The store's keys that the event concerns, so that the picture can be filtered by key. */
   readonly keys?: ReadonlyArray<string>
 }
 
@@ -97,7 +97,7 @@ export interface Recording {
     readonly property: string
     readonly detail: string
     readonly atMs: number
-    /** The event that broke the property, if it was one. */
+    /** The position of the event that broke the property, or null if no single event did. */
     readonly event: number | null
   } | null
   /** The command or call that repeats the run. */

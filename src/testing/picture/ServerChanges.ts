@@ -45,7 +45,7 @@ const roleFields = ({ role }: NodeState): ReadonlyArray<readonly [string, Json]>
   }
 }
 
-/** Returns everything but the log. */
+/** Returns the values of a server's state by their paths, except for the log. */
 const fieldsOf = (state: NodeState, toRun: ToRun): ReadonlyMap<string, Json> =>
   new Map<string, Json>([
     ["role", state.role._tag],

@@ -52,7 +52,10 @@ const keyTtlMsMax = 300_000
 export class Activity {
   readonly listeners = new Set<(moment: Moment) => void>()
   readonly holds = new Set<Hold>()
-  /** How long the latest hold of each kind (`noun`) lasted, or 0 while the first one lasts. */
+  /**
+   * For each kind of hold (`noun`), how long the latest one lasted. It is 0 until the first one
+   * ends.
+   */
   readonly lengthsMs = new Map<string, number>()
   ttlMsLongest = 0
   readonly #stage: Stage

@@ -1,7 +1,7 @@
 /**
- * Injects the aimed faults. Each waits until a program reads, writes or holds something, and
- * strikes at that moment. A holder's fault pauses or cuts off a program that holds a lease, such as
- * a lock, until the lease has expired.
+ * Injects *aimed* faults, which don't begin at a fixed time. Each waits until a program reads,
+ * writes or holds something, and strikes at that moment. A *holder's fault* pauses or cuts off a
+ * program that holds a lease, such as a lock, until the lease has expired.
  */
 import * as Effect from "effect/Effect"
 import { Draws } from "../Draws.ts"
@@ -30,8 +30,8 @@ const successorMs = 10_000
 const busyMs = 1000
 
 /**
- * For `LateWrite`: the delay from the end of the cut until the write is sent. The program can check
- * meanwhile whether its write took effect.
+ * `LateWrite` holds back a write while its program is cut off. This is the delay from the end of
+ * the cut until the write is sent. Meanwhile the program can check whether its write took effect.
  */
 const lateMs = 2000
 
@@ -99,7 +99,8 @@ export class Aim implements Director {
     { _tag }: Aimed,
     succeed: (place: number) => Effect.Effect<void>
   ): Effect.Effect<void> {
-    // Each fault has its own draws, so that it stays the same when others are left out.
+    // Give each fault its own random numbers, so that it behaves the same when other faults are
+    // left out of the plan.
     const draws = new Draws(Math.imul(this.#plan.seed, 0x9e3779b1) + number)
     const ms = toMs - fromMs
     const lasting = (end: () => void, forMs = ms) => Effect.delay(Effect.sync(end), forMs)

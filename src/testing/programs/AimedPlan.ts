@@ -6,7 +6,10 @@ import { type Aimed, aimedKinds, type Kind, type Plan, type Planned } from "./pl
 interface Rate {
   /** The average time between two faults of this kind. */
   readonly everyMs: number
-  /** Each lasts this long and up to a second more. A holder's fault adds the `ttl` of its lease. */
+  /**
+   * The minimum duration of a fault. Up to a second is added at random, and a fault that strikes
+   * the holder of a lease also adds that lease's `ttl`.
+   */
   readonly ms: number
 }
 

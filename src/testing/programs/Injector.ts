@@ -152,7 +152,10 @@ export class Injector {
     return { end: Effect.andThen(start, Effect.sync(end)) }
   })
 
-  /** Kills or cuts off a program at its `nth` write from now on. It is spared if it writes less. */
+  /**
+   * Kills or cuts off a program at its `nth` write from now on. Does nothing if the program makes
+   * fewer writes within `cueMsMax`.
+   */
   #atWrite(program: Program, { _tag, nth, place }: AtWrite): Effect.Effect<Ending> {
     const { onWrite } = program.link
     const plain = { _tag: _tag === "CutAfterWrite" ? "Cut" : "Kill", place } as const

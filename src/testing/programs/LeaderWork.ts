@@ -1,7 +1,7 @@
 /**
  * Lets simulated programs run the work that belongs on a leader, such as consumers of events. A
- * real program has a server of its own, but simulated programs share all nodes. So the first
- * program that claims a node does its work until that program dies.
+ * real program has a server of its own, but simulated programs share all nodes. So each node's
+ * leader work is done by the first program that claims the node, until that program dies.
  */
 import * as Effect from "effect/Effect"
 import type { OnEachNode } from "../../services/client/LocalNodes.ts"

@@ -1,7 +1,7 @@
 /**
- * The network between one program and the servers. Requests take time in both directions, can
- * arrive very late, and go on when their program has died. What arrives while the program is paused
- * waits.
+ * The simulated network between one program and the servers. Requests take time in both directions,
+ * and can arrive very late, even after their program has died. Messages for a paused program wait
+ * until it resumes.
  */
 import * as Cause from "effect/Cause"
 import * as Clock from "effect/Clock"
@@ -61,7 +61,9 @@ export interface Passage {
 
 /** The origin of an answer, or of a message of a subscription. */
 export interface Origin {
-  /** The number of the cluster, as `Servers.clusters` counts them. */
+  /**
+   * Which cluster sent it: the value of `Servers.clusters`, which rises when a cluster is replaced.
+   */
   readonly cluster: number
   readonly sentMs: number
 }

@@ -49,7 +49,10 @@ export class Program {
   /** True once the program was killed. Its fibers never go on. */
   isDead = false
   main: Fiber.Fiber<void, unknown> | undefined
-  /** The call that the program waits for, as it is reported if that never ends. */
+  /**
+   * Describes the call that the program is waiting for. The report shows this text if the call
+   * never ends.
+   */
   waitsFor = "nothing"
 
   constructor({ client, draws, link, name, place, process, store, troubles }: Parts) {
@@ -91,7 +94,9 @@ export class Program {
     this.main?.interruptUnsafe()
   }
 
-  /** Ends the process, so that it repeats no request. */
+  /**
+   * Marks the program as dead and cuts its link, so that none of its retries reaches the cluster.
+   */
   exit(): void {
     this.isDead = this.link.isCut = true
   }

@@ -5,7 +5,10 @@
 import type { Timetable } from "../../services/time/TestHooks.ts"
 import type { Plan } from "./plan.ts"
 
-/** The job becomes due after this fraction of `faultyMs`. All aimed faults are waiting by then. */
+/**
+ * The job becomes due after this fraction of `faultyMs`. By then, every fault that strikes at an
+ * action of a program (`Aim.ts`) is already waiting for one.
+ */
 const dueRatio = 0.7
 
 /**

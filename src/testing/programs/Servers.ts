@@ -2,8 +2,8 @@
  * The servers of a simulated cluster, for programs that use its store. The cluster can be created
  * late, crash, and be replaced by another one at the same addresses.
  *
- * The core has a simulation of its own, so its steps are not checked here. That makes an hour of
- * simulated time cheap.
+ * The steps of the Raft core are not checked here, because the core has a simulation of its own.
+ * Without those checks, an hour of simulated time is cheap.
  */
 import type * as Clock from "effect/Clock"
 import * as Deferred from "effect/Deferred"
@@ -28,9 +28,10 @@ import { Process } from "../cluster/Process.ts"
 import type { Simulator } from "../simulation/Simulator.ts"
 
 /**
- * The wall-clock gap between a cluster and its replacement. A new cluster derives its first
- * revision from the clock, while a restored or recovered one skips half a day's worth of revisions.
- * So the time that the simulation lets pass is too short a gap.
+ * How far the wall clock is moved ahead for each cluster that replaces another. A new cluster
+ * derives its first revision from the clock, and a restored or recovered one skips half a day's
+ * worth of revisions. The little time that passes in a simulation would not put the next cluster's
+ * revisions above those.
  */
 const betweenMs = 24 * 3_600_000
 

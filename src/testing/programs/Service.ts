@@ -39,7 +39,10 @@ export interface Service<W, S> extends ServerOptions {
    * fail, or never end because of a kill; a defect fails the check. `id` is unique within a run.
    */
   readonly request: (world: W, request: { readonly id: number; readonly draws: Draws }) => Call<unknown, S>
-  /** Rules by name, for the end of a run. A broken one returns `false` or an explanation. */
+  /**
+   * Rules by name, which are checked at the end of a run. A rule that is broken returns `false` or
+   * an explanation.
+   */
   readonly rules: { readonly [name: string]: (world: W) => boolean | string | Call<boolean | string, S> }
 }
 

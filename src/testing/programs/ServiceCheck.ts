@@ -70,8 +70,8 @@ export interface ServiceOptions extends TestedLayers {
   readonly faultyMs?: number
   /**
    * The simulated time between the last request and the rules, in milliseconds. Default 60,000.
-   * Both times pass step by step, so each is at most an hour. Keep it above the `ttl` of workers
-   * and leaders, so that a killed one is replaced in time.
+   * This time and `faultyMs` are simulated without skipping, so each is limited to an hour. Keep
+   * this one above the `ttl` of workers and leaders, so that a killed one is replaced in time.
    */
   readonly settleMs?: number
   /**

@@ -31,7 +31,10 @@ export interface Director {
     fault: Aimed,
     succeed: (place: number) => Effect.Effect<void>
   ) => Effect.Effect<void>
-  /** True while a fault lasts until a lease has expired. No other fault begins meanwhile. */
+  /**
+   * True during a fault that has to last until a lease has expired. No other fault begins
+   * meanwhile.
+   */
   readonly isOutlasting: boolean
   /** Sleeps until the plan's time `plannedMs`. That time stands still while `isOutlasting`. */
   readonly until: (plannedMs: number) => Effect.Effect<void>
@@ -74,7 +77,10 @@ export interface Feature {
   readonly outlivesWork?: boolean
   /** The options of all clients but the operator's. */
   readonly clientOptions?: Omit<RaftClient.Options, "endpoints"> | undefined
-  /** Changes how each program makes its client. The first one is the operator's. */
+  /**
+   * Wraps the function with which each program makes its client. The first call is for the
+   * operator's client.
+   */
   readonly client?: (make: MakeClient, draws: Draws, name: string) => MakeClient
   readonly start: (stage: Stage, draws: Draws, plan: Plan) => Session
 }
@@ -131,8 +137,8 @@ export class Stage {
   }
 
   /**
-   * Returns true if nothing has disturbed the cluster or these programs since this time. Every run
-   * begins with a moment without a cluster, which does not count.
+   * Returns true if nothing has disturbed the cluster or these programs since `sinceMs`. The first
+   * moment of a run, before the cluster exists, does not count as a disturbance.
    */
   isCalm(sinceMs: number, programs: ReadonlyArray<Program> = this.programs): boolean {
     return !programs.some((program) => this.isTroubled(program, Math.max(2, sinceMs)))

@@ -1,4 +1,7 @@
-/** Picks the few events of a run that say who did what, and which fault came between. */
+/**
+ * Picks the few events of a run that explain a failure: which program did what, and which fault
+ * struck in between.
+ */
 import { cut } from "../Values.ts"
 import type { Fault } from "./plan.ts"
 import type { Program } from "./Program.ts"

@@ -1,6 +1,6 @@
 /**
- * The times at which something disturbed a program, or the whole cluster. Models need them to judge
- * what a program has observed.
+ * Records when something disturbed a program, or the whole cluster. The checks use these times to
+ * decide whether a fault excuses what a program has observed.
  */
 
 /**

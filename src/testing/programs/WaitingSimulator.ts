@@ -37,8 +37,8 @@ export class EndlessWait extends Error {
 export class WaitingSimulator extends Simulator {
   readonly #fibers = new WeakSet<AnyFiber>()
   /**
-   * The fibers whose last operation has begun a promise or real I/O, each with Node's name for that
-   * kind of resource.
+   * The fibers whose last operation has begun a promise or real I/O. Each is mapped to the
+   * `async_hooks` type of what it waits for.
    */
   readonly #waiting = new Map<AnyFiber, string>()
   readonly #held: Array<() => void> = []
@@ -55,7 +55,10 @@ export class WaitingSimulator extends Simulator {
   })
   #hasTicks = false
 
-  /** Effect calls this between any two operations of a fiber, so it shows that a wait has ended. */
+  /**
+   * Effect calls this between any two operations of a fiber. So a call means that `fiber` runs
+   * again, and its wait has ended.
+   */
   override shouldYield(fiber: AnyFiber): boolean {
     this.#fibers.add(fiber)
     if (this.#waiting.size > 0) this.#waiting.delete(fiber)

@@ -112,7 +112,9 @@ export interface Plan {
   readonly faults: ReadonlyArray<Planned>
 }
 
-/** The choices for the size of a run. All items of a list are equally likely. */
+/**
+ * The values from which a seed chooses the size of a run. All items of a list are equally likely.
+ */
 export interface Scale {
   readonly sizes: ReadonlyArray<number>
   readonly programs: ReadonlyArray<number>
@@ -131,8 +133,8 @@ export interface Scale {
   /** The store's size limit. It is small, so that a fault can fill the store quickly. */
   readonly storeBytesMax: number
   /**
-   * The share of runs in which all servers are down for minutes. Such an outage waits for one of
-   * the `cues`, which the feature gives with `Stage.cue`.
+   * The share of runs in which all servers are down for minutes. Such an outage begins when the
+   * feature signals one of the named moments in `cues` with `Stage.cue`.
    */
   readonly longOutages?: { readonly share: number; readonly cues: ReadonlyArray<string> }
 }

@@ -1,6 +1,6 @@
 /**
- * Runs one plan: a cluster, its programs and their faults in simulated time. When the faults have
- * ended, all programs must get what they wait for.
+ * Runs one plan: a cluster, its programs and their faults in simulated time. Once the faults have
+ * ended, every pending call of a program must finish.
  */
 import * as Cause from "effect/Cause"
 import * as Clock from "effect/Clock"
@@ -30,7 +30,10 @@ export interface Parts<T extends Simulator, S extends Servers> {
   readonly isTraced: boolean
   readonly simulator: (options: SimulatorOptions) => T
   readonly servers: (options: Omit<ServerOptions, "stateMachine">) => S
-  /** Returns the function that begins an operator's faults. No fault disturbs `operator`. */
+  /**
+   * Returns the function that injects faults which an operator causes, such as a restore. They run
+   * in the program `operator`, which no fault disturbs.
+   */
   readonly operations?: (
     stage: Stage,
     servers: S,

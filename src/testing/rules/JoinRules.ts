@@ -25,7 +25,7 @@ interface Joiner {
   readonly answers: Map<Term, LogIndex>
 }
 
-/** The facts that a leader has learned from messages in its term. */
+/** The facts that a leader has learned from the requests of joiners in its current term. */
 interface Told {
   readonly term: Term
   /**

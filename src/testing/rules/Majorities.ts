@@ -1,7 +1,8 @@
 /**
- * Computes majorities a second time, from their definition, because a check must not rely on the
- * code that it checks. Learners do not count (rule M5). While several servers change at once, a
- * decision needs a majority of the voters before the change and one of those after it (rule M4).
+ * Computes majorities from their definition, independently of the Raft core, because a check must
+ * not rely on the code that it checks. Learners do not count (rule M5). While several servers
+ * change at once, a decision needs a majority of the voters before the change and one of those
+ * after it (rule M4).
  */
 import type { Configuration } from "../../domain/Configuration.ts"
 import type { NodeId } from "../../domain/NodeId.ts"

@@ -155,7 +155,7 @@ export class MembershipRules {
     this.#removed(observed, along)
     if (along === known) return
     this.#along.set(before.id, along)
-    // The first one is the configuration that the log begins with.
+    // Skip the first configuration, because the log begins with it, and no entry appended it.
     const appended = along.slice(1).filter((one) => !known.includes(one) && one.index > before.log.lastIndex)
     if (isLeader(before)) this.#changed(observed, known, appended)
   }
@@ -189,7 +189,7 @@ export class MembershipRules {
 
   /**
    * Checks a configuration that a leader appends: a requested change, the second half of a joint
-   * change, new addresses, or a change of its own.
+   * change, new addresses, or an automatic change such as a promotion.
    */
   #changed(observed: Observed, known: Along, appended: ReadonlyArray<Situated>): void {
     const { after, before } = observed

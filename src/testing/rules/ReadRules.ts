@@ -71,8 +71,8 @@ export class ReadRules {
     const at: Point = { step: ++this.#steps, ms: observed.nowMs }
     if (event._tag === "Read") { for (const request of event.requestIds) this.#came.get(id)?.set(request, at.step) }
     const { before } = observed
-    // A server that is a majority by itself always has a lease. The lease lasts on after other
-    // voters join.
+    // A leader that is the only voter is a majority by itself, so every step renews its lease. That
+    // lease stays valid after other voters join.
     if (isLeader(before) && decide(before.configuration.latest, (voter) => voter === id)) this.#earn(before, at)
     const received = event._tag === "Received" ? event.message : undefined
     if (event._tag === "Received") this.#received(observed, event.from, event.message, at)
@@ -142,8 +142,9 @@ export class ReadRules {
         // An answer to a server that waits to be added serves no read. `JoinRules.ts` checks it.
         if (message.readIndex === undefined || isJoinAsk(message.ask)) return
         const pending = this.#pending.get(`${by.id} ${to} ${message.ask}`)
-        // The follower has sent its question after its reads arrived. If it had the leader's term
-        // then, it counts as one confirmation of the leadership.
+        // The follower sent its `RequestReadIndex` after its reads arrived. If it was in the
+        // leader's term then, the request itself counts as this follower's confirmation of the
+        // leadership.
         const asker = pending?.term === before.term ? to : undefined
         this.#confirmed(before, pending?.came ?? Infinity, `question ${message.ask} of ${to}`, asker)
         if (pending !== undefined) this.#replies.set(message, pending.sent)

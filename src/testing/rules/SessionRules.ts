@@ -53,7 +53,10 @@ const opened = (before: Table, id: LogIndex, { owner, sessionsMax, timeMs, timeo
   return { ...table, sessions: byUse.slice(0, sessionsMax) }
 }
 
-/** The outcome of an entry that holds a session's command. */
+/**
+ * The outcome of a session's command: it is executed, answered with the stored result of an earlier
+ * attempt, or refused as expired.
+ */
 type Fate = "Executed" | "Answered" | "Expired"
 
 const used = (before: Table, index: LogIndex, { sequenced, timeMs }: Command): readonly [Table, Fate] => {
@@ -107,7 +110,7 @@ const describeBoth = (one: Uint8Array, other: Uint8Array, inspection: Inspection
 export class SessionRules {
   /** Decodes results for the text of a violation. */
   inspection: Inspection | undefined
-  /** The table after every entry that changed it, ascending. */
+  /** The table of sessions after each entry that changed it, in the order of the log. */
   readonly #tables: Array<{ readonly index: LogIndex; readonly table: Table }> = []
   readonly #fates = new Map<LogIndex, Fate>()
   /**

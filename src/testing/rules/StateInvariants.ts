@@ -99,7 +99,7 @@ export const withInvariant = <S, C, R, Q, A>(
   machine: TestedMachine<S, C, R, Q, A>,
   invariant: Invariant<NoInfer<S>, NoInfer<C>, NoInfer<R>>
 ): Layer.Layer<StateMachine> => {
-  // The machine passes values of these types.
+  // The cast is safe, because the machine calls the rules only with values of their types.
   const check = observerOf(invariant as Invariant<unknown, unknown, unknown>)
   const checked = (inner: StateMachine["Service"]): StateMachine["Service"] => ({
     ...inner,

@@ -13,7 +13,7 @@ export type TestedMachine<S, C, R, Q, A> = Machine<S, C, R, Q, A> | {
   query?(state: Readonly<S>, question: Q): A
 }
 
-/** Throws a `SettingsError` if `given` is neither. */
+/** Converts either kind to a `Machine`. Throws a `SettingsError` if `given` is neither kind. */
 export const machineOf = <S, C, R, Q, A>(given: TestedMachine<S, C, R, Q, A>): Machine<S, C, R, Q, A> => {
   if (typeof given === "object" && given !== null && "reducer" in given) return given
   const problem = typeof given === "object" && given !== null && "initial" in given
@@ -23,7 +23,7 @@ export const machineOf = <S, C, R, Q, A>(given: TestedMachine<S, C, R, Q, A>): M
   const plain = given as PlainMachine.PlainMachine
   // A simulation compares the servers by their answers, so it needs a query.
   const answering = plain.query === undefined ? { ...plain, query: (state: object) => state } : plain
-  // The reducer passes on the values of `given`.
+  // The cast is safe, because the reducer passes the values of `given` through unchanged.
   return PlainMachine.reducerOf(answering) as unknown as Machine<S, C, R, Q, A>
 }
 

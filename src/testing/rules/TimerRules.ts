@@ -50,7 +50,7 @@ export class TimerRules {
       const { message } = event
       if (message.term === before.term && message.result._tag !== "Stale") timing.heardMs.set(event.from, nowMs)
     }
-    // A server that has just been added gets the full time to answer.
+    // Count a newly added server as heard now, so that it gets the full timeout to answer.
     if (isLeader(after) && after.role.progress.size > before.role.progress.size) {
       for (const id of after.role.progress.keys()) if (!before.role.progress.has(id)) timing.heardMs.set(id, nowMs)
     }

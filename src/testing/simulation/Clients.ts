@@ -1,6 +1,6 @@
 /**
  * The clients of a simulated cluster: how they find a node, how long they wait, and what they know
- * afterwards. The workload decides what they ask (`Workload.ts`).
+ * about a request's outcome. The workload decides which requests they make (`Workload.ts`).
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
@@ -37,7 +37,7 @@ export interface Client {
    * burst makes logs diverge if that node is cut off.
    */
   readonly isBurst: boolean
-  /** Makes a request and waits as long as this client does. */
+  /** Makes a request, and waits for the answer until this client's time limit. */
   readonly ask: <A>(request: (asked: RequestTarget) => Effect.Effect<A, RequestFailure>) => Effect.Effect<Outcome<A>>
 }
 

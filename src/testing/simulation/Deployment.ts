@@ -94,7 +94,10 @@ export class Deployment {
     return Effect.all(planned, { discard: true })
   }
 
-  /** Returns a cluster in which a program that refuses its node's data is a violation. */
+  /**
+   * Wraps `cluster` so that it reports a violation if a node fails to start because its program
+   * refuses the node's data.
+   */
   checkingStarts(cluster: TestCluster): TestCluster {
     const check = (id: NodeId, { message, problem = message, reason }: StorageError): void =>
       demand(reason !== "Unsupported", properties.readable, () => {

@@ -66,9 +66,9 @@ const recording = (
   return StateMachine.around(machine.layer, {
     apply: (next, commands) => {
       commands.filter(({ command }) => CommandLevels.read(command).level === 0).forEach(keep)
-      // Record a command that needs a feature level only if this server could read it. A command
-      // that is sent before its level is in force reaches only the state machines that can't read
-      // it.
+      // Record a command that needs a feature level only if this server could read it. If such a
+      // command is sent before its level is in force, only the state machines that can't read it
+      // receive it, and it has no effect.
       return Effect.tap(
         next,
         (replies) =>
@@ -115,7 +115,10 @@ const start = (previous: Program, next: Program, programs: Programs, nowNs: () =
   }
 }
 
-/** Throws a `SettingsError` if `deployed` can't be followed by `changed`. */
+/**
+ * Returns the workload for deploying `changed` over `deployed`. Throws a `SettingsError` if
+ * `changed` is not a valid successor.
+ */
 export const workloadOf = (deployed: Previous, changed: Changed): Workload => {
   const previous = programOf("previous", deployed)
   const next = programOf("new", changed)

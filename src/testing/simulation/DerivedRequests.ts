@@ -53,7 +53,10 @@ interface Requests {
   readonly query?: unknown
 }
 
-/** Adds the functions that `given` lacks. Other kinds of machines must bring their own. */
+/**
+ * Completes `given` with generators of commands and queries that are derived from the machine's
+ * schemas. For a machine without schemas, `given` must already have them.
+ */
 export const complete = (machine: unknown, given: Requests): Requests => {
   const schemas = "definition" in propertiesOf(machine) ? definitionsOf(machine)?.at(-1)?.schemas : undefined
   if (schemas === undefined) return given

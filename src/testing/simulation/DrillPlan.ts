@@ -1,4 +1,7 @@
-/** Decides which runs end with the drill of `FailureDrill.ts`. */
+/**
+ * Decides which runs end with a *drill*, which checks that the cluster survives as many failures as
+ * its status promises (`FailureDrill.ts`).
+ */
 import type { Settings } from "../../domain/Settings.ts"
 import type { TestedLayers } from "../cluster/ClusterOptions.ts"
 import { Draws } from "../Draws.ts"
@@ -33,7 +36,7 @@ export const drawDrill = (
     readonly settings?: Partial<Settings>
   }
 ): Drill | undefined => {
-  // The simulation can't slow down a user's storage.
+  // Skip the drill with a user's own storage, because the simulation can't slow that down.
   if (storage !== undefined || !neededKinds.every((kind) => kinds.includes(kind))) return undefined
   // Skip the drill with `keepVoters`. It needs fixed voters, and the leader would replace those
   // that it crashes.

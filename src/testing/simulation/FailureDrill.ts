@@ -1,7 +1,7 @@
 /**
- * Checks that "N may fail" is true, at the end of a run. The disks of a minority become slow or
- * hang, and the cluster must go on committing. Then as many healthy voters crash as `titan status`
- * allows, and it must still commit.
+ * At the end of a run, checks the status's promise that "N may fail". The disks of a minority
+ * become slow or hang, and the cluster must go on committing. Then as many healthy voters crash as
+ * `titan status` allows, and it must still commit.
  */
 import * as Effect from "effect/Effect"
 import type { NodeId } from "../../domain/NodeId.ts"

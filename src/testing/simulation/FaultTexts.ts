@@ -97,7 +97,10 @@ const concerned = (fault: Fault): ReadonlyArray<NodeId> => {
   }
 }
 
-/** Returns a function for the beginning and the end of a fault that affects `node`. */
+/**
+ * Returns a function that records the beginning or the end of a fault. `node` is the server that
+ * the fault affects, if it is a single one.
+ */
 export const recordFaults =
   (recorder: Recorder) => (_tag: "FaultBegins" | "FaultEnds", fault: Fault, node: NodeId | undefined): void =>
     recorder.saw({

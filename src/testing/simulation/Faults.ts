@@ -291,7 +291,8 @@ export class Injector {
       case "DamagedSnapshot":
         return Effect.andThen(this.#damage(node, fault.keepUnits), this.#settle())
       case "UnreadableSector":
-        // The node tries to start, and reports why it cannot.
+        // Crash the node and try to start it. The start fails on the unreadable sector, and reports
+        // why.
         return Effect.andThen(this.#kill(node, fault.keepUnits), this.start(node))
       default:
         return this.#settle()
@@ -332,7 +333,7 @@ export class Injector {
     return Effect.andThen(this.#cluster.crash(node, keepUnits), this.#settle())
   }
 
-  /** Stops a node until `takeUp`. It loses what a crash loses. */
+  /** Crashes a node, and keeps it down until `takeUp` is called. */
   readonly layDown = (node: NodeId): Effect.Effect<void> =>
     Effect.suspend(() => {
       if (this.#laidDown.has(node)) return Effect.void
@@ -345,8 +346,8 @@ export class Injector {
     Effect.suspend(() => this.#laidDown.delete(node) ? this.#settle() : Effect.void)
 
   /**
-   * Prevents all nodes from losing their state until `releaseDamage`, because there may soon be
-   * fewer voters.
+   * Keeps `DamagedSnapshot` faults from damaging any snapshot until `releaseDamage` is called. Use
+   * it during a change of members, after which there may be too few healthy voters.
    */
   holdDamage(): void {
     this.#damageHolds++

@@ -53,7 +53,10 @@ export class PromiseWaits {
     if (executionAsyncId() !== this.#startingId) this.#resumingId = executionAsyncId()
   }
 
-  /** Adds a fiber that the scheduler has not started to each wait's `siblings` or `later`. */
+  /**
+   * Records a fiber that was started outside of the scheduler. For each pending wait, the fiber
+   * counts either as a fork of another fiber (`siblings`), or as started by the promise (`later`).
+   */
   onStarted(fiber: AnyFiber): void {
     const isFork = executionAsyncId() === this.#resumingId
     if (!isFork) this.#startingId = executionAsyncId()
@@ -83,7 +86,10 @@ export class PromiseWaits {
     }
   }
 
-  /** Returns whether the clock must wait, and gives up the waits that are too long. */
+  /**
+   * Returns true if the clock must wait for a promise. Stops waiting for those that have been
+   * pending too long.
+   */
   holdsClock(): boolean {
     let isHeld = false
     let isLate = false

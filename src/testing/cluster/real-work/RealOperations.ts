@@ -1,6 +1,6 @@
 /** Decides for each kind of Node's asynchronous resources whether it is doing real work. */
 
-/** The fields that Node's resources have, depending on their kind. */
+/** The fields of Node's async resources that this module reads. Each kind has only some of them. */
 export interface Resource {
   readonly hasRef?: () => boolean | undefined
   readonly ondone?: unknown
@@ -49,7 +49,10 @@ const testRunner = /node:internal\/test_runner|node_modules[\\/]@?(?:vitest|jest
 
 interface Caller {
   readonly place: string
-  /** True if a stream of Node has asked the caller to produce or take a chunk. */
+  /**
+   * True if the call came from the program's code while a Node stream was asking it to produce or
+   * take a chunk.
+   */
   readonly isStream: boolean
 }
 

@@ -1,4 +1,7 @@
-/** Finds the Node streams from which fibers pull, because such a wait makes no promise. */
+/**
+ * Finds the Node streams that fibers are reading. A fiber that waits for a stream creates no
+ * promise, so the tracking of promises would miss it.
+ */
 import * as Fiber from "effect/Fiber"
 import { Readable } from "node:stream"
 import type { Resource } from "./RealOperations.ts"

@@ -1,4 +1,7 @@
-/** Follows the code of the servers in this process, to tell their timers from those of the test. */
+/**
+ * Tracks when the handlers of servers in this process, such as a test's HTTP server, are running,
+ * so that their timers can be told from those of the test.
+ */
 import { AsyncLocalStorage, executionAsyncResource } from "node:async_hooks"
 import type { ServerResponse } from "node:http"
 import { Socket } from "node:net"
@@ -14,7 +17,10 @@ export interface Handler {
    * for time limits of those calls, and the clock doesn't wait for them.
    */
   waits: number
-  /** The number of its timers that have fired while its socket stayed at `written` bytes. */
+  /**
+   * The number of the handler's timers that have fired since it last wrote to its socket. `written`
+   * is the number of bytes that the socket had written then.
+   */
   silence?: { readonly written: number | undefined; readonly timers: number }
 }
 

@@ -14,7 +14,7 @@ const streamGapMs = 100
 
 /**
  * How long the clock waits for an answer on a socket of an unknown protocol, in milliseconds. There
- * is a limit because the program may only write to the socket, and never get an answer.
+ * is a limit because the program may use the socket only for writing, so that no answer ever comes.
  */
 const answerMsMax = 250
 
@@ -64,7 +64,10 @@ export class RealSockets {
   readonly eventStreams = new WeakSet<HttpRequest>()
   /** The sockets on which a server of this process owed an answer at the last `scan`. */
   readonly owing = new Set<Socket | undefined>()
-  /** The servers of this process and their sockets, by async id, while there are clients. */
+  /**
+   * The servers of this process and their sockets, by async id. Filled only while this process
+   * also has an open client socket.
+   */
   readonly serving = new Map<number | undefined, Server | Socket>()
   readonly #traffic = new WeakMap<Socket, Traffic>()
   readonly #byAsyncId = new Map<number | undefined, Socket>()

@@ -55,7 +55,7 @@ export const unseen = <A>(begin: () => A): A => {
   }
 }
 
-/** Effect's own test clocks on which clusters run. */
+/** The instances of Effect's own `TestClock` on which a cluster runs. */
 export const manualClocks: Shared["manualClocks"] = shared.manualClocks
 
 /**
@@ -71,9 +71,9 @@ const isClusterTask = (type: string): boolean => {
 const isContext = (type: string): boolean => type === "effect/Fiber" || type === Handoffs.resourceType
 
 /**
- * Returns true for a long timer that a fiber sets, which is assumed to be a time limit. Its call
- * site needn't be looked up: that would tell whether a stream set it, but the clock waits only for
- * the short timers of streams anyway.
+ * Returns true for a long timer that a fiber sets, which is assumed to be a time limit. There is no
+ * need to look up the call site of such a timer. The call site would only show whether a stream set
+ * it, and the clock never waits for a stream's long timers.
  */
 const isLimitOfFiber = ({ _idleTimeout: ms = 0 }: RealOperations.Resource): boolean =>
   ms >= RealOperations.limitMsMin && Fiber.getCurrent() !== undefined
@@ -89,7 +89,10 @@ const forTurns = ({ name }: RealOperations.Operation, turns: number): RealOperat
 /** More `setImmediate` calls than this in a row, without other work, count as a polling loop. */
 const immediatesMax = 100
 
-/** The sources of work that has lasted too long, with the real time at which each was last seen. */
+/**
+ * The sources of work that lasted so long that the clock no longer waits for them, each with the
+ * real time at which it was last seen.
+ */
 export type Background = Map<unknown, number>
 
 interface Options {
