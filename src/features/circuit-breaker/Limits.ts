@@ -6,5 +6,5 @@ export const defaults = { probeLease: "10 seconds", idleTimeToLive: "1 hour" } a
 /** The shortest time for which a probe keeps other calls out, in milliseconds. */
 export const probeMsMin = 1000
 
-/** The longest time that is stored, in milliseconds. */
+/** Longer durations are cut to this many milliseconds, so that `Infinity` can be stored too. */
 export const msMax = 2 ** 50

@@ -7,7 +7,7 @@
  */
 import { Uint32List } from "./Uint32List.ts"
 
-/** So many pages are read together, and are one piece of a snapshot. */
+/** The number of pages in a slice. A snapshot reads and stores them together. */
 export const slicePages = 64
 
 /**

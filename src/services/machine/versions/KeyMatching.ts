@@ -60,7 +60,8 @@ export class KeyMatching {
   readonly #keys: KeyTable
   readonly #fingerprints = new Map<Contract, Fingerprints<unknown>>()
   /**
-   * Remembers the procedures that have no key in a version, so that `match` need not decode them.
+   * Maps the hash of a procedure's name (`procedureIn`) to the version in which it was last seen to
+   * have no key. While that version runs, `match` need not decode the procedure's commands.
    */
   readonly #withoutKey = new Map<number | undefined, Contract>()
 

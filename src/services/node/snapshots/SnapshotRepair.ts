@@ -9,8 +9,9 @@ import type { PageStorage } from "../../snapshot-content/SharedPages.ts"
 import type { Compactor } from "./Compactor.ts"
 
 /**
- * The pause between two attempts to take the new snapshot. Attempts can fail for a while, because a
- * state machine can't be copied while its files are ahead of the log.
+ * The pause between two attempts to take the new snapshot. Attempts can fail for a while after a
+ * start. A machine with files of its own may then hold entries that the node hasn't applied again
+ * yet, and takes no snapshot until the node has caught up with them.
  */
 const pauseMs = 5000
 

@@ -114,7 +114,10 @@ export class Writes implements EarlyWork {
     lead.add({ run: toRun(command.work), store, old: "Write", answer, append, isAwaited, failures: 0 })
   }
 
-  /** Answers the query with which a client of level 3 begins a write, or runs a transaction. */
+  /**
+   * Runs statements without committing them, and returns their results. A client of level 3 sends
+   * such a query before it proposes a write, and for each step of an open transaction.
+   */
   rehearse(work: Work): Effect.Effect<Uint8Array> {
     const { hasPages, node } = this.#parts.replica
     return Effect.flatMap(Deferred.await(node), ({ tooNew }) =>
