@@ -93,7 +93,8 @@ describe("the README", () => {
     assert.deepStrictEqual(new Set(commands.match(/titan-raft-\S+/g)), new Set([`titan-raft-${version}.tgz`]))
     assert.sameMembers(
       [...new Set(commands.match(/effect@\S+|@effect\/\S+/g))],
-      ["effect", "@effect/platform-node", "@effect/vitest"].map((name) => `${name}@${devDependencies.effect}`)
+      ["effect", "@effect/platform-node", "@effect/platform-node-shared", "@effect/vitest"]
+        .map((name) => `${name}@${devDependencies.effect}`)
     )
   })
 
