@@ -148,7 +148,10 @@ export const validKey = (key: string): Effect.Effect<string, CommandFailed> => {
  */
 export const isAbsent = (one: EndpointStatus): boolean => one._tag === "Down" && one.obstacle === "NotListening"
 
-/** Returns the error of a command that got no answer from any server, for these reasons. */
+/**
+ * Returns the error of a command that got no answer from any server. `reasons` says why each server
+ * gave none.
+ */
 export const noneAnswered = (reasons: ReadonlyArray<Explanation>): CommandFailed =>
   new CommandFailed({
     exitCode: unavailable,

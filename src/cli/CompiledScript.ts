@@ -59,7 +59,7 @@ const write = (cache: string, source: Uint8Array, code: Uint8Array): void => {
     try {
       rmSync(written, { force: true })
     } catch {
-      // There is no file, because the directory can't be used.
+      // Ignore this error too. If the directory can't be used, no temporary file was created.
     }
   }
 }
@@ -82,8 +82,8 @@ export interface CompiledScript {
 }
 
 /**
- * Runs the CommonJS script at `path`, which is in ASCII and may load modules of Node only. Uses the
- * compiled code in the file `cache`, if there is one.
+ * Runs the CommonJS script at `path`. The script must be ASCII, and may load only Node's built-in
+ * modules. Uses the compiled code in the file `cache`, if there is one.
  */
 export const run = (path: string, cache: string | undefined): CompiledScript => {
   const source = process.getBuiltinModule("node:fs").readFileSync(path)

@@ -27,7 +27,7 @@ const look = (path: string): Found => {
   }
 }
 
-/** The longest first line of a script that Linux reads. */
+/** The number of bytes that Linux reads of a script's `#!` line. This module reads no more. */
 const lineBytesMax = 256
 
 /**
@@ -45,7 +45,7 @@ const findInterpreter = (path: string): string | undefined => {
       closeSync(file)
     }
   } catch {
-    // A program may be executable, but not readable.
+    // A program may be executable without being readable, so a failed read is no error.
     return undefined
   }
 }

@@ -64,5 +64,8 @@ export class CommandExited extends Data.TaggedError("CommandExited")<{ readonly 
 export const usageError = (message: string): CommandFailed =>
   new CommandFailed({ exitCode: usage, message, tag: "Usage" })
 
-/** Converts the error for invalid settings of a server, whose message names the flags. */
+/**
+ * Turns an error about a server's settings into a usage error. The message stays as it is, because
+ * it already names the flags.
+ */
 export const invalidSettings = ({ message }: { readonly message: string }): CommandFailed => usageError(message)

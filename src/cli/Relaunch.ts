@@ -42,7 +42,8 @@ const die = (): void => void process.kill(process.pid, "SIGKILL")
 /** Kills this process when its launcher is killed. Returns false if it has no launcher. */
 export const followLauncher = (): boolean => {
   if (process.env[marker] === undefined) return false
-  // The children of this process have no launcher.
+  // Remove the variable, so that child processes don't inherit it and assume that they have a
+  // launcher too.
   delete process.env[marker]
   if (process.connected === false) die()
   process.once("disconnect", die)

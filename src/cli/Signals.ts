@@ -60,8 +60,8 @@ const stopMsMax = 10_000
 export const sameSignalMs = 500
 
 /**
- * Makes a signal end this process gracefully with exit code 0 from now on. A second signal, or ten
- * seconds, end it at once with exit code 1.
+ * Makes a signal end this process gracefully with exit code 0 from now on. If a second signal
+ * arrives, or the shutdown takes longer than ten seconds, the process exits at once with code 1.
  */
 export const stopGracefully: Effect.Effect<void> = Effect.gen(function*() {
   const stopping = yield* Stopping

@@ -1,6 +1,9 @@
 /** Checks whether other servers can use an address. */
 
-/** Hosts that stand for all addresses of a machine, as `URL` normalizes them. */
+/**
+ * The wildcard hosts, which mean "all addresses of this machine". They are spelled as `URL`
+ * normalizes them.
+ */
 const unspecified: ReadonlySet<string | undefined> = new Set(["0.0.0.0", "[::]", "[::ffff:0:0]"])
 
 /**

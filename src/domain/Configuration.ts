@@ -191,8 +191,9 @@ export const members = ({ learners, outgoing, voters }: Configuration): Readonly
 export const isMember = (configuration: Configuration, id: NodeId): boolean => members(configuration).includes(id)
 
 /**
- * Maximum size of a configuration. The header of a snapshot has no room for a larger one, and
- * checking a message full of names would take minutes.
+ * Maximum size of a configuration, in bytes. The header of a snapshot has no room for a larger one.
+ * The limit also bounds the time of `problem`, which would need minutes to check as many server
+ * names as fit into one message.
  */
 const bytesMax = 1 << 19
 

@@ -111,7 +111,8 @@ export const follow = (before: NodeState, state: NodeState, nowMs: number): Node
   if (!isLeader(state) || state.role === before.role) return state
   const { diskWaits: known, progress } = state.role
   let { slowSpell } = state.role
-  // A removed server is forgotten, because a new one may get its name.
+  // Drop the measurements of removed servers, so that a new server with the same id doesn't inherit
+  // them.
   let diskWaits = known !== undefined && known.size > progress.size
     ? new Map([...known].filter(([id]) => progress.has(id)))
     : undefined

@@ -271,7 +271,8 @@ const checkLeadership = (before: NodeState, after: NodeState, found: Findings): 
     expect(found, after.role.round >= before.role.round, "read rounds only grow")
     for (const [id, progress] of before.role.progress) {
       const next = after.role.progress.get(id)
-      // A server that is added again may have another disk than the removed one of the same name.
+      // `matchIndex` may fall for an id that was removed and is added again, because the new server
+      // may have another disk.
       const isNew = !isMember(before.configuration.latest, id) && isMember(after.configuration.latest, id)
       const isKept = isNew || next === undefined || hasForgotten(next) || next.matchIndex >= progress.matchIndex
       checkThat(found, isKept, "matchIndex never falls in a leadership (L4)", id)
@@ -318,7 +319,8 @@ const checkMembership = (
   const isReady = after.commitIndex >= termStartIndex && before.configuration.latestIndex <= after.commitIndex
   expect(found, !isOwn || isReady, "the configuration changes when what came before is committed (M1, M3)")
   const isKnown = latestIndex <= after.commitIndex && termStartIndex <= after.commitIndex
-  // A leader does not leave a joint configuration while it hands over leadership.
+  // A leader that is no longer a voter need not step down yet if it is handing over leadership in a
+  // joint configuration. It doesn't leave that configuration during the transfer.
   const isLeaving = isJoint(latest) && transfer !== undefined
   expect(found, !isKnown || isLeaving || latest.voters.includes(after.id), "a leader that is no voter steps down (M6)")
   const accepts = commands.some(({ _tag }) => _tag === "Accept")

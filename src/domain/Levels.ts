@@ -16,7 +16,7 @@ export interface Raised {
   readonly index: LogIndex
 }
 
-/** In ascending order. The level before the first one is 0. */
+/** The level changes along a log, in ascending order. Before the first change, the level is 0. */
 export type Levels = ReadonlyArray<Raised>
 
 /**
@@ -26,7 +26,7 @@ export type Levels = ReadonlyArray<Raised>
  */
 const titanUnit = 2 ** 40
 
-/** Returns the number that the log has for both levels. */
+/** Combines the state machine's level and Titan's level into the number that the log stores. */
 export const combined = (machine: number, titan: number): number => machine + titan * titanUnit
 
 /**

@@ -299,8 +299,9 @@ export const onProgress = (state: LeaderState, from: NodeId, turn: Turn.Turn): N
   const current = withoutInformed(withCatchUp(state, from, turn), from, turn)
   const { configuration: { latest, latestIndex }, role } = current
   const { commitIndex } = current
-  // A configuration from an earlier leader is not known to be committed before an entry of this
-  // term is (rules L1, M4).
+  // Wait until the latest configuration and an entry of this term are both committed. Without the
+  // latter, this leader can't know that an earlier leader's configuration is committed (rules L1,
+  // M4).
   if (commitIndex < latestIndex || commitIndex < role.termStartIndex) return current
   if (Configuration.isJoint(latest)) {
     // Stay in the joint configuration during a leadership transfer, because the successor stands
@@ -404,8 +405,9 @@ export const replaceSilent = (before: LeaderState, turn: Turn.Turn): LeaderState
 }
 
 /**
- * Updates the catch-up rounds after a configuration change, because only learners have them. A
- * voter that becomes a learner counts as having kept up so far, if it answers.
+ * Updates `catchUps` after a configuration change: drops the servers that are no longer learners,
+ * and begins a round for each voter that has become a learner. A demoted voter counts as having
+ * kept up so far, if the leader has heard from it recently.
  */
 const withLearners = (before: LeaderState, after: LeaderState, nowMs: number): LeaderState => {
   const { learners } = after.configuration.latest

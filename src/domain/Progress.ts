@@ -36,8 +36,8 @@ export interface Known {
    */
   readonly matchIndex: LogIndex
   /**
-   * When the follower was last heard, for check-quorum (rule V9). At first, when the leader began
-   * to send to it.
+   * When the leader last heard from the follower, for check-quorum (rule V9). Until the first
+   * answer, it is the time at which the leader began to send to the follower.
    */
   readonly lastContactMs: number
   /** True if the follower has answered in this leadership. */

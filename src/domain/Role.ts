@@ -59,7 +59,10 @@ export interface Transfer {
 export interface DiskWait {
   /** The entry that is being timed. */
   readonly index: LogIndex
-  /** `undefined` while the server has stored all entries. */
+  /**
+   * When the timing of that entry began. It is `undefined` while the server has stored all entries,
+   * so that none is being timed.
+   */
   readonly sinceMs: number | undefined
   /** How long the previous timed entry waited until the server had stored it. */
   readonly tookMs: number
@@ -123,7 +126,7 @@ export interface Leader {
   readonly termStartIndex: LogIndex
   /** The latest read round that this leader has sent. */
   readonly round: number
-  /** In ascending order of `round`. */
+  /** Reads whose round has been sent but not confirmed yet, in ascending order of `round`. */
   readonly pendingReads: ReadonlyArray<PendingRead>
   /** Reads that arrived after the latest round was sent. They wait for the next round (rule R2). */
   readonly waitingReads: ReadonlyArray<RequestId>

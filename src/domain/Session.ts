@@ -45,9 +45,12 @@ interface Session {
   readonly id: SessionId
   readonly owner: string | undefined
   lastUsedMs: number
-  /** Commands below this number are not answered any more. */
+  /**
+   * The lowest sequence number whose answer may still be kept. A command with a lower number is
+   * refused.
+   */
   firstKept: number
-  /** By sequence number. */
+  /** The kept answers, by the sequence numbers of their commands. */
   readonly answers: NumberedMap<Answer>
   /** Size of the answers. */
   bytes: number
@@ -208,7 +211,7 @@ export class Sessions {
       if (nowMs - lastUsedMs < activeMs) return false
       if (--evicted === 0) return true
     }
-    // The new sessions alone exceed the limit.
+    // Evicting all existing sessions would not be enough, because `count` exceeds `sessionsMax`.
     return false
   }
 

@@ -245,7 +245,8 @@ const notNegative: ReadonlyArray<keyof Settings> = [
 const silentTimeoutsMin = 5
 
 const replacementProblems = (s: Required<Settings>, nameOf: (name: keyof Settings) => string): Array<string> => {
-  // The flag of `replaceAfterMs` takes a duration such as 15s, so its name doesn't show the unit.
+  // Append "ms" to the value of `replaceAfterMs`. Messages may name the setting by its flag, which
+  // takes a duration such as 15s and so has no unit in its name.
   const valued = (name: keyof Settings) => `${nameOf(name)} (${s[name]}${name === "replaceAfterMs" ? " ms" : ""})`
   if (s.keepVoters === 0) {
     return s.replaceAfterMs === defaults.replaceAfterMs

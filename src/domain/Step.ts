@@ -303,7 +303,8 @@ const isForeignAnswer = (state: NodeState, from: NodeId, message: Message): bool
       // new server asks before it knows any member.
       return from !== knownLeader(state) && !Configuration.isMember(state.configuration.latest, from)
     case "AppendEntriesResponse":
-      // A removed server still acknowledges the entry that removes it.
+      // Accept the answer of a removed server to which the leader still sends, because that server
+      // has yet to acknowledge the entry that removes it.
       return !Configuration.isMember(state.configuration.latest, from)
         && !(isLeader(state) && state.role.progress.has(from))
     case "RequestVote":
@@ -379,8 +380,8 @@ const onStale = (state: NodeState, from: NodeId, message: Message, turn: Turn.Tu
     case "RequestPreVote":
       return Election.onRequestPreVote(state, from, message, turn)
     case "AppendEntries":
-      // Echo nothing of the old message: its sender may lead a later term by now and must not count
-      // this answer as contact.
+      // Answer with `Stale` and round 0, instead of echoing the request's round. The sender may be
+      // the leader of this server's term by now, and must not count the answer as contact.
       Turn.send(turn, from, { _tag: "AppendEntriesResponse", term: state.term, round: 0, result: { _tag: "Stale" } })
       return state
     case "RequestReadIndex":

@@ -40,7 +40,8 @@ const extension = (id: string, isCritical: boolean, content: Uint8Array): Uint8A
 /** Returns the 4 bytes of an IPv4 address or the 16 of an IPv6 address. */
 const addressBytes = (address: string): Uint8Array => {
   if (isIPv4(address)) return Uint8Array.from(address.split("."), Number)
-  // In URLs, IPv6 addresses have no IPv4 part and at most one `::`.
+  // Let `URL` normalize the address. The result has only hexadecimal groups and at most one `::`,
+  // so the code below need not handle forms such as `::ffff:1.2.3.4`.
   const canonical = new URL(`http://[${address}]`).hostname.slice(1, -1)
   const [left = [], right = []] = canonical.split("::").map((half) => half.split(":").filter((group) => group !== ""))
   const zeros = Array.from({ length: 8 - left.length - right.length }, () => "0")

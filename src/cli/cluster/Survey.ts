@@ -47,8 +47,8 @@ const urlOrigin = (url: string): string => URL.parse(url)?.origin ?? url
 const notYetAsked = (endpoints: ReadonlyArray<EndpointStatus>): ReadonlyArray<string> => {
   const asked = new Set(endpoints.map(({ url }) => urlOrigin(url)))
   const known = new Set(answers(endpoints).map(({ id }) => id))
-  // If only removed servers have answered, ask the members that they remember. Those can name the
-  // present ones.
+  // If only servers that were removed from the cluster have answered, ask the members that they
+  // still list. Those members may know who belongs to the cluster now.
   const members = known.size > 0 ? membersIn(endpoints) : decidingStatus(allAnswers(endpoints))?.members ?? []
   return members.flatMap(({ id, url }) => url === null || known.has(id) || asked.has(urlOrigin(url)) ? [] : [url])
 }

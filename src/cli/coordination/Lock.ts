@@ -30,7 +30,7 @@ const parseWait = (wait: Option.Option<string>): Effect.Effect<number, CommandFa
   return Duration.parseMs("--wait", wait.value, 0)
 }
 
-/** Returns the problem with flags that exclude each other. */
+/** Returns an error message if the given flags and lock names can't be used together. */
 const conflict = ({ oncePer, permits, shared }: Flags, names: ReadonlyArray<string>): string | undefined => {
   if (shared && Option.isSome(oncePer)) {
     return "--once-per: not with --shared, because several commands could begin at the same time"

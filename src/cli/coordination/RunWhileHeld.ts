@@ -131,7 +131,7 @@ const end = Effect.fnUntraced(function*(child: Child, { remainingMs }: Purpose, 
   }
 })
 
-/** The end of a command. */
+/** Describes how a command has ended. */
 export interface Outcome {
   readonly exitCode: number
   /**

@@ -90,8 +90,9 @@ export const withArchive = Effect.fnUntraced(function*<A, E, R>(
   const other = yield* Effect.promise(() => describeOtherDirectory(location))
   const run = Effect.gen(function*() {
     const archive = yield* Archive
-    // Report the wrong kind of directory only if it has no archived history, because automatic
-    // backups and an archive may share a directory.
+    // `other` is set if the directory looks like a data directory or a directory with backups.
+    // Report that only if it holds no archive, because automatic backups and an archive may share a
+    // directory.
     if (other !== undefined && (yield* Histories.listAll(archive)).length === 0) {
       return yield* new ArchiveError({ reason: "NotRestorable", message: other })
     }

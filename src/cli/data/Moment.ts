@@ -34,7 +34,7 @@ export const givenFlag = ({ at, atRevision }: Flags): string | undefined =>
 
 const agoPattern = /^(.+?)\s+ago$/i
 
-/** Returns true if `--at` means another time on each run. */
+/** Returns true if `--at` is relative to the present time, such as "10 minutes ago". */
 export const isRelative = ({ at }: Flags): boolean => Option.exists(at, (text) => agoPattern.test(text.trim()))
 
 const timePattern =
@@ -63,7 +63,8 @@ const parseTime = (text: string, nowMs: number): number | string => {
   const local = `${date}T${minute}${second}`
   const utc = `${local}.${fraction.padEnd(3, "0").slice(0, 3)}Z`
   const ms = Date.parse(utc)
-  // `Date.parse` takes February 30 for a day in March.
+  // `Date.parse` turns an impossible date such as February 30 into a day in March. Detect that by
+  // formatting the result and comparing it with the input.
   if (Number.isNaN(ms) || new Date(ms).toISOString() !== utc) {
     return `there is no such date or time. Expected one ${forms}`
   }

@@ -113,7 +113,10 @@ interface Target extends Omit<RestoreFiles.Options, "levelMin" | "skippedIndices
   readonly skipRevisions: Option.Option<number>
 }
 
-/** Returns the number of revisions to skip. `used` lists those that the archive shows as used. */
+/**
+ * Returns the number of revisions that the restored cluster skips, so that it doesn't repeat those
+ * of earlier clusters. `used` has the highest revision of each cluster in the archive.
+ */
 const chooseSkip = (
   { head, log, snapshot }: RestoreFiles.Source,
   { restoredAtMs, skipRevisions }: Target,

@@ -32,7 +32,7 @@ const peek = (stream: Readable): Promise<Buffer> =>
 
 const readBeginning = async (path: string): Promise<Buffer | undefined> => {
   if (path === "-") return peek(process.stdin)
-  // Bytes that are read from a pipe can't be read again.
+  // Read only regular files. Reading from a pipe would consume bytes that the caller still needs.
   if (!(await stat(path)).isFile()) return undefined
   const file = await open(path, "r")
   try {

@@ -6,7 +6,10 @@ import { dirname, join, resolve } from "node:path"
 import { monitorEventLoopDelay, performance } from "node:perf_hooks"
 import type { Fsync } from "./Verdict.ts"
 
-/** Enough writes for a 99th percentile. On a slow disk the time limit ends the test earlier. */
+/**
+ * The disk test ends after `writesMax` writes, which are enough for a 99th percentile. On a slow
+ * disk it ends earlier, after `writingMs`.
+ */
 const writesMax = 500
 const writingMs = 1000
 const blockBytes = 4096

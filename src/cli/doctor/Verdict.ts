@@ -35,7 +35,10 @@ const judged = (
 }
 
 export const thresholds = {
-  /** Warns from this duration of a synced write. etcd recommends the same limit for its disks. */
+  /**
+   * The duration of a synced write that causes a warning, in milliseconds. etcd recommends the same
+   * limit for its disks.
+   */
   fsyncMsWarn: 10,
   /** The round-trip time that causes a warning, as a fraction of the election timeout. */
   roundTripWarn: 0.1,

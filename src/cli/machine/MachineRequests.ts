@@ -27,7 +27,7 @@ export interface Answer {
   readonly status: number
   /** True if the answer is an error that the procedure declares, and not one of Titan's. */
   readonly isTyped: boolean
-  /** Is `undefined` for a body that is not JSON. */
+  /** The parsed body, or `undefined` if the body is not JSON. */
   readonly json: unknown
 }
 

@@ -27,7 +27,7 @@ import { stepRows } from "./StepRows.ts"
 
 type Job = JobQueue.Job<string, string>
 
-/** Requests that run at the same time. */
+/** The most requests that a command sends at the same time. */
 const concurrency = 16
 
 const limitDefault = 100

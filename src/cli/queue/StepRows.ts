@@ -4,7 +4,7 @@ import { stateInWords, waitsInWords } from "../../features/queue/model/JobStepWo
 import * as Shown from "../store/KeyFormatting.ts"
 import * as Table from "../text/Table.ts"
 
-/** The number of characters of an error in a row. `--json` has all. */
+/** A row shows at most this many characters of a step's error. `--json` prints the whole error. */
 const errorMax = 200
 
 const outcomeOf = ({ error, result }: JobStep): string => {

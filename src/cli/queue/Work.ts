@@ -35,7 +35,10 @@ import * as ErrorLines from "./ErrorLines.ts"
 import * as Options from "./Options.ts"
 import * as Payload from "./Payload.ts"
 
-/** The exit code for wrong data in `sysexits.h`, which mail systems understand, too. */
+/**
+ * A command exits with this code to fail its job without further attempts. It is `EX_DATAERR` from
+ * `sysexits.h`, which mail systems use too.
+ */
 const dataError = 65
 
 /** An attempt's error keeps this many bytes from the end of the command's standard error. */

@@ -42,7 +42,10 @@ const colours = [36, 33, 35, 32, 34]
 const outputPrefix = (id: string, position: number): string =>
   process.stdout.isTTY ? `\u001B[${colours[position % colours.length]}m${id}\u001B[0m | ` : `${id} | `
 
-/** `node --watch` writes this at each restart, which would erase the lines of the other copies. */
+/**
+ * The escape sequence with which `node --watch` clears the terminal at each restart. `forward`
+ * removes it, because it would also erase the output of the other child processes.
+ */
 const clearScreen = "\u001Bc"
 
 const forward = (from: Readable | null, to: NodeJS.WritableStream, prefix: string): void => {

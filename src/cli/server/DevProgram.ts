@@ -14,7 +14,7 @@ import * as ServerFlags from "./SettingFlags.ts"
 
 export interface Copy {
   readonly id: string
-  /** The URL of its server. */
+  /** The URL of the Titan server that runs inside this copy. */
   readonly url: string
   /** The port that the program gets as `PORT`, for its own use. Its Titan server has another. */
   readonly appPort: number
@@ -24,7 +24,7 @@ export interface Copy {
 export interface Options {
   readonly command: ReadonlyArray<string>
   readonly copies: ReadonlyArray<Copy>
-  /** An absolute path. */
+  /** The absolute path of the directory that holds the data and pid files of all copies. */
   readonly directory: string
   /** True if `titan dev` created all data directories, so that it may offer to delete them. */
   readonly isOwnData: boolean
@@ -53,7 +53,7 @@ const freshTyped: Effect.Effect<void> = Effect.acquireUseRelease(
   Effect.sync(() => createInterface({ input: process.stdin, terminal: false })),
   (lines) =>
     Effect.callback<void>((resume) => {
-      // Reading fails when the terminal closes, and SIGHUP then ends this process.
+      // Ignore read errors. They occur when the terminal closes, and SIGHUP then ends this process.
       lines.on("error", () => {}).on("line", (line) => line.trim() === freshWord && resume(Effect.void))
     }),
   (lines) => Effect.sync(() => lines.close())

@@ -19,10 +19,11 @@ const options = [
   // The objects of requests in flight survive one collection. V8 would conclude that such objects
   // live long, and allocate later ones in the old generation, where they are expensive to free.
   ["--no-allocation-site-pretenuring", "--allocation-site-pretenuring"],
-  // By default, V8 optimizes a function only after about 500 calls, which can take a quiet server
-  // minutes. So lower the threshold of Maglev, its quick optimizer. That of TurboFan stays: with
-  // --invocation-count-for-turbofan=500, three servers at 200 commands a second took 378 instead of
-  // 380 ms of processor time per second over ten minutes, and their start took 8 % more.
+  // By default, V8 optimizes a function only after about 500 calls, which can take minutes on a
+  // quiet server. So lower the threshold of Maglev, V8's quick optimizer. Lowering the threshold of
+  // TurboFan, its slow optimizer, doesn't pay. With --invocation-count-for-turbofan=500, three
+  // servers at 200 commands a second took 378 instead of 380 ms of processor time per second over
+  // ten minutes, and their start took 8 % more.
   ["--invocation-count-for-maglev=50", "--invocation-count-for-maglev=400"],
   ["--minimum-invocations-after-ic-update=50", "--minimum-invocations-after-ic-update=500"]
 ] as const

@@ -12,8 +12,8 @@ export const split = (given: ReadonlyArray<string>): ReadonlyArray<string> =>
   })
 
 /**
- * Returns what is wrong with a server URL, and suggests the probable one. `scheme` completes text
- * that has none.
+ * Returns what is wrong with a server URL, or `undefined` if it is valid. If the text is only a
+ * port or lacks a scheme, the message suggests a complete URL that begins with `scheme`.
  */
 export const urlProblem = (text: string, scheme: "http" | "https"): string | undefined => {
   const problem = serverUrlProblem(text)

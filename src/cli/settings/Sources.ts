@@ -32,7 +32,7 @@ export interface Found {
 export interface Opened {
   readonly environment: Readonly<Record<string, string | undefined>>
   readonly file: SettingsFile.SettingsFile | undefined
-  /** Defaults that replace the usual ones, by the names of settings. */
+  /** Values that replace the usual defaults for this command, keyed by the setting's name. */
   readonly defaults: Readonly<Record<string, unknown>>
   /**
    * The settings of the command that have been looked up so far. Parsing a flag adds its setting.

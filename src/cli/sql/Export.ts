@@ -91,7 +91,8 @@ export const run = Effect.fnUntraced(
       head = exportHeads.decode(message)
       return Effect.void
     }
-    // This read is linearizable, so its revision includes all acknowledged writes.
+    // Get the database's current revision with a linearizable read, so that the export includes all
+    // writes that have been acknowledged.
     const { revision } = yield* Effect.mapError(Database.make(client, name).execute("select 1"), notWritten(path))
     const messages = Access.make(client, name).subscribe({ _tag: "Export", revision })
     yield* Stream.runForEach(Stream.mapError(messages, notWritten(path)), receive)

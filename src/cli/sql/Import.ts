@@ -93,8 +93,8 @@ export const run = Effect.fnUntraced(
   function*(client: Access.Client, name: string, opened: Opened, mayOverwrite: boolean) {
     const { extensions, file, path } = opened
     const byRows = Effect.gen(function*() {
-      // A database that doesn't exist also refuses uploads. Report that first, so that the error
-      // doesn't blame the file.
+      // An upload is also refused if the database doesn't exist. So check that with a query before
+      // reading the file, or the user might get a misleading error about the file.
       yield* Effect.mapError(Database.make(client, name).all("select 1"), ResultFormats.toFailed)
       const source = yield* RowImport.open(file, path, extensions)
       yield* LocalFile.checkQuotes(opened, path)

@@ -128,7 +128,8 @@ export interface Terminal {
 }
 
 export const run = Effect.fnUntraced(function*(database: Database, options: Options, terminal: Terminal) {
-  // A wrong name or address ends the command at once.
+  // Run a test query, so that a wrong database name or server address ends the command before it
+  // shows a prompt.
   yield* Effect.mapError(database.execute("select 1", [], options.reading), (error) => ResultFormats.toFailed(error))
   const session = new Session(database, options)
   const lines = yield* Queue.unbounded<string | undefined>()

@@ -30,7 +30,10 @@ const cell = (value: Value): string => {
   return value.length <= blobBytesMax ? `x'${hex(value)}'` : `(${value.length} bytes)`
 }
 
-/** Returns about the number of columns that a terminal takes for a text. */
+/**
+ * Estimates the width of a text in terminal columns. Emoji and East Asian characters take two
+ * columns, and combining marks take none.
+ */
 const widthOf = (text: string): number =>
   /^[ -~]*$/.test(text) ? text.length : text.replaceAll(/\p{M}/gu, "")
     .replaceAll(/[\p{Emoji_Presentation}\p{Ideographic}\u3000-\u30ff\uac00-\ud7a3\uff01-\uff60]/gu, "..")
@@ -62,7 +65,10 @@ const field = (value: Value): string => {
   return /^$|[",\r\n]|^\s|\s$/.test(text) ? `"${text.replaceAll("\"", "\"\"")}"` : text
 }
 
-/** Returns the line about statements that have returned no columns. */
+/**
+ * Returns the line that is printed for statements without result columns, such as "3 rows changed,
+ * revision 12".
+ */
 export const summary = (changes: number, revision: number): string =>
   `${counted(changes, "row")} changed${revision === 0 ? "" : `, revision ${revision}`}`
 

@@ -36,7 +36,7 @@ export class SkippedMachines {
   /** For each machine in `#used`, the index of the first later transaction that uses the store. */
   readonly #doubts = new Map<string, LogIndex>()
 
-  /** `database` is the name of its state machine. */
+  /** `database` is the name of the state machine that holds the database to replay. */
   constructor(database: string) {
     this.#database = database
   }

@@ -72,7 +72,10 @@ const parameters = {
 
 type Flags = Command.Command.Config.Infer<typeof parameters>
 
-/** Recognizes arguments in the wrong place, which would get a misleading error. */
+/**
+ * Returns advice for common mistakes in the arguments, such as a statement or a file in place of
+ * the database's name. Without this check, they would cause a misleading error later.
+ */
 const mixUp = ({ export: target, name, sql, texts }: Flags): string | undefined => {
   if (/\s/.test(name)) return `the name of the database comes first, as in titan sql shop "select 1"`
   if (/\.(?:db|sqlite3?)$/i.test(name)) {

@@ -30,7 +30,10 @@ const withAdvice = (error: CommandFailed): CommandFailed =>
     })
     : error
 
-/** Ends a failed export with a line that makes `titan import` refuse it, except on a terminal. */
+/**
+ * Ends a failed export with a line that makes `titan import` refuse the export. The line is left
+ * out if the output is a terminal.
+ */
 const markIncomplete = Effect.fnUntraced(function*({ message }: CommandFailed) {
   const { stdoutIsTerminal } = yield* Stdio.Stdio
   if (!(yield* stdoutIsTerminal)) yield* Console.log(ExportLine.incomplete(message))

@@ -33,13 +33,17 @@ export const add = (a: Counts, b: Counts): Counts => ({
  */
 const itemsMax = 60
 
-/** Larger transactions would delay other writes, and exceed the servers' limit on commands. */
+/**
+ * The most bytes of keys and values in one batch. Larger transactions would delay other writes, and
+ * could exceed the servers' size limit for commands.
+ */
 const bytesMax = 256 << 10
 
 const itemBytes = ({ key, value }: Item): number => Buffer.byteLength(key) + Buffer.byteLength(value)
 
 /**
- * Splits the keys into the batches of one transaction each. A large value has a batch of its own.
+ * Splits the keys into batches, each of which is written in one transaction. A large value gets a
+ * batch of its own.
  */
 export const split = (items: ReadonlyArray<Item>): ReadonlyArray<ReadonlyArray<Item>> => {
   const batches: Array<Array<Item>> = []

@@ -65,7 +65,7 @@ const listRange = Effect.fnUntraced(function*(flags: Flags, page: { readonly lim
   for (const [name, { parameter }] of Object.entries(selection)) {
     const given = flags.selection[name]
     if (typeof given !== "number") continue
-    // The store takes 0 for no bound, so `--max-revision 0` would list all keys.
+    // Refuse 0, because the store treats it as "no limit": `--max-revision 0` would list all keys.
     if (given < 1) return yield* usageError(`--${parameter} ${given}: expected a whole number from 1`)
     if (flags.count) return yield* usageError(`--${parameter}: not with --count, which counts all keys of the prefix`)
   }

@@ -9,8 +9,8 @@ import * as Effect from "effect/Effect"
 let problem: NodeJS.ErrnoException | undefined
 
 /**
- * Handles the errors of both streams. A server continues without its log, and logs again as soon as
- * it can write.
+ * Installs error listeners on standard output and standard error. A server that can't write its log
+ * then keeps running, and logs again as soon as writes succeed.
  */
 export const guard = (): void => {
   process.stdout.on("error", (error: NodeJS.ErrnoException) => {

@@ -7,14 +7,16 @@
 export const uploadEveryMs = 800
 
 /**
- * A follower looks at the archive this often, and uploads entries that have waited this long. Its
- * leader may have no archive, or be unable to reach it.
+ * A follower lists the archive at this interval, and uploads the entries that are still missing
+ * this long after their commit. That is a fallback for a leader that has no archive configured, or
+ * can't reach it.
  */
 export const followerEveryMs = 60_000
 
 /**
- * A leader lists the archive before this many of its first uploads, because a copy of the cluster
- * may have started at the same time and be writing to the same folder.
+ * The number of times after its start that a leading server lists the archive before an upload. The
+ * listings detect a copy of the cluster that has started at the same time and writes to the same
+ * folder.
  */
 export const earlyLists = 8
 
@@ -50,7 +52,8 @@ export const baseRetryMsMax = 600_000
 export const stopMsMax = 2000
 
 /**
- * The memory for entries that compaction has dropped from the log and the archive may still lack.
+ * The most bytes of compacted entries that a server keeps in memory, because the archive may not
+ * have them yet.
  */
 export const keptBytesMax = 128 << 20
 
@@ -73,7 +76,10 @@ export const marksMax = 1 << 16
 export const batchLimits = { entriesMax: 4096, bytesMax: 1 << 20 }
 export const logBytesMax = 8 << 20
 
-/** Logs below this size are merged, `mergedCount` at a time, and at most `mergesMax` times. */
+/**
+ * Logs below `smallLogBytes` are merged into one, `mergedCount` at a time. A result that is still
+ * small is merged again, but an entry goes through at most `mergesMax` merges.
+ */
 export const smallLogBytes = 256 << 10
 export const mergedCount = 60
 export const mergesMax = 2

@@ -71,7 +71,10 @@ export interface Hit {
 
 /** The requirements that a reader has for an entry. An entry that fails them counts as missing. */
 export interface Reader {
-  /** The reader's time to live. The writer may have used a longer one. */
+  /**
+   * The greatest age of an entry that the reader accepts, which is its own time to live. The writer
+   * may have stored the entry with a longer one.
+   */
   readonly ageMsMax?: number
   readonly accepts?: (value: object) => boolean
 }

@@ -81,7 +81,10 @@ interface Lookup extends Counted {
   callers: number
 }
 
-/** Values are stored as Effect's `Persistence` stores the successful result of a request. */
+/**
+ * The format of a stored value. It is the one in which Effect's `Persistence` stores the successful
+ * result of a request.
+ */
 const Stored = Schema.TaggedStruct("Success", { value: Schema.String })
 type Stored = typeof Stored.Type
 
@@ -91,7 +94,7 @@ export class CacheLookups {
   readonly #entries: CacheEntries
   readonly #clock: Clock.Clock
   readonly #options: Options
-  /** The least recently used value is the first one. */
+  /** The values in this program's memory, by key. The least recently used one comes first. */
   readonly #memory = new LinkedMap<string, Remembered>()
   /** The lookups that new callers may join. */
   readonly #running = new Map<string, Lookup>()

@@ -3,7 +3,7 @@
 /** The options of a cache in programs without Effect. */
 export const defaults = { inMemoryCapacity: 1024, inMemoryTTL: "10 seconds", shareLookupFor: "10 seconds" } as const
 
-/** The most gets that wait for an answer at the same time. */
+/** The most requests that are in flight at the same time when a cache reads several keys. */
 export const readsMax = 1000
 
 /** The most characters that one transaction writes. */

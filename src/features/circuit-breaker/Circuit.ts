@@ -41,7 +41,10 @@ interface HalfOpen extends Common {
   readonly probeUntilMs: number
   /** The time at which the latest probe began. Earlier versions don't write it. */
   readonly probeSinceMs?: number
-  /** The generation of the first probe since the circuit was open. */
+  /**
+   * The generation of the first probe since the circuit became half-open. A success of that probe,
+   * or of any later one, closes the circuit (see `counts`).
+   */
   readonly firstProbe?: number
 }
 
@@ -86,7 +89,10 @@ const newCircuit: Omit<Closed, "generation"> = {
 const nextGeneration = ({ revision, state }: Present<Circuit>): number =>
   Math.max((state?.generation ?? 0) + 1, revision)
 
-/** Writes a closed circuit if it has changed, or would expire too soon. */
+/**
+ * Returns the step that leaves `circuit` as the stored state. The step writes only if the state has
+ * changed, or if the stored one would expire in less than `idleMs`.
+ */
 const keepClosed = <A>(circuit: Closed, result: A, present: Present<Circuit>, { idleMs }: Times): Step<Circuit, A> =>
   circuit === present.state && present.expiresMs - present.nowMs >= idleMs
     ? { result }

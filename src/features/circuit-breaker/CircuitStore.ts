@@ -13,7 +13,10 @@ export interface Options {
   readonly prefix?: string | undefined
   readonly probeLease?: Durations.Input | undefined
   readonly idleTimeToLive?: Durations.Input | undefined
-  /** Only `titan.circuitBreaker` sets this. Effect's breakers pass the duration to `record`. */
+  /**
+   * The longest time for which this program treats a circuit as open. Only `titan.circuitBreaker`
+   * sets it. Effect's breakers instead pass their duration with each call of `record`.
+   */
   readonly openDuration?: Durations.Input
 }
 

@@ -71,8 +71,9 @@ export const take = Effect.fnUntraced(function*<A, E>(
   // If the caller's time to wait is already used up, `join` runs without a time limit, because it
   // can need several requests to find out whether permits are free.
   const joined = (patience.isOver ? join(own) : patience.untilAnswered(join(own))).pipe(
-    // The lease can have ended without the client noticing, for example if an operator has revoked
-    // it since the last renewal.
+    // If the error shows that the lease has ended, give it up, so that the next attempt gets a new
+    // one. The client may not have noticed the end yet, for example if an operator has revoked the
+    // lease since its last renewal.
     Effect.tapError((error) => needsNewLease(error) ? shared.giveUp("Ended") : Effect.void)
   )
   return yield* whileLeased(shared, Effect.flatMap(joined, (view) => next({ place: own, shared, lease, view })))
@@ -145,7 +146,10 @@ ErrorIdentity.share({ LockTimeout })
 
 export const makeTimeout = ({ name, waitMs }: Request): LockTimeout => new LockTimeout({ name, waitMs })
 
-/** The longest time to wait for programs ahead in the queue to take permits that are free. */
+/**
+ * A caller whose time is up waits at most this much longer, if there are enough free permits for it
+ * and for all programs ahead of it. Those programs only need a moment to leave the queue.
+ */
 export const transitMsMax = 2000
 
 /** The pause between two reads of the queue during `transitMsMax`, in milliseconds. */

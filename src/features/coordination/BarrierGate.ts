@@ -87,7 +87,10 @@ const hasPassed = ({ key, token }: Arrival, gate: Entry | undefined, openings: R
   return !openings.some(([after, last]) => after < token && token <= last)
 }
 
-/** Additional parts of the transaction with which a program arrives again. */
+/**
+ * The conditions and operations that a program adds to its transaction when it arrives again, after
+ * it has lost an earlier arrival (see `returnOf`).
+ */
 interface Return {
   readonly conditions: ReadonlyArray<Txn.Condition>
   readonly operations: ReadonlyArray<Txn.Operation<unknown>>
@@ -103,7 +106,7 @@ export type End = "Passed" | "Unknown"
 interface View {
   readonly revision: number
   readonly gate: Entry | undefined
-  /** The value of the gate, or 0. */
+  /** The revision up to which arrivals may pass, or 0 if the gate's key doesn't exist. */
   readonly opened: number
   /** The tokens of all arrivals whose keys exist. */
   readonly present: ReadonlySet<number>
@@ -241,8 +244,9 @@ export class Gate {
     const count = Txn.all(Txn.put(own, "", { lease }), Txn.get(own), Txn.get(this.#passed), ...this.#reads)
     const { results: [, claim, passed, gate, page], revision } = yield* patience.untilAnswered(store.txn(count))
     const { opened, waiting } = this.#viewOf(revision, gate, page)
-    // Read the timeline after the arrivals, so that a restore between the two reads is noticed and
-    // none of the arrivals counts.
+    // The timeline tells at which revision the cluster was last restored. Read it after the
+    // arrivals: if a restore happens between the two reads, all of them are then older and don't
+    // count.
     const timeline = yield* patience.untilAnswered(store.timeline)
     const beganAt = timeline?.revision ?? 0
     const before = parseOpenings(passed)

@@ -212,7 +212,8 @@ const supervise = Effect.fnUntraced(function*<A, E, R>(held: Held, work: Effect.
   if (!(loss instanceof LockLost)) {
     const result = yield* Fiber.join(working)
     if ((yield* held.remainingMs) > 0) return result
-    // The lease ran out while the work blocked the event loop, so nothing could interrupt it.
+    // The work has ended, but only after the lease ran out, so report the lock as lost. This
+    // happens if the work blocks the event loop, because nothing can interrupt it then.
     return yield* new LockLost({ name: held.name, token: held.token, reason: "NotRenewed", outcome: "unknown" })
   }
   const late = yield* Effect.forkChild(warnIfLate(held))
@@ -220,7 +221,8 @@ const supervise = Effect.fnUntraced(function*<A, E, R>(held: Held, work: Effect.
   yield* Fiber.interrupt(late)
   const exit = yield* Fiber.await(working)
   const isLate = (yield* held.remainingMs) === 0
-  // Work that has ended by itself in time keeps its result.
+  // If the work ended by itself before the interruption took effect, and the lease has not run out,
+  // return the work's result. Otherwise fail with `LockLost`.
   return isLate || (Exit.isFailure(exit) && Cause.hasInterruptsOnly(exit.cause)) ? yield* loss : yield* exit
 })
 

@@ -2,7 +2,10 @@
 import * as Effect from "effect/Effect"
 import * as TestHooks from "../../services/time/TestHooks.ts"
 
-/** The longest pause between two looks at the clock, so that a suspended machine notices soon. */
+/**
+ * The longest pause between two checks of the remaining time. It is short, so that a machine that
+ * wakes from suspension soon notices that its lease has run out.
+ */
 export const lookMs = 1000
 
 /** Waits until no more than `ms` are left. Renewals of the lease prolong the wait. */

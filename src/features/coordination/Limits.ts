@@ -9,7 +9,10 @@ export const graceDivisor = 5
 /** The shortest time to live. A shorter lease could end before its renewal arrives. */
 export const ttlMsMin = 1000
 
-/** The most bytes of a name together with its key prefix. The rest of a key is left for an id. */
+/**
+ * The most bytes of a name together with its key prefix. The limit leaves room in the key for the
+ * id that follows the name.
+ */
 export const nameBytesMax = 2048
 
 /** The most locks of one request. One transaction takes them all, and may have 128 operations. */
@@ -28,7 +31,10 @@ export const partiesMax = 1000
  */
 export const barrierGateMs = 3_600_000
 
-/** The largest block of a counter. The sum of all blocks must stay a safe integer. */
+/**
+ * The most numbers that one `Counter.take` may reserve. The limit helps to keep a counter's value a
+ * safe integer.
+ */
 export const countMax = 1e9
 
 /** The longest time for which a call waits for the release of its lock after the work ends. */

@@ -15,7 +15,10 @@ interface Rest {
   readonly limit: number
 }
 
-/** The next page asks for this many keys per name found in the previous page. */
+/**
+ * Sets the size of the next page: this many keys for each name that the previous page had, but at
+ * most `keysMax`. Pages therefore stay small if each name has many keys.
+ */
 const keysPerName = 8
 const keysMax = 512
 

@@ -18,7 +18,7 @@ import type { RequestError } from "./TransientFailures.ts"
 import type { Patience } from "./WaitLimit.ts"
 import { nextChange, type Place, type View } from "./WaitQueue.ts"
 
-/** The number of permits that are in use, and that waiters need, at one revision. */
+/** The demand for permits at `revision`: `held` are in use, and waiters ask for `awaited`. */
 interface Demand {
   readonly revision: number
   readonly held: number
@@ -49,7 +49,10 @@ const countDemand = Effect.fnUntraced(function*(
   }
 }, Effect.retry({ while: ({ _tag }) => _tag === "Compacted" }))
 
-/** After its nth conflict with another program, a program pauses for up to n times this long. */
+/**
+ * The unit of the random backoff when programs race for permits. After its nth conflict, a program
+ * pauses for up to n times this many milliseconds.
+ */
 const conflictMs = 4
 
 export class Seats {

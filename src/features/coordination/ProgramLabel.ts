@@ -8,7 +8,10 @@ type Host = NonNullable<TestHooks.TestHooks["host"]>
 
 let realHost: Host | undefined
 
-/** Returns the process that uses a store. A test cluster simulates it, so that runs repeat. */
+/**
+ * Returns the process id and host name of this program. A test cluster attaches simulated values to
+ * its `store`, so that test runs are reproducible.
+ */
 export const hostOf = (store: object): Host =>
   TestHooks.of(store).host ?? (realHost ??= { pid: process.pid, name: hostname() })
 

@@ -21,15 +21,18 @@ import { raceFiber } from "./FiberRace.ts"
 
 type GrantError = Effect.Error<ReturnType<Service["lease"]>>
 
-/** A request is assumed to arrive within this many milliseconds, or never. */
+/**
+ * The longest time by which a request for a lock is assumed to be delayed. A key that blocks such a
+ * request (see `forbid`) can be deleted after this time.
+ */
 const lateMsMax = 600_000
 
-/** The most expired keys that one call of `forbid` returns, for its caller to delete. */
+/** The most outdated blocking keys that one call of `forbid` returns for its caller to delete. */
 const formerMax = 10
 
 /**
- * A client remembers for which `ttl` values a lease has ended, because later leases with that `ttl`
- * may rest. This is the most values that it remembers.
+ * The most `ttl` values for which a client remembers that a lease has ended. It needs to know that,
+ * because its first lease with a `ttl` is revoked after use, and only later ones may rest.
  */
 const endedMax = 16
 
@@ -61,9 +64,9 @@ export class SharedLease {
   readonly #scope = Scope.makeUnsafe()
   readonly #granted = Deferred.makeUnsafe<Lease, GrantError>()
   readonly #givenUp = Deferred.makeUnsafe<LeaseLost["reason"]>()
-  /** Ends when the lease is lost or given up. */
+  /** The fiber that acquires the lease and keeps it. It ends when the lease is lost or given up. */
   readonly #keeping: Fiber.Fiber<never, GrantError | LeaseLost>
-  /** The latest request for the keys of the lease. */
+  /** The latest read of the keys that are attached to the lease. Calls of `keys` share it. */
   #keys: { readonly sinceMs: number; readonly read: Deferred.Deferred<ReadonlySet<unknown> | undefined> } | undefined
   /** The keys that block delayed requests (see `Place.remove`), and when each was written. */
   readonly #forbidding: Array<{ readonly key: string; readonly atMs: number }> = []

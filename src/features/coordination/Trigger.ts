@@ -22,7 +22,10 @@ export class Trigger<A, E = never> {
     return Reflect.get(effect, source)
   }
 
-  /** Calls `observer` at the event, or at once after it. Returns a function that cancels that. */
+  /**
+   * Calls `observer` when the event happens, or at once if it has already happened. Returns a
+   * function that removes the observer.
+   */
   addObserver(observer: (exit: Exit.Exit<A, E>) => void): () => void {
     if (this.#exit === undefined) this.#observers.add(observer)
     else observer(this.#exit)

@@ -55,7 +55,8 @@ export class Patience {
 
   /** Fails with `NoLeader` if the request has no answer `answerMs` after the wait is over. */
   inTime<A, E, R>(request: Effect.Effect<A, E, R>): Effect.Effect<A, E | NoLeader, R> {
-    // Callers that don't wait at all rely on the deadline of their client.
+    // Add no time limit for a caller that waits forever, or not at all. With `wait: 0`, the request
+    // still needs time for its answer, and the client's own deadline limits that.
     if (this.#waitMs === 0 || this.#waitMs === Infinity) return request
     return Effect.suspend((): Effect.Effect<A, E | NoLeader, R> => {
       const deadlineMs = Math.max(0, this.leftMs) + answerMs

@@ -140,7 +140,8 @@ export class Place {
       this.#request.store.txn(Txn.all(Txn.get(key), Txn.range(rivals, before))),
       ({ results: [own, page], revision }) => ({
         revision,
-        // A recovery can give all keys other revisions. The place then counts as lost.
+        // `titan recover` can give keys new revisions. If the key's revision differs from the
+        // token, the place counts as lost.
         token: own?.createRevision === token ? token : undefined,
         before: page?.items[0]?.key
       })

@@ -35,7 +35,10 @@ export class CronClocks {
   })
 }
 
-/** The time of this machine. Records have whole milliseconds, but a test's clock may not. */
+/**
+ * The time on this machine's clock. It is rounded down, because stored times must be whole
+ * milliseconds, and a test's clock may have fractions.
+ */
 export const ownTimeMs: Effect.Effect<number> = Effect.map(Clock.currentTimeMillis, Math.floor)
 
 /** Returns the later one of two times: this machine's and the leader's. */

@@ -114,7 +114,10 @@ export const setBack = (job: Job, nowMs: number): Job => ({ ...job, doneUntil: n
 
 const leftUntil = ({ left = [] }: Job, ms: number): Pick<Job, "left"> => ({ left: left.filter((one) => one <= ms) })
 
-/** The most steps of `missedInBoth`, because two schedules may rarely or never share a time. */
+/**
+ * The most occurrences that `missedInBoth` compares. The search needs a limit, because two
+ * schedules may rarely or never share a time.
+ */
 const comparedMax = 2000
 
 /** Returns the latest missed occurrences that both schedules have. */

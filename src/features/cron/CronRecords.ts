@@ -4,12 +4,16 @@
  * | key | value |
  * | --- | --- |
  * | `_titan/cron/jobs/NAME/` | the job: its schedule, and which occurrences are done |
- * | `_titan/cron/jobs/NAME/TIME` | a run that lasts. Belongs to the lease of the machine that runs it |
- * | `_titan/cron/jobs/NAME/paused` | exists while the job is paused. Earlier versions take it for a run that lasts, so they wait, too, unless runs may overlap |
+ * | `_titan/cron/jobs/NAME/TIME` | a run in progress, on the lease of the machine that runs it |
+ * | `_titan/cron/jobs/NAME/paused` | exists while the job is paused |
  * | `_titan/cron/runs/NAME/SLOT` | a past or present run. The slots are used in turn |
  * | `_titan/cron/programs/NAME/ID~MARK` | the label of a program that has the job. Belongs to its lease. The mark stands for its schedule; earlier versions write none |
  *
- * A run whose record has no end is under way if its key exists. Otherwise, its machine has died.
+ * A run whose record has no end is in progress if its key `…/NAME/TIME` exists. Otherwise, its
+ * machine has died.
+ *
+ * Earlier versions of Titan take the key `paused` for a run in progress. So they start no run
+ * either while the job is paused, unless runs may overlap.
  */
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
@@ -42,7 +46,7 @@ export const Job = Schema.Struct({
   ...StoredSchedule.fields,
   /** All occurrences up to this time have been started or passed over. */
   doneUntil: Schema.Int,
-  /** The number of runs since the job exists. */
+  /** The number of runs since the job was created. */
   runs: Schema.Int,
   begun: Schema.Array(Begun),
   /**

@@ -4,8 +4,9 @@
  *
  * `titan lock` writes a line to the watchdog's standard input whenever the lock has been renewed.
  * If no line arrives in time, the watchdog sends SIGTERM, and SIGKILL before others can get the
- * lock. It does so at once if its input ends. It has a session of its own, so it survives its
- * parent and the terminal. `WatchdogStarter.ts` starts it, and kills it when no command is left.
+ * lock. If its input ends, it sends SIGTERM at once, and SIGKILL within the grace period. It has a
+ * session of its own, so it survives its parent and the terminal. `WatchdogStarter.ts` starts it,
+ * and kills it when no command is left.
  */
 import { bootTimeMs } from "../../../services/time/BootTime.ts"
 import * as ProcessTree from "./ProcessTree.ts"
@@ -18,9 +19,9 @@ export interface Order {
   readonly target: ProcessTree.Target
   /** The moment from which others may get the lock, in milliseconds since the machine started. */
   readonly endMs: number
-  /** The watchdog sends SIGTERM when only this time is left. */
+  /** The watchdog sends SIGTERM this many milliseconds before `endMs`. */
   readonly graceMs: number
-  /** The watchdog sends SIGKILL when only this time is left. */
+  /** The watchdog sends SIGKILL this many milliseconds before `endMs`. */
   readonly killMs: number
   /** True if the command has got SIGTERM already. */
   readonly isTerminated: boolean

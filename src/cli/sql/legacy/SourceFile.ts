@@ -89,7 +89,10 @@ export class SourceFile {
    */
   readonly definitions: ReadonlyArray<Definition>
 
-  /** Throws if the file is no database. All later calls see the state of this moment. */
+  /**
+   * Opens the file and begins a read transaction, so that all later calls see the same state.
+   * Throws if the file is not a database.
+   */
   constructor(path: string, extensions: ReadonlyArray<string>) {
     this.#database = opened(path, { readOnly: true, timeout: 5000 }, extensions)
     try {
@@ -153,13 +156,15 @@ export class SourceFile {
     const module = moduleOf(table)
     if (withoutRows.test(module ?? "") || contentOf(table) !== undefined) return []
     const all = this.#all("select name, hidden, pk from pragma_table_xinfo(?)", table.name)
-    // The last hidden column of FTS4 has the language of each row.
+    // An FTS4 table with the option `languageid` keeps each row's language in its last hidden
+    // column, so that column must be copied too.
     const language = module === "fts4" && /\blanguageid\s*=/i.test(table.sql) ? all.at(-1)?.[0] : undefined
     const stored = all.filter(([name, hidden]) => hidden === 0n || name === language).map(([name]) =>
       quoted(String(name))
     )
     const [[isWithoutRowid] = []] = this.#all("select wr from pragma_table_list(?)", table.name)
-    // A primary key without an index is an alias of the rowid. All other primary keys have one.
+    // SQLite creates an index for every primary key, unless the key is an alias of the rowid. So a
+    // primary key without an index is such an alias.
     const hasAlias = all.some(([, , pk]) => pk !== 0n)
       && this.#all("select 1 from pragma_index_list(?) where origin = 'pk'", table.name).length === 0
     if (isWithoutRowid === 1n || (module === undefined ? hasAlias : module.startsWith("rtree"))) return stored

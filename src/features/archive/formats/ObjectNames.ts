@@ -24,7 +24,7 @@ import * as Proof from "./Proof.ts"
 /** A snapshot in the archive. */
 export interface Base extends Listed {
   readonly index: LogIndex
-  /** A time at which all its entries were committed. */
+  /** A time by which all entries in the snapshot had been committed. */
   readonly timeMs: number
   readonly proof?: Proof.Proof | undefined
 }
@@ -39,7 +39,9 @@ export interface LogDescription extends Range {
   /** The earliest and the latest commit time that the log records for its entries. */
   readonly earliestMs: number
   readonly latestMs: number
-  /** How often its entries were merged into a larger object. */
+  /**
+   * The number of merges that have produced this log. It is 0 for a log that was uploaded directly.
+   */
   readonly merges: number
   /**
    * The CRC of its last entry. A server compares it with its own entry at that index, to tell
@@ -93,7 +95,11 @@ const highestNumber = (folders: ReadonlyArray<string>, first: string): number =>
   folders.filter((name) => name.startsWith(first))
     .reduce((highest, name) => Math.max(highest, Number(/^-(\d{1,6})$/.exec(name.slice(first.length))?.[1] ?? 1)), 1)
 
-/** Returns the folder to which a cluster uploads now. Its earlier folders may have been deleted. */
+/**
+ * Returns the folder to which a cluster uploads now: the first of `HISTORY`, `HISTORY-2` and so on
+ * that has no `moved` marker. The search starts at the highest number that exists, because the
+ * earlier folders may have been deleted.
+ */
 export const current = Effect.fnUntraced(function*(
   archive: Archive["Service"],
   clusterId: string,

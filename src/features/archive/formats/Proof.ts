@@ -64,7 +64,7 @@ export const ofEntry = (entry: Entry): number => {
   return (words.reduce(mix, 1) >>> 16) * 2 ** 32 + (words.reduce(mix, 0x9e3779b9) >>> 0)
 }
 
-/** Returns the sum for the entries after index `after`, up to `last`. */
+/** Returns the sum of the hashes of the entries after index `after`, up to `last`. */
 export const sum = (batches: Iterable<ReadonlyArray<Entry>>, after = 0, last = Infinity): number => {
   let total = 0
   for (const batch of batches) {

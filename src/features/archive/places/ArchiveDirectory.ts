@@ -39,13 +39,16 @@ const pieceBytes = 1 << 20
 /** A large file is synced in steps, because one long sync would delay all other writes. */
 const unsyncedBytesMax = 8 << 20
 
-/** A partial file that has not changed for this long has no writer any more. */
+/** A partial file that has not changed for this long counts as abandoned, and is deleted. */
 const leftoverMs = 3_600_000
 
-/** The files that a listing examines before other calls get to run (`DirectoryCalls.ts`). */
+/**
+ * A listing gets the sizes of this many files at a time. Other operations on the directory can run
+ * in between (`DirectoryCalls.ts`).
+ */
 const statsPerCall = 100
 
-/** The names that a listing reads from a folder before other calls get to run. */
+/** A listing reads this many names at a time. Other operations can run in between. */
 const namesPerCall = 4096
 
 /**
@@ -135,14 +138,18 @@ const opened = Effect.fnUntraced(function*<A extends { close(): Promise<void> } 
   begin: () => Promise<A>,
   end?: () => Promise<unknown>
 ): Effect.fn.Return<A, ArchiveError, Scope.Scope> {
-  // The caller may leave while the file is being opened, so the cleanup waits for that call.
+  // The caller may be interrupted while the file is still being opened. So keep the promise: the
+  // cleanup waits for it, and then closes the file.
   let opening: Promise<A> | undefined
   const close = attempt("close", path, async () => void await (await opening)?.close().finally(end))
   yield* Effect.addFinalizer(() => opening === undefined ? Effect.void : calls.cleanUp(close))
   return yield* call(doing, path, () => opening = begin())
 })
 
-/** Visits the names in a folder, in any order. Other calls get their turns meanwhile. */
+/**
+ * Calls `visit` for each name in a folder, in any order. It reads the names in batches, so that
+ * other operations on the directory can run in between.
+ */
 const visitNames = Effect.fnUntraced(function*(place: Place, path: string, visit: (name: string) => void) {
   const folder = yield* opened(place, "list", path, () => unlessMissing(opendir(path, { bufferSize: namesPerCall })))
   const readSome = async (): Promise<boolean> => {
@@ -220,7 +227,7 @@ const makePut = (place: Place, { dataDirectory }: Options): Archive["Service"]["
           if (writtenBytes - syncedBytes < unsyncedBytesMax) return
           yield* call("sync", path, () => file.datasync())
           syncedBytes = writtenBytes
-          // Other writers may have taken the room meanwhile.
+          // Check the free space again, because other writers may have used it up meanwhile.
           yield* checkRoom(folder, sizeBytes - writtenBytes)
         })
     )

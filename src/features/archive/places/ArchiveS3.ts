@@ -56,7 +56,8 @@ const makeLists = ({ location, prefix }: Bucket, requests: Requests.Requests): L
       })
     })
 
-  // SeaweedFS lists nothing if `start-after` is the folder itself.
+  // Send `start-after` only for a name inside the folder. SeaweedFS, an S3-compatible server, lists
+  // nothing if that parameter is the folder itself.
   const startAfter = (folder: string, after: string): Query =>
     after.startsWith(`${folder}/`) && after !== `${folder}/` ? { "start-after": prefix + after } : {}
 

@@ -15,7 +15,10 @@ import * as ObjectNames from "../formats/ObjectNames.ts"
 
 type List = Stream.Stream<Listed, ArchiveError>
 
-/** The levels of folders below `by-index`. The lowest has the objects of 10,000 indices. */
+/**
+ * The number of folder levels below `by-index`, the root of the subfolders. Each folder on the
+ * lowest level holds the objects for 10,000 consecutive indices.
+ */
 export const depth = 3
 
 const rootOf = (folder: string): string => `${folder}/by-index`
@@ -63,10 +66,13 @@ const inOrder = (lists: ReadonlyArray<List>): List =>
     return Stream.paginate(cursors, nextPage)
   }))
 
-/** The operations that a directory or bucket provides for a folder `by-index`. */
+/**
+ * The operations that a directory or bucket provides for objects in subfolders. `root` is the
+ * folder `by-index`, which contains all subfolders.
+ */
 export interface Tree {
   readonly exists: (root: string) => Effect.Effect<boolean, ArchiveError>
-  /** Lists the paths in all its subfolders that sort after `after`, in order. */
+  /** Lists the paths of all objects below `root` that sort after `after`, in order. */
   readonly list: (root: string, after: string) => List
   readonly remove: Archive["Service"]["remove"]
 }

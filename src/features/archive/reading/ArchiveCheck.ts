@@ -14,7 +14,7 @@ import * as Runs from "./Runs.ts"
 
 export interface Report {
   readonly history: string
-  /** The location that contains only this history. */
+  /** The path or URL of this history's own folder. */
   readonly location: string
   /** The periods that can be restored without any damaged object. */
   readonly periods: ReadonlyArray<Periods.Period>

@@ -66,7 +66,10 @@ export const aheadFor = (logs: ReadonlyArray<LogPart>): number => {
 interface State {
   readonly archive: Archive["Service"]
   listing: Periods.Listing
-  /** The highest index of a usable base. A later one would skip entries that the caller wants. */
+  /**
+   * The reader uses no base above this index. A caller sets it to receive the entries after that
+   * index, which a later base would replace.
+   */
   readonly baseMax: LogIndex
   /** True if an object has disappeared since the list was made. */
   isStale: boolean
@@ -167,7 +170,7 @@ const checkDated = Effect.fnUntraced(
   }
 )
 
-/** Returns the index of the moment, and the period that has it. */
+/** Returns the log index to restore for `moment`, and the period that contains that index. */
 const locate = Effect.fnUntraced(function*(state: State, moment: Moment) {
   const periods = RestorePlan.choosePeriods(locationOf(state), state.listing, state.damage, moment)
   if (periods instanceof ArchiveError) return yield* periods

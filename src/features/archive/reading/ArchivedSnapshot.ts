@@ -29,7 +29,10 @@ const invalid = (path: string, checked: Invalid): ArchiveError =>
         `${SnapshotFormat.version}. Use the version of Titan that wrote it, or a later one`
     })
 
-/** Downloads only the head, and compares it with the name. */
+/**
+ * Opens a base. It downloads only the snapshot's header, and checks that the header agrees with the
+ * object's name.
+ */
 export const open = Effect.fnUntraced(function*(
   archive: Archive["Service"],
   { index, name, sizeBytes }: Base

@@ -26,7 +26,7 @@ const outside = (side: Sides.Side, all: ReadonlyArray<Sides.Side>): ReadonlyArra
   all.flatMap(({ objects }) => [...objects].filter((one) => !side.objects.has(one)))
 
 export interface Fork {
-  /** All sides have the same objects up to here. */
+  /** The last index before the fork. Up to this index, all sides have the same objects. */
   readonly commonIndex: LogIndex
   /** A message for the operator that lists the sides to choose from. */
   readonly message: string

@@ -16,11 +16,14 @@ export interface Listing {
   readonly logs: ReadonlyArray<LogPart>
 }
 
-/** Every index and every time of a period can be restored, including its ends. */
+/**
+ * A part of a history without gaps. Every index from `first` to `last`, and every time from
+ * `fromMs` to `toMs`, can be restored, including both ends.
+ */
 export interface Period extends Range {
   readonly fromMs: number
   readonly toMs: number
-  /** Ordered by index. The first one is at `first`. */
+  /** The period's bases, ordered by index. The earliest has the index `first`. */
   readonly bases: ReadonlyArray<Base>
   /** The logs with entries after `first`, up to `last`. */
   readonly logs: ReadonlyArray<LogPart>
@@ -87,7 +90,10 @@ export const chain = (logs: ReadonlyArray<LogPart>, range: Range): ReadonlyArray
   return links
 }
 
-/** The latest time that a `Date` can hold. The name of a foreign object may have a later one. */
+/**
+ * The latest time that a `Date` can hold. `formatTime` caps times at this value, because an object
+ * that Titan didn't write may have a later time in its name.
+ */
 const dateMsMax = 8.64e15
 
 /** Formats a time so that `--at` reads the same millisecond. */

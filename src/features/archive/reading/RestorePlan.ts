@@ -7,13 +7,13 @@ import { skewMsMax } from "./CommitTimes.ts"
 import * as Periods from "./Periods.ts"
 import { formatTime, type Listing, type Period } from "./Periods.ts"
 
-/** A time, an index, or neither for the end of the archive. */
+/** The point to restore: a time or a log index. With neither, it is the end of the archive. */
 export type Moment =
   | { readonly timeMs?: undefined; readonly index?: undefined }
   | { readonly timeMs: number; readonly index?: undefined }
   | { readonly timeMs?: undefined; readonly index: LogIndex }
 
-/** Returns the location that contains only this history. */
+/** Returns the path or URL of a history's own folder in the archive at `location`. */
 export const locationOf = (location: string, history: string): string =>
   history === "" ? location : `${location}/${history}`
 

@@ -32,7 +32,8 @@ const join = (a: LogPart, b: LogPart): Run => ({
   ...b,
   name: `the logs up to ${b.name}`,
   first: a.first,
-  // A run needs no proof. Only logs whose hashes continue each other are joined, so it has no fork.
+  // A run needs no hashes, which serve to detect forks. Logs are joined only if each begins with
+  // the hash at which the previous one ends, so a run can't contain a fork.
   proof: undefined,
   earliestMs: a.earliestMs,
   sizeBytes: a.sizeBytes + b.sizeBytes,

@@ -26,7 +26,10 @@ const usedIn = Effect.fnUntraced(function*(archive: Archive["Service"], history:
   return { history, last }
 })
 
-/** Reads only names, from the latest base of each history on. */
+/**
+ * Returns the highest index of each history in the archive. It only lists names and downloads no
+ * objects. Of the logs, it lists only those from the history's latest base on.
+ */
 export const list = (archive: Archive["Service"]): Effect.Effect<ReadonlyArray<Used>, ArchiveError> =>
   Effect.flatMap(
     Histories.foldersIn(archive),

@@ -28,7 +28,10 @@ export interface Bucket {
   readonly credentials: Redacted.Redacted<Credentials> | undefined
 }
 
-/** S3 allows keys of 1024 bytes, and the names of objects need some of them. */
+/**
+ * The longest prefix, in bytes. S3 allows keys of 1024 bytes, and the rest is needed for the names
+ * of the archive's objects.
+ */
 const prefixBytesMax = 700
 
 const required = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"] as const
@@ -55,7 +58,8 @@ const parseLocation = (location: string): Pick<Bucket, "location" | "name" | "pr
       "AWS_ENDPOINT_URL for a server other than AWS"
   }
   const folder = path.replace(/\/+$/, "")
-  // URLs and many servers normalize such paths, so the objects would get other keys.
+  // Refuse control characters, and parts that are empty, `.` or `..`. URLs and many servers
+  // normalize such paths, so objects would be stored under other keys than intended.
   if (folder !== "" && folder.split("/").some((part) => /^\.{0,2}$|[\p{Cc}\p{Cs}]/u.test(part))) {
     return "the prefix of the archive has a control character, or a part that is empty, \".\" or \"..\". Choose another"
   }
@@ -106,7 +110,10 @@ const urlAtAws = (name: string, region: string): string => {
   return /^[a-z0-9-]{1,63}$/.test(name) ? `https://${name}.${host}` : `https://${host}/${name}`
 }
 
-/** Returns the bucket, or the reason why there is none. The reason never repeats a value. */
+/**
+ * Returns the bucket, or an error message if the location or the variables are invalid. The message
+ * never quotes a value, because that could be a secret.
+ */
 export const parse = (location: string, env: Environment): Bucket | string => {
   const place = parseLocation(location)
   if (typeof place === "string") return place

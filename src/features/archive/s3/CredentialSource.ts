@@ -13,7 +13,10 @@ export const missing: string =
   "an archive in S3 needs credentials. Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE, or give the " +
   "container a role. For the role of an EC2 instance, set AWS_EC2_METADATA_DISABLED=false"
 
-/** Checks a key's id or a token, because Node's error for an invalid header would print it. */
+/**
+ * Returns true if an access key id or a session token is valid in an HTTP header. Check this before
+ * a request, because Node's error for an invalid header would print the value.
+ */
 export const fitsHeader = (text: string): boolean => /^[!-~]+$/.test(text)
 
 const allowsMetadata = (env: Values): boolean => env["AWS_EC2_METADATA_DISABLED"] === "false"
@@ -26,18 +29,24 @@ const roleOf = (env: Values): Source | undefined => {
   return allowsMetadata(env) ? "instance's role" : undefined
 }
 
-/** Returns false if there is certainly no source. Needs none of AWS's packages. */
+/**
+ * Returns false if there is certainly no source of credentials. This is a quick check that works
+ * without loading AWS's packages.
+ */
 export const mayExist = (env: Values): boolean => {
   if (roleOf(env) || env["AWS_PROFILE"] || env["AWS_CONFIG_FILE"] || env["AWS_SHARED_CREDENTIALS_FILE"]) return true
   try {
     return existsSync(join(env["HOME"] || homedir(), ".aws"))
   } catch {
-    // The user of a container may have no home.
+    // `homedir` throws if the user has no home directory, as can happen in a container.
     return false
   }
 }
 
-/** Returns a profile and those from which it takes credentials. */
+/**
+ * Returns the profile `name`, followed by the profiles that it refers to with `source_profile`,
+ * directly or indirectly.
+ */
 const chainOf = (profiles: Profiles, name: string): ReadonlyArray<Values> => {
   const chain = new Set([profiles[name] ?? {}])
   for (const profile of chain) {
@@ -49,7 +58,8 @@ const chainOf = (profiles: Profiles, name: string): ReadonlyArray<Values> => {
 
 /** Returns the setting that would make a provider ask the metadata service, if there is one. */
 const metadataUseOf = (env: Values, chain: ReadonlyArray<Values>): string | undefined => {
-  // AWS's provider follows this line even with AWS_EC2_METADATA_DISABLED=true.
+  // With this setting in a profile, AWS's provider asks the metadata service even if
+  // AWS_EC2_METADATA_DISABLED is true.
   if (chain.some((profile) => profile["credential_source"] === "Ec2InstanceMetadata")) {
     return "the profile's credential_source"
   }

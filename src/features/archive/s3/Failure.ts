@@ -67,7 +67,7 @@ const adviceByStatus = (status: number): string =>
     ? "Check AWS_REGION and the endpoint, because redirects are not followed"
     : "Check the endpoint and the settings of the bucket"
 
-/** Returns true if other credentials may help. */
+/** Returns true if S3 has rejected the credentials, so that a retry with new ones may succeed. */
 export const refusesKeys = ({ code = "" }: Pick<Failure, "code">): boolean =>
   ["ExpiredToken", "InvalidToken", "InvalidAccessKeyId", "SignatureDoesNotMatch"].includes(code)
 
@@ -75,7 +75,10 @@ export const refusesKeys = ({ code = "" }: Pick<Failure, "code">): boolean =>
 export const needsVirtualHost = ({ code = "" }: Failure): boolean =>
   ["SecondLevelDomainForbidden", "PathStyleDomainForbidden", "VirtualHostDomainRequired"].includes(code)
 
-/** Makes a foreign text fit for one line of a log. */
+/**
+ * Shortens a text from S3 or a library, and removes its line breaks and control characters, so that
+ * it fits into one log line.
+ */
 export const inOneLine = (text: string): string =>
   text.replaceAll(/[\s\p{Cc}]+/gu, " ").slice(0, 300).replace(/[. ]+$/, "")
 

@@ -35,9 +35,10 @@ const load = (region: string): Packages => {
   const webIdentity: typeof WebIdentity = from("@aws-sdk/credential-provider-web-identity")
   const container: typeof Container = from("@aws-sdk/credential-provider-http")
   const instance: typeof Instance = from("@smithy/credential-provider-imds")
-  // AWS's clients ask the metadata service for the region if they get none.
+  // Pass the region, because AWS's clients would otherwise ask the metadata service for it.
   const caller = { callerClientConfig: { region: () => Promise.resolve(region) } }
-  // A provider caches its answer, so each call makes a new one. `Renewal.ts` does the caching.
+  // Create a new provider for each call, because a provider would return its cached credentials
+  // instead of new ones. `Renewal.ts` does the caching.
   return {
     readProfiles: () => config.parseKnownFiles(options),
     providers: {

@@ -16,7 +16,7 @@ import * as Xml from "./Xml.ts"
 
 export interface Request {
   readonly method: "GET" | "HEAD" | "PUT" | "POST" | "DELETE"
-  /** The object. Without it, the request is for the bucket. */
+  /** The name of the object. If it is absent, the request is for the bucket itself. */
   readonly name?: string
   readonly query?: Bucket.Query
   readonly headers?: Readonly<Record<string, string>>
@@ -95,7 +95,8 @@ const sign = async (
   url: URL,
   signer: Bucket.Credentials & { readonly region: string; readonly cache: Map<string, ArrayBuffer> }
 ): Promise<Record<string, string>> => {
-  // The signature covers the hash, so S3 refuses a damaged body. Another thread computes it.
+  // The signature covers the body's hash, so S3 refuses a damaged body. `crypto.subtle` computes
+  // the hash on another thread, which keeps the event loop free.
   const hash = Buffer.from(await crypto.subtle.digest("SHA-256", body)).toString("hex")
   const md5 = method === "PUT" ? await Md5.headerOf(body) : {}
   const signed = await new AwsV4Signer({
@@ -128,7 +129,10 @@ export const make = (bucket: Bucket.Bucket, keys: Keys, { onOutage }: Options = 
     return yield* Effect.fail(failure)
   })
 
-  /** Repeats a request once if the server asks for another address or other credentials. */
+  /**
+   * Sends a request, and repeats it once if the server requires the bucket in the host name, or
+   * rejects credentials that can be renewed.
+   */
   const open: typeof send = (request) =>
     Effect.catch(send(request), (failure) => {
       if (Failure.needsVirtualHost(failure) && bucket.virtualUrl !== undefined) {
@@ -141,7 +145,8 @@ export const make = (bucket: Bucket.Bucket, keys: Keys, { onOutage }: Options = 
   const attempt = Effect.fnUntraced(function*<A>(request: Request, read: Read<A>) {
     const answer = yield* open(request)
     const xml = yield* textOf(answer)
-    // S3 sends the status before it completes an upload, so an error can follow a 200.
+    // Look for an error in the body even after the status 200. When S3 completes a multipart
+    // upload, it sends that status before it knows the outcome.
     const [error] = Xml.all(xml, "Error")
     if (error !== undefined) return yield* Effect.fail(answer.failureOf(error))
     const value = read(xml, answer.headers) ?? (yield* Effect.fail(Failure.notS3("the answer is incomplete")))

@@ -20,7 +20,10 @@ export interface Target {
   readonly failed: (failure: Failure) => ArchiveError
 }
 
-/** S3 requires 5 MiB for all parts but the last, and allows 10,000 parts. */
+/**
+ * Limits for a multipart upload. S3 requires at least 5 MiB for each part but the last, and allows
+ * at most 10,000 parts.
+ */
 const partBytesMin = 8 << 20
 const partsMax = 10_000
 
@@ -98,7 +101,10 @@ const putInParts = Effect.fnUntraced(
   Effect.scoped
 )
 
-/** `bytes` has exactly `sizeBytes`, or fails. The object appears only after `bytes` has ended. */
+/**
+ * Stores `bytes` as one object, which appears only after the stream has ended. The stream must
+ * either deliver exactly `target.sizeBytes` bytes or fail.
+ */
 export const put = <E>(
   target: Target,
   bytes: Stream.Stream<Uint8Array, E>

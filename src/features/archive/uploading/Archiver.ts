@@ -76,7 +76,7 @@ class Archiver {
   #restorable: LogIndex | undefined
   #needsBase: { readonly sinceMs: number; readonly isUrgent: boolean } | undefined
   #gap: Holdings.Gap | undefined
-  /** The time at which to expire objects and to look for gaps. */
+  /** The next time at which this server deletes expired objects and looks for gaps. */
   #expiresMs = -Infinity
   #uploadedMs = -Infinity
   #ledMs = -Infinity
@@ -286,7 +286,7 @@ class Archiver {
     if (!isExpiring && findMergeable(uploads.logs) === undefined) return housekeeping.succeed()
     const merging = uploads.mergeAll().pipe(
       Effect.tapError(() => Effect.sync(() => this.#distrustList())),
-      // Another server has merged these logs first.
+      // A missing log is no failure: it means that another server has merged these logs first.
       Effect.catchIf(({ reason }) => reason === "Missing", () => Effect.void)
     )
     // Deleting comes first, because a full archive has no room for a merged log.
@@ -335,7 +335,7 @@ class Archiver {
     const needsBase = (uploads: Uploads): boolean => Holdings.baseReason(uploads, this.#present()) !== undefined
     const known = this.#listed?.isValid === true ? this.#uploads : undefined
     const uploads = known === undefined || needsBase(known) ? yield* this.#openAndList() : known
-    // Logs come first, because the time may not suffice for a base.
+    // Upload the logs first, because the time limit of the stop may run out during a base's upload.
     yield* this.#putLogs(uploads, index)
     if (needsBase(uploads)) yield* Effect.andThen(this.#putBase(uploads), this.#putLogs(uploads, index))
   })

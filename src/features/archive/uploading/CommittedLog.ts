@@ -35,8 +35,8 @@ export class CommittedLog {
   #state: Observed
   #kept: Array<Source & { readonly bytes: number }> = []
   /**
-   * The latest timestamp in the freed entries, which end at `last`. Later entries of the same batch
-   * still need it.
+   * The latest timestamp among the entries that were dropped from memory, which end at `last`. Only
+   * some entries carry a timestamp, so the entries after `last` may take their time from this one.
    */
   #freed: { readonly last: LogIndex; readonly time: Marks.BatchTime | undefined } | undefined
   /**
@@ -144,7 +144,8 @@ export class CommittedLog {
   }
 
   /**
-   * Returns the nearest timestamp in the log, in direction `step`. It need not be committed yet.
+   * Returns the nearest timestamp in the log, searching from the index `from` forwards (`step` 1)
+   * or backwards (-1). The entry that carries it need not be committed yet.
    */
   #findTime(from: LogIndex, step: 1 | -1): Marks.BatchTime | undefined {
     for (let index = from; Math.abs(index - from) < timeSearchMax; index += step) {
@@ -182,7 +183,9 @@ export class CommittedLog {
     return this.#marks.findLast(({ atMs }) => atMs <= byMs)?.index ?? 0
   }
 
-  /** Returns how long ago the entry after `index` was committed, or 0 if it is not. */
+  /**
+   * Returns how long ago the entry after `index` was committed, or 0 if it is not committed yet.
+   */
   ageAfter(index: LogIndex): number {
     const mark = this.#marks.find((one) => one.index > index)
     return mark === undefined ? 0 : this.#clocks.now() - mark.atMs

@@ -21,9 +21,12 @@ const outside = (ranges: ReadonlyArray<Range>, part: Range): ReadonlyArray<Range
 
 export class GapSearch {
   readonly #list: List
-  /** The ranges that count as archived. Indices count as archived until a search misses them. */
+  /**
+   * The index ranges that are assumed to be in the archive. At first that is all indices, and each
+   * search removes those that it finds missing.
+   */
   #stored: ReadonlyArray<Range> = [{ first: 0, last: Infinity }]
-  /** The index at which the next search goes on. */
+  /** The index at which the next search starts. It returns to 0 after the latest base. */
   #next: LogIndex = 0
   /**
    * The gapless range of entries that `findOwnBeginning` found last. Its next call lists only the

@@ -11,8 +11,8 @@ export interface Holdings {
    */
   readonly bases: ReadonlyArray<Base>
   /**
-   * The known objects with entries. They include all that follow the latest base, and all that
-   * cover entries which this server still has.
+   * The logs that this server knows to be in the archive. They include every log after the latest
+   * base, and every log with entries that this server still has.
    */
   readonly logs: ReadonlyArray<LogPart>
 }
@@ -53,7 +53,7 @@ export const findGap = (bases: ReadonlyArray<Base>, ranges: ReadonlyArray<Range>
     .findLast(({ afterIndex, index }) => afterIndex < index)
 }
 
-/** The state of the server, on which the next base depends. */
+/** The facts about this server from which `baseReason` decides whether a new base is needed. */
 export interface Present {
   readonly available: ReadonlyArray<Range>
   readonly commitIndex: LogIndex

@@ -98,7 +98,10 @@ export interface Expiry {
   readonly keepMs: number
   /** The present time, in milliseconds since 1970. */
   readonly timeMs: number
-  /** How long this server has known the latest base, by a clock that never jumps. */
+  /**
+   * The time since this server first saw the latest base. It is measured with the monotonic clock,
+   * so a jump of the wall clock doesn't affect it.
+   */
   readonly knownMs: number
 }
 

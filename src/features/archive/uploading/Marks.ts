@@ -20,7 +20,10 @@ export const timeOf = ({ payload, term }: Entry): BatchTime | undefined => {
   return timeMs === undefined ? undefined : { term, timeMs }
 }
 
-/** `before` is the time that precedes the entries. `nextMs` returns a time that follows them. */
+/**
+ * Returns the marks for `entries`. `before` is the latest timestamp in the log before them.
+ * `nextMs` returns a time by which all of them had been written.
+ */
 export const of = (
   entries: ReadonlyArray<Entry>,
   before: BatchTime | undefined,

@@ -24,7 +24,10 @@ export class OwnChain {
   readonly #committed: CommittedLog
   /** The names of the objects that need no further comparison. */
   #settled = new Set<string>()
-  /** The latest result of `pointAt`, because the upload of its object may not have ended yet. */
+  /**
+   * The latest result of `pointAt`. The next call can continue from this hash, even if the object
+   * that carries it is still being uploaded and so is not listed yet.
+   */
   #latest: Proof.Point | undefined
   /** The highest index at which the history is known to have this server's entry, or 0. */
   provenIndex: LogIndex = 0
@@ -70,12 +73,17 @@ export class OwnChain {
     return { chain, index, hash: entry?.index === index ? chain : 0 }
   }
 
-  /** Notes an object that this server has stored. */
+  /**
+   * Records that this server has uploaded the object itself, so that `agrees` need not check it.
+   */
   settle({ name }: Stored): void {
     this.#settled.add(name)
   }
 
-  /** Returns false if both hashes are known, and differ. */
+  /**
+   * Compares this server's hash at `index` with the archive's. Returns false only if both are known
+   * and differ. If they are equal, it advances `provenIndex`.
+   */
   #compare(index: LogIndex, own: number | undefined, stored: number | undefined): boolean {
     if (own !== undefined && own === stored) this.provenIndex = Math.max(this.provenIndex, index)
     return !Sides.differ(own, stored)

@@ -105,7 +105,11 @@ export class OwnFolder {
     return best
   })
 
-  /** Returns `first` or one of its forks, or `undefined` if a follower must wait for its leader. */
+  /**
+   * Opens the folder for this server's uploads: the cluster's original folder `first`, or one of
+   * its forks. A follower that finds no folder of its own gets `undefined`, because only the leader
+   * may begin a new one.
+   */
   open(first: string): Effect.Effect<Uploads | undefined, ArchiveError> {
     return Effect.gen({ self: this }, function*() {
       const { archive, clocks, committed, leads, watching } = this.#parts
@@ -138,7 +142,9 @@ export class OwnFolder {
   follow(uploads: Uploads): Effect.Effect<Uploads, ArchiveError> {
     return Effect.gen({ self: this }, function*() {
       const reached = Holdings.restorable(uploads) ?? 0
-      // Look for forks early, before a follower uploads the overdue entries to the old folder.
+      // Look for forks only if entries have been missing from the folder for a while. Wait just
+      // half of `followerEveryMs`, because after the full time a follower would upload them to the
+      // old folder.
       if (this.#parts.committed.ageAfter(reached) < followerEveryMs / 2) return uploads
       const first = ObjectNames.forkedFrom(uploads.history) ?? uploads.history
       const forks = yield* this.#forksOf(first)

@@ -58,8 +58,9 @@ export class Uploads implements Holdings.Holdings {
   /** The names of damaged logs. They count as missing, so that a new log or base replaces them. */
   readonly #damaged = new Set<string>()
   /**
-   * The index of the first base while it is being uploaded. The logs after it must not wait,
-   * because that upload may take longer than entries stay in memory.
+   * The index of the first base while it is being uploaded. It lets the upload of later entries
+   * begin at once. If they waited for the base, they might be dropped from memory before it is
+   * done.
    */
   #firstBase: LogIndex | undefined
   /** The time at which the latest successful list began. */
@@ -69,7 +70,10 @@ export class Uploads implements Holdings.Holdings {
   logs: ReadonlyArray<ObjectNames.LogPart> = []
   /** True if the latest listing found only snapshots of another cluster (see `#areForeign`). */
   isReplaced = false
-  /** The gap that is left if something other than a server has deleted objects from the archive. */
+  /**
+   * Set if the archive has lost objects that no server deleted, for example through a lifecycle
+   * rule. It describes the gap that this leaves.
+   */
   loss: Holdings.Gap | undefined
 
   constructor(parts: Parts) {
