@@ -126,7 +126,10 @@ export class Occurrences {
     return Infinity
   }
 
-  /** Returns the first occurrence from `ms` on if the clocks do not change again after `change`. */
+  /**
+   * Returns the first occurrence from `ms` on, assuming that the given change of the clocks is the
+   * last one.
+   */
   #since({ atMs, offsetBeforeMs, offsetMs }: Change, ms: number): number {
     // After the clocks are set back, the local times before `shownMs` come a second time. With
     // "earlier", only their first occurrence counts, so the search starts at `shownMs` or later.

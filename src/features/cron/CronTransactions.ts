@@ -13,7 +13,7 @@ import * as Records from "./CronRecords.ts"
 import type { StoredSchedule } from "./CronSchedule.ts"
 import type { CronView } from "./CronView.ts"
 
-/** A run that this copy has started. */
+/** A run that this program has started. */
 export interface Started extends Records.Begun {
   /**
    * The key that marks the run as in progress. It exists while the run lasts and its lease is held.
@@ -83,7 +83,10 @@ export class CronTransactions {
     return this.#change([this.#putJob(Decision.rescheduled(this.#view.job, schedule, nowMs))])
   }
 
-  /** Lets a job go on after a restore or recovery, and warns about the runs that this skips. */
+  /**
+   * Resumes a job after a restore or recovery. Runs that were due before it are skipped with a
+   * warning, because they may have run already.
+   */
   readonly proceed = Effect.fnUntraced({ self: this }, function*(this: CronTransactions) {
     const { job, timeline } = this.#view
     if (job === undefined || timeline === undefined) return
@@ -110,7 +113,10 @@ export class CronTransactions {
     }
   )
 
-  /** Starts a run, unless another copy has changed the job. Every attempt needs its own id. */
+  /**
+   * Starts a run, unless another program has changed the job first. Each call needs a new `id`,
+   * which shows afterwards that the stored run is the one that this call started.
+   */
   start(
     run: Records.Run,
     { id, lease, nowMs }: { readonly id: string; readonly lease: Lease; readonly nowMs: number }
@@ -169,7 +175,9 @@ export class CronTransactions {
     )
   }
 
-  /** Ends a run that was interrupted. Another copy may start it again if the policy allows it. */
+  /**
+   * Ends a run that was interrupted. Another program may start it again if the policy allows it.
+   */
   interrupt(started: Started): Effect.Effect<void, RequestError> {
     return this.#close(started, (job) => job)
   }

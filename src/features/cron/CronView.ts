@@ -58,7 +58,7 @@ export class CronView {
     this.#patience = patience
   }
 
-  /** True once the state was read. */
+  /** True once the job's keys have been read from the store. `expect` can reset it. */
   get isKnown(): boolean {
     return this.#revision >= 0
   }
@@ -105,12 +105,15 @@ export class CronView {
     })
   }
 
-  /** Returns the key of a run while the run lasts. */
+  /** Returns the store entry that marks the run for the time `at` as in progress, if any. */
   run(at: number): Entry | undefined {
     return this.#running.get(at)
   }
 
-  /** Replaces the view with the job's keys at `revision`, unless the view is newer or unread. */
+  /**
+   * Replaces the view with the job's keys as they were at `revision`. Does nothing if the view is
+   * newer, or if `follow` has yet to fill it.
+   */
   replace(entries: ReadonlyArray<Entry>, revision: number): void {
     if (this.isKnown && revision >= this.#revision) this.#take(entries, revision)
   }

@@ -36,10 +36,10 @@ import { clockMsWarn, errorCharactersMax, retryMs, stopMsMax } from "./Limits.ts
 const lookMs = 10_000
 
 /**
- * Programs can have different schedules for one job, and only one is stored. A copy stores its own
- * again after this many checks in a row have found no program with the stored one. The checks span
- * a minute, which gives a program that is only restarting, or has lost its lease, time to come
- * back.
+ * Programs can have different schedules for one job, and only one is stored. A copy whose schedule
+ * differs checks regularly whether a running program has the stored one. After this many checks in
+ * a row have found none, it stores its own. The checks span a minute, so that a program that is
+ * restarting, or has lost its lease, can come back.
  */
 const orphanedLooksMax = 6
 
@@ -123,7 +123,10 @@ class Worker<E, R> {
     return FiberSet.awaitEmpty(this.#runs)
   })
 
-  /** Lists this program among those that have the job, as long as its lease lasts. */
+  /**
+   * Writes a key that says that this program runs the job, and with which schedule. Fails when the
+   * key's lease is lost, so that the caller can write the key again.
+   */
   readonly list = Effect.fnUntraced({ self: this }, function*(this: Worker<E, R>) {
     const { lease, nextId } = yield* RcRef.get(this.#claimants)
     const key = `${Records.programsKey(this.#options.name)}${nextId()}${Records.scheduleMark(this.#options.schedule)}`
@@ -199,8 +202,8 @@ class Worker<E, R> {
   }
 
   /**
-   * Returns the earlier one of two times: this machine's and the leader's.
-   * Otherwise, a machine whose clock is far ahead would start all runs too early.
+   * Returns the current time by this machine's clock or by the leader's, whichever is earlier. With
+   * only its own clock, a machine that is far ahead would start all runs too early.
    */
   readonly #now = Effect.fnUntraced({ self: this }, function*(this: Worker<E, R>, lease: Lease) {
     const ownMs = yield* ownTimeMs
@@ -288,7 +291,7 @@ class Worker<E, R> {
     const { at, key, token } = started
     const run = (): string => `the run of the job ${name} for ${new Date(at).toISOString()}`
     const held = yield* hold({ store: this.#store, lease, name, key, token, graceMs })
-    /** `undefined` while the work lasts, and if it was interrupted. */
+    /** The result of the work. It is `undefined` while the work runs, or if it was interrupted. */
     let result: Exit.Exit<unknown, unknown> | undefined
     const finish = () => void (result ??= Exit.void)
     const work = Effect.onExit(Effect.scoped(this.#work(held, started, finish)), (exit) => {

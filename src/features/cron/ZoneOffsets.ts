@@ -4,7 +4,9 @@ import * as Option from "effect/Option"
 
 const dayMs = 86_400_000
 
-/** Changes are searched and remembered for periods of this length. */
+/**
+ * The changes of a zone's clocks are searched for one period of this length at a time, and cached.
+ */
 const periodMs = 32 * dayMs
 
 /** A span of time with a constant offset from UTC. `toMs` is exclusive. */

@@ -28,7 +28,7 @@ const signed = 2n ** 63n
 /** Encodes a snowflake id as text of a fixed length, so that keys sort in the order of the ids. */
 export const ordered = (id: string | bigint): string => (BigInt(id) + signed).toString(16).padStart(16, "0")
 
-/** Returns the snowflake of a text that `ordered` has made. */
+/** Decodes the result of `ordered` back to the snowflake id. */
 export const toSnowflake = (text: string): string => String(BigInt(`0x${text}`) - signed)
 
 /** Primary keys up to this length appear unchanged in index keys. Longer ones are shortened. */

@@ -49,7 +49,10 @@ export interface Options {
   readonly retention?: Durations.Input
 }
 
-/** An invalid name is a defect, because it is a mistake in the program. */
+/**
+ * Returns the keys of the named cluster. An invalid name is a defect, because it is a mistake in
+ * the program.
+ */
 const makeClusterKeys = ({ name = "default" }: Options): Effect.Effect<ClusterKeys> =>
   Effect.orDie(Effect.as(refuseIf(nameProblem(name)), new ClusterKeys(name)))
 

@@ -38,7 +38,10 @@ interface Address {
   readonly shardId: { readonly group: string; readonly id: number }
 }
 
-/** A message in an inbox. Its content is kept only during the read that has found it. */
+/**
+ * A message in an inbox. `content` is dropped at the end of the poll that found the message. A
+ * later poll that delivers it reads it from the store again.
+ */
 interface Message {
   readonly key: string
   readonly shard: string
@@ -74,7 +77,10 @@ export class Inboxes {
    */
   readonly #claims = new Map<string, { readonly message: Message; readonly at: number }>()
   readonly #places = new Map<string, Place>()
-  /** Shards with announced requests, and others that the next poll has to read. */
+  /**
+   * The shards whose inboxes the next poll reads without waiting for the heads. They have an
+   * announced request, or new messages that the last poll left unread.
+   */
   readonly #announced = new Set<string>()
   /**
    * Asks `Sharding` for another poll. It is `undefined` until the first announcement from another
@@ -208,7 +214,7 @@ export class Inboxes {
     }))
   }
 
-  /** Reads which shards got messages since the last time. */
+  /** Reads the heads that were written since the last poll. Their shards have new messages. */
   get #heads() {
     const { keys, store } = this.#mail
     return Effect.suspend(() => store.range(keys.heads, { keysOnly: true, minRevision: this.#revision + 1 }))
@@ -278,7 +284,10 @@ export class Inboxes {
     })
   }
 
-  /** Returns the message if it can be delivered now. */
+  /**
+   * Returns the message with the last reply that was sent for it. Returns `undefined` if it was
+   * deleted, or if its stream waits for the client to acknowledge a chunk.
+   */
   #deliver(message: Message) {
     return Effect.gen({ self: this }, function*() {
       const { requestId, shard } = message

@@ -1,6 +1,9 @@
 /** The limits and intervals of Effect Cluster's storage. */
 
-/** A message is delivered again if it has no reply after this time, as by Effect's SQL storage. */
+/**
+ * A message is delivered again if it has no reply after this time. Effect's SQL storage does the
+ * same.
+ */
 export const redeliveryMs = 10 * 60 * 1000
 
 /** The most messages that one read of an inbox returns. */

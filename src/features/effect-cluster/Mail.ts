@@ -37,7 +37,7 @@ export interface StoredReplies {
 
 const decoder = new TextDecoder()
 
-/** Parses what this module has written. */
+/** Parses a stored JSON value. It isn't validated, because only this storage writes these keys. */
 export const parse = (value: Uint8Array) => JSON.parse(decoder.decode(value))
 
 export const requestKey = (mail: string): string => `${mail}0`
@@ -188,7 +188,7 @@ export class Mail {
     })
   }
 
-  /** Reads all keys of a prefix. Nearly always, one answer has them all. */
+  /** Reads all keys with a prefix, page by page. The first page nearly always has them all. */
   #all(prefix: string) {
     return Effect.gen({ self: this }, function*() {
       const first = yield* this.store.range(prefix)

@@ -58,7 +58,10 @@ export class MessageRemoval {
     })
   }
 
-  /** The key that finds a completed request by the time of its reply. */
+  /**
+   * Returns the request's key below `done/`, which sorts it by the time of its final reply. The
+   * list is empty if the request has no final reply.
+   */
   #doneKeys({ address }: Envelope.PartialRequestEncoded, exit: { readonly id: string } | undefined) {
     return exit === undefined ? [] : [`${this.#mail.keys.done(address.entityType)}${ordered(exit.id)}`]
   }

@@ -64,7 +64,10 @@ export class MessageWrites {
     })
   }
 
-  /** Saves an acknowledgement or an interruption. Nothing is left to do if the request is gone. */
+  /**
+   * Saves a client's acknowledgement of a chunk, or its interruption of a request. Writes nothing
+   * if the request is no longer stored.
+   */
   saveOther(envelope: Envelope.AckChunkEncoded | Envelope.InterruptEncoded) {
     return Effect.gen({ self: this }, function*() {
       const { keys } = this.#mail

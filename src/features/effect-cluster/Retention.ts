@@ -15,7 +15,10 @@ import { retentionBatch, retentionStartMs } from "./Limits.ts"
 import type { Mail } from "./Mail.ts"
 import type { MessageRemoval } from "./MessageRemoval.ts"
 
-/** Workflows and cron jobs read their old replies to learn what has run, so those are kept. */
+/**
+ * Returns true if the requests of this entity type are never deleted. Workflows and cron jobs read
+ * their old replies to learn what has run.
+ */
 const isKept = (entityType: string): boolean => /^(?:Workflow|ClusterCron)\//.test(entityType)
 
 /** The store's revision and time at the moment of one look. */

@@ -10,7 +10,10 @@ import type { ClusterKeys } from "./ClusterKeys.ts"
 import type { ShardLocks } from "./ShardLocks.ts"
 import { failing, persistent } from "./StorageErrors.ts"
 
-/** Ids of messages contain the machine id, modulo this number. */
+/**
+ * The number of distinct machine ids. A message id contains its runner's machine id modulo this
+ * number.
+ */
 const machines = 1024
 
 const Registration = Schema.fromJsonString(Schema.Struct({

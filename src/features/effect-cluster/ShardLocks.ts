@@ -254,7 +254,10 @@ export class ShardLocks {
     )
   }
 
-  /** Releases all shards. After the lease was lost, this allows the runner to begin anew. */
+  /**
+   * Releases all shards of a runner. If its lease was lost, this ends its session, so that it can
+   * get a new lease.
+   */
   releaseAll(address: string) {
     return Effect.gen({ self: this }, function*() {
       const session = this.#sessions.get(address)

@@ -53,7 +53,10 @@ export type UpdateError = WriteError | RangeError | Contended
 export interface Found<S> {
   /** `undefined` if the key does not exist. */
   readonly value: S | undefined
-  /** Rises with every value of the key, also after the key was deleted. */
+  /**
+   * The store's revision at which the value was read or written. A later value of the key has a
+   * higher one, even if the key was deleted in between.
+   */
   readonly revision: number
 }
 
@@ -166,7 +169,10 @@ export class AtomicUpdates<S> {
   /** Distinguishes this client's requests for a turn. */
   #id: string | undefined
 
-  /** Remembers at most `knownMax` values, which saves the read before the next change. */
+  /**
+   * The client caches the last value that it wrote for up to `knownMax` keys, so that it need not
+   * read them before their next change.
+   */
   constructor(store: KeyValueClient["Service"], leases: ExpiryLeases, codec: Codec<S>, knownMax: number) {
     this.#store = store
     this.#leases = leases

@@ -10,7 +10,7 @@ const shownMax = 60
 
 export const shown = (key: string): string => JSON.stringify(key.length > shownMax ? `${key.slice(0, shownMax)}…` : key)
 
-/** Names the operation, and the key that the caller passed. */
+/** Returns the message for a failed operation. It names the operation and the caller's key. */
 export const describe = (operation: string, error: { readonly message: string }, prefix: string, key?: string) => {
   if (key === undefined) return `${operation} failed: ${error.message}`
   // If the key is refused, mention the prefix. It counts towards the key's length, but the caller
@@ -19,7 +19,7 @@ export const describe = (operation: string, error: { readonly message: string },
   return `${operation} of ${shown(key)} failed: ${error.message}${hint}`
 }
 
-/** Logs an error that has no caller to receive it, at the level that Effect uses for those. */
+/** Logs an error that has no caller to receive it, at Effect's log level for unhandled errors. */
 export const report = (message: string, error: unknown): Effect.Effect<void> =>
   Effect.withFiber((fiber) => {
     const level = fiber.getRef(References.UnhandledLogLevel)

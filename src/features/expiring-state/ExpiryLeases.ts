@@ -53,7 +53,7 @@ const isOpen = ({ grantedMs, stepMs }: Joinable, clock: Clock.Clock): boolean =>
 
 export class ExpiryLeases {
   readonly #store: Store
-  /** The latest lease of each length. */
+  /** The most recently granted lease for each time to live, after rounding up to the step. */
   readonly #latest = new Map<number, Joinable>()
 
   constructor(store: Store) {

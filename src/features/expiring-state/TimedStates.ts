@@ -28,7 +28,10 @@ type Stored<S> = readonly [state: S, atMs: number, expiresMs: number]
 /** The number of states that a client remembers, so that it need not read them before a change. */
 const knownMax = 1000
 
-/** A damaged state counts as missing, because it would otherwise block the key for good. */
+/**
+ * Stores states as JSON. A value that can't be parsed counts as missing, because otherwise every
+ * change of its key would fail.
+ */
 const codec = <S>(): Codec<Stored<S>> => ({
   encode: (stored) => JSON.stringify(stored),
   decode: (bytes) => {

@@ -48,7 +48,7 @@ export const encode = (value: string | Uint8Array): Uint8Array => {
   return (bytes[0] ?? 3) > utf16 ? bytes : withMark(marked, bytes)
 }
 
-/** Returns text as it was, and a binary value as Base64. */
+/** Decodes a stored value to a string. A binary value is returned as Base64. */
 export const toText = (stored: Uint8Array): string => {
   switch (stored[0]) {
     case binary:
@@ -62,7 +62,10 @@ export const toText = (stored: Uint8Array): string => {
   }
 }
 
-/** Returns a binary value as it was, and text as UTF-8. The caller may change the array. */
+/**
+ * Decodes a stored value to bytes. Text is returned as UTF-8. The result is a copy, so the caller
+ * may change it.
+ */
 export const toBytes = (stored: Uint8Array): Uint8Array => {
   const mark = stored[0] ?? marked
   if (mark === utf16) return encoder.encode(fromUtf16(stored.subarray(1)))

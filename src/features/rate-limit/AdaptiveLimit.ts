@@ -74,7 +74,9 @@ const cooldown = (epoch: number, untilMs: number): Step<Phase, void> => ({
   next: { state: { phase: "cooldown", epoch, untilMs }, expiresMs: untilMs + graceMs }
 })
 
-/** Applies a response 429 with the time in `Retry-After`. */
+/**
+ * Updates the limit after a 429 response. `retryAfterMs` is the time in its `Retry-After` header.
+ */
 export const reject =
   ({ epoch, tokens }: Pick<AdaptiveFeedbackOptions, "epoch" | "tokens">, retryAfterMs: number) =>
   ({ nowMs, state }: Present<Phase>): Step<Phase, void> => {

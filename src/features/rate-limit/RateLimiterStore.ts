@@ -13,7 +13,10 @@ import { type Bucket, takeFromBucket, takeFromWindow, type Window } from "./Rate
 
 const millis = (duration: Duration.Duration): number => Math.min(refillMsMax, Duration.toMillis(duration))
 
-/** Returns a function that makes the store for a prefix. All these stores share their leases. */
+/**
+ * Returns a function that makes a `RateLimiterStore` for a key prefix. All stores that it makes
+ * share the leases that delete expired states.
+ */
 export const on = (store: Service, clock: Clock.Clock) => {
   const windows = new TimedStates<Window>(store, clock)
   const buckets = new TimedStates<Bucket>(store, clock)

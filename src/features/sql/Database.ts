@@ -96,8 +96,8 @@ const create = (client: Access.Client, name: string): Database => {
 }
 
 /**
- * One `Database` for each client and name, so that its users share what it has learned about their
- * statements, and one queue for the write lock.
+ * Caches one `Database` for each client and name. All its users then share the conflict statistics
+ * of their transactions (`Contention.ts`), and one queue for the write lock.
  */
 const made = new WeakMap<Access.Client, Map<string, Database>>()
 

@@ -12,7 +12,10 @@ const widthMax = 256
 const charactersPerEntry = 32
 const causesMax = 8
 
-/** The errors of HTTP and database clients often hold their credentials in such fields. */
+/**
+ * Matches the names of fields whose values are redacted. The errors of HTTP and database clients
+ * often hold credentials in such fields.
+ */
 export const secretPattern =
   /auth(?:orization)?$|cookie|credential|^pass$|passw|secret|token$|(?:api|private)[-_]?key|connection_?string/i
 
@@ -46,7 +49,8 @@ const cut = (text: string, { width }: Walk): string =>
 export const publicForm = (given: unknown): unknown => {
   const value = Redactable.redact(given)
   if (ArrayBuffer.isView(value)) return `[${value.byteLength} bytes]`
-  // Sockets and requests hold raw headers, and say nothing about an error.
+  // Show only the class of an event emitter, such as a socket or a request. Its fields hold raw
+  // headers, and say nothing about the error.
   if (Predicate.hasProperty(value, "emit") && typeof value.emit === "function") return `[${value.constructor.name}]`
   return Predicate.hasProperty(value, "toJSON") && typeof value.toJSON === "function" ? value.toJSON() : value
 }
@@ -84,7 +88,10 @@ const toJson = (given: unknown, walk: Walk): unknown =>
     return shown.map((item, i) => i < inner.width ? toJson(item, inner) : "…")
   }, unreadable)
 
-/** A class that extends `Error` has the name "Error", unless it sets another one. */
+/**
+ * Returns the name of the error's class. It says more than `error.name`, which is "Error" in every
+ * subclass that doesn't set it.
+ */
 const className = (error: object): string => orElse(() => String(error.constructor.name).slice(0, 100), "") || "Error"
 
 const toError = (thrown: unknown, walk: Walk, causes: number): JobError =>
@@ -118,7 +125,7 @@ const toError = (thrown: unknown, walk: Walk, causes: number): JobError =>
 /**
  * Returns the first error of a cause, with as much detail as fits into `errorDetailsBytesMax`. It
  * copies the error repeatedly, each time with twice as many entries per value, and keeps the last
- * copy that fits. So a huge field displaces no small one, and is never read completely.
+ * copy that fits. So a huge field can't crowd out the small ones, and is never read completely.
  */
 export const detailsOf = (cause: Cause.Cause<unknown>, step?: string): JobError => {
   let fitting = "{}"

@@ -14,7 +14,7 @@ import { nameOf } from "./WorkerLease.ts"
 /** A job that a worker has got. Its revision is the fencing token of the attempt. */
 export interface HeldJob extends Omit<DispatchedJob, "header">, TimedHeader {
   readonly worker: string
-  /** The time at which the job arrived. Once it has begun, the time at which it began. */
+  /** The time at which the job arrived at this worker. It is reset when a fiber begins the job. */
   sinceMs: number
   isCompleted?: boolean
   /** True once the worker knows that it has lost the job. It then calls `onLost`. */
@@ -71,8 +71,8 @@ export class HeldJobs {
   readonly #takers = new Set<Taker>()
   #quickEnds = 0
   /**
-   * Counts the calls of `take`. From the second call on, the program is assumed to take jobs in a
-   * loop. Until then, the servers aren't told that it will take another job (`takesNext` of `end`).
+   * Counts the calls of `take`. After a single call, the program may want only one job, so `end`
+   * ignores `takesNext`. From the second call on, it is assumed to take jobs in a loop.
    */
   #takes = 0
 

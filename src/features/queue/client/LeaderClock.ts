@@ -17,7 +17,7 @@ const roundTripMsMax = 100
 
 interface Answer {
   readonly timeMs: number
-  /** The time of this machine at which the answer arrived. */
+  /** The time at which the answer arrived, in milliseconds since this machine's boot. */
   readonly atMs: number
   readonly roundTripMs: number
 }
@@ -64,7 +64,10 @@ export class LeaderClock {
       )
   )
 
-  /** This machine's boot time, for measuring durations. Setting the clock doesn't affect it. */
+  /**
+   * The milliseconds since this machine's boot, for measuring durations. Setting the clock doesn't
+   * affect them.
+   */
   get elapsedMs(): number {
     return bootMs(this.#clock)
   }
@@ -73,13 +76,19 @@ export class LeaderClock {
     return Math.floor(timeMs + bootMs(this.#clock) - atMs)
   }
 
-  /** Returns the present time. It is never ahead of the leader's clock. */
+  /**
+   * Returns the leader's last reported time plus the time since that answer arrived, so the result
+   * is never ahead of the leader's clock. Until the first answer, it uses this machine's clock.
+   */
   readonly nowMs: Effect.Effect<number> = Effect.map(
     this.#refresh,
     () => this.#latest === undefined ? this.#clock.currentTimeMillisUnsafe() : this.#sinceMs(this.#latest)
   )
 
-  /** Returns the time at which `delayMs` will have passed for certain. */
+  /**
+   * Returns the time on the leader's clock at which `delayMs` from now will certainly have passed.
+   * It adds the measured round trip, because `nowMs` can be behind by that much.
+   */
   after(delayMs: number): Effect.Effect<number> {
     return Effect.map(this.nowMs, (nowMs) => nowMs + Math.ceil(this.#latest?.roundTripMs ?? 0) + delayMs)
   }

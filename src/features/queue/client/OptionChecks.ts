@@ -132,7 +132,10 @@ export const overriding = <O extends object>(defaults: O, given: O): O => ({
 export const inheritedFrom = (given: Values): AddOptions =>
   Object.fromEntries(table.filter(({ isInherited }) => isInherited).map(({ name }) => [name, given[name]]))
 
-/** Like `inheritedFrom`, for a stored job. Inherited options are stored as they were given. */
+/**
+ * Like `inheritedFrom`, but takes the options that are stored with a job. They need no conversion
+ * back, because inherited options are stored as they were given.
+ */
 export const inheritedFromStored = (stored: StoredOptions = {}): AddOptions =>
   inheritedFrom(Object.fromEntries(table.map(({ field, name }) => [name, field && stored[field]])))
 

@@ -10,7 +10,10 @@ import { parkedMsMin, reportRetryMs, shortTextMax, warningMs } from "../model/Li
 import { type Ended, type Ending, released } from "./HeldJobs.ts"
 import type { QueueClient, RequestError } from "./QueueClient.ts"
 
-/** Returns a smaller outcome in place of a refused one, or nothing if it must wait for room. */
+/**
+ * Returns a smaller outcome to report after the servers have refused `outcome` for its size.
+ * Returns `undefined` if there is none, so that the report has to wait for room.
+ */
 export const shrink = (outcome: Ending, error: RequestError, isClosing: boolean): Ending | undefined => {
   if ("error" in outcome && textSize(outcome) > shortTextMax) {
     const { read } = new TextEncoder().encodeInto(outcome.error, new Uint8Array(shortTextMax))
@@ -66,7 +69,7 @@ export class ParkedEnds {
     this.#hasEnds.openUnsafe()
   }
 
-  /** Waits for parked ends, and retries two of them after a growing pause. */
+  /** Waits until an end is parked. After a growing pause, sends the oldest and one more again. */
   readonly retryLater = Effect.fnUntraced({ self: this }, function*(this: ParkedEnds) {
     yield* this.#hasEnds.await
     yield* Effect.sleep(Backoff.pauseMs({ firstMs: parkedMsMin, longestMs: reportRetryMs }, this.#pauses))

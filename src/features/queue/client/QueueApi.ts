@@ -52,17 +52,17 @@ export interface QueueDefaults extends JobOptions {
 }
 
 /**
- * Options of a queue. Those of jobs apply to every job that this program adds, unless the job has
- * its own.
+ * Options of a queue. The job options among them are the defaults for every job that this program
+ * adds.
  *
  * @category options
  * @since 0.2.0
  */
 export interface Options<A, B> extends QueueDefaults {
   readonly name: string
-  /** The type of the jobs. It must have a form in JSON. Default: any value of JSON. */
+  /** The schema of the payloads. They must be encodable as JSON. Default: any JSON value. */
   readonly payload?: Schema.Codec<A, unknown>
-  /** The type of their results. Default: any value of JSON. */
+  /** The schema of the results. Default: any JSON value. */
   readonly result?: Schema.Codec<B, unknown>
 }
 
@@ -243,10 +243,10 @@ export interface JobQueue<A, B> {
    */
   readonly delete: (options?: Removal.DeleteOptions) => Effect.Effect<number, QueueBusy | RequestError>
   readonly counts: Effect.Effect<Counts, RequestError>
-  /** Lets no more jobs begin. Those that run go on. */
+  /** Stops workers from starting jobs. Jobs that are already running continue. */
   readonly pause: Effect.Effect<void, RequestError>
   readonly resume: Effect.Effect<void, RequestError>
-  /** Returns what happens to jobs from now on. */
+  /** Streams the events of the queue's jobs from now on. */
   readonly events: Stream.Stream<Events.JobEvent, KeyValueClient.WatchError>
 }
 

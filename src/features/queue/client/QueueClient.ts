@@ -119,7 +119,10 @@ const lacksLevel = (error: RequestError): boolean => isTooNew(error) || error._t
 const clientOf = (store: KeyValueClient.Service): RaftClient.RaftClient["Service"] | undefined =>
   Reflect.get(store, connection)
 
-/** Returns the key that a query finds. Servers of earlier versions find none. */
+/**
+ * Runs a query that looks up a job's key. Returns the entry, and the revision of the read. Returns
+ * `undefined` if there is no such key, or if the servers are too old for the query.
+ */
 export const findKey = (store: KeyValueClient.Service, query: StoreQuery & { readonly _tag: "FindJob" | "JobEnd" }) =>
   Effect.gen(function*() {
     const client = clientOf(store)
@@ -178,7 +181,7 @@ export class QueueClient {
       const found = readAll(this.store, countKey(this.keys.job(id)), countKey(this.keys.endOf(id)))
       return Effect.map(found, ({ results }) => results.every(({ count }) => count === 0))
     }
-    // The last job is the most likely one to be new.
+    // Check the last id first, because it is the most likely to be new, which ends the search.
     return Effect.map(Effect.findFirst(ids.toReversed(), isMissing), Option.isNone)
   }
 
@@ -327,7 +330,10 @@ export class QueueClient {
     }
   )
 
-  /** Returns the messages for a worker. Servers below feature level 3 refuse it. */
+  /**
+   * Subscribes to the leader's deliveries of jobs to a worker. Servers below feature level 3 refuse
+   * the subscription.
+   */
   deliveries(worker: string): Stream.Stream<Delivery, SubscriptionFailed> {
     const client = clientOf(this.store)
     if (client === undefined) {

@@ -31,7 +31,10 @@ export const find = <E extends Error>(cause: Cause.Cause<unknown>, kind: new(...
     .map((reason) => Cause.isFailReason(reason) ? reason.error : Cause.isDieReason(reason) && reason.defect)
     .find((error): error is E => error instanceof kind)
 
-/** Returns the end of an attempt after which the job waits for some time. */
+/**
+ * Returns the outcome of an attempt after which the job is delayed by `ms`. If `isCounted` is
+ * false, the attempt doesn't count towards the job's limit.
+ */
 export const delayed = ({ clock }: QueueClient, ms: number, error: string | undefined, isCounted: boolean = true) =>
   Effect.map(clock.after(ms), (dueMs) => {
     const dueAtMs = Math.min(Math.ceil(dueMs), timeMax)
@@ -109,11 +112,14 @@ export interface RetryPolicy extends Pick<StoredOptions, "jitterMs"> {
   readonly backoff: NonNullable<StoredOptions["backoff"]>
 }
 
-/** Takes the options that a step lacks from `around`, which is its job or its outer step. */
+/**
+ * Returns a step's retry policy. Options that the step doesn't set come from `around`, which has
+ * those of its job or its outer step.
+ */
 export const policyOf = (own: StepRetries, around: StoredOptions = {}): RetryPolicy => {
   const { attempts = attemptsDefault, backoff = backoffDefault } = { ...around, ...toStoredOptions(own as JobOptions) }
   return { attempts: Math.min(attempts, stepAttemptsMax), backoff, jitterMs: around.jitterMs ?? 0 }
 }
 
-/** Returns the pause of a step after so many failed attempts, without jitter. */
+/** Returns the pause before a step's next attempt after `count` failures, without jitter. */
 export const stepPauseMs = ({ backoff }: RetryPolicy, count: number): number => pauseMs(backoff, count)

@@ -12,7 +12,7 @@ export interface ServerLevel {
 
 const byClient = new WeakMap<KeyValueClient.Service, ServerLevel>()
 
-/** Returns the object that all queues of a client share. */
+/** Returns the `ServerLevel` of a client. All queues of that client share it. */
 export const serverLevelOf = (store: KeyValueClient.Service): ServerLevel => {
   const level = byClient.get(store) ?? { atLeast: 0, fallbackUntilMs: undefined }
   byClient.set(store, level)

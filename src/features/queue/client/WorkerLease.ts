@@ -33,8 +33,8 @@ export interface Holder {
   readonly held: ReadonlyMap<string, unknown>
   readonly receive: (worker: string, jobs: ReadonlyArray<DispatchedJob>) => void
   /**
-   * Called with the jobs that the store listed for this worker at `revision`. Other workers have
-   * taken over the rest of those that it held then.
+   * Called with the jobs that the store listed for this worker at `revision`. The worker has lost
+   * any other job that it got up to that revision, and must drop it.
    */
   readonly keepOnly: (names: ReadonlySet<string>, revision: number) => void
   readonly ask: () => void
@@ -73,12 +73,15 @@ export class WorkerLease {
   readonly #isUnknown = Latch.makeUnsafe()
   readonly #reading = Semaphore.makeUnsafe(1)
   #leaseId = 0
-  /** True while the keys of this worker exist, as far as it knows. */
+  /** True while the keys that register this worker in the queue exist, as far as it knows. */
   #hasJoined = false
   #aliveUntilMs = 0
   /** The revision of the last `readJobs`. Deliveries up to it are ignored as duplicates. */
   #readAt = 0
-  /** During `readJobs`: all jobs that the worker has held since the read began, even ended ones. */
+  /**
+   * Set while `readJobs` runs. It names all jobs that the worker has held since the read began,
+   * even ended ones, so that the read doesn't hand them to the worker a second time.
+   */
   #known: Set<string> | undefined
   #isPolling = false
   #hasBegun = false
@@ -129,7 +132,10 @@ export class WorkerLease {
     )
   }
 
-  /** The present time, without the time that a test cluster has skipped for this lease. */
+  /**
+   * The present time for measuring the lease. It leaves out time that a test cluster has skipped
+   * without aging the lease.
+   */
   get #leaseMs(): number {
     return this.#queue.clock.elapsedMs - this.#hooks.suspendedMs(this.#leaseId)
   }
@@ -222,7 +228,10 @@ export class WorkerLease {
     ])
   })
 
-  /** Called after a command that can have dispatched jobs to the worker. */
+  /**
+   * Handles the answer to a command that may have given jobs to this worker. `isRegistered` is
+   * false if the servers don't know the worker.
+   */
   answered(isRegistered: boolean): Effect.Effect<void> {
     this.#hasJoined &&= isRegistered
     // Connect again if the servers don't know this worker, or if the client has executed a command
@@ -233,7 +242,10 @@ export class WorkerLease {
     return this.#isPolling ? Effect.ignore(this.readJobs) : Effect.void
   }
 
-  /** Reads the jobs that the worker has. */
+  /**
+   * Reads from the store which jobs this worker holds, and updates the `Holder`: it drops the jobs
+   * that it has lost, and receives those whose delivery it has missed.
+   */
   readonly readJobs = this.#reading.withPermit(
     Effect.gen({ self: this }, function*() {
       const { id: worker } = this

@@ -7,7 +7,10 @@
  * @since 0.2.0
  */
 export interface JobError {
-  /** The error's `_tag`, or else its `name` or class. Other thrown values have their type. */
+  /**
+   * The error's `_tag`, or else its `name` or class. For a thrown value that is no object, it is
+   * the value's type, such as "string".
+   */
   readonly tag: string
   readonly message: string
   /**

@@ -27,7 +27,7 @@ export interface Member {
   readonly isBrief?: boolean | undefined
   /** The job's option `onChildFailure`. It applies from feature level 4 on. */
   readonly onChildFailure?: OnChildFailure | undefined
-  /** The number of jobs above this one, from feature level 4 on. */
+  /** The number of the job's ancestors. It is stored from feature level 4 on. */
   readonly depth?: number | undefined
   /**
    * The revision at which the job was added. Set only if the job was not part of a flow until it

@@ -53,9 +53,12 @@ export interface JobStep {
   readonly name: string
   readonly kind: "step" | "transaction" | "sleep" | "message" | "children"
   readonly state: "finished" | "waiting" | "unread" | "timed-out" | "failed"
-  /** When it has finished, failed or arrived, or until when it waits. */
+  /**
+   * The time at which the step finished or failed, or the message arrived. For an open wait, the
+   * time at which it ends.
+   */
   readonly at: Date | undefined
-  /** Its result, or the message, as plain JSON. */
+  /** The step's result, or the message, as plain JSON. */
   readonly result: unknown
   /** The error of a step that has failed. */
   readonly error?: { readonly name: string; readonly message: string }
@@ -72,7 +75,7 @@ export interface JobStep {
 export interface Mismatch {
   /** The call that the history has, such as `step "ship"`. */
   readonly expected: string
-  /** The call that the handler has made instead, or its end. */
+  /** The call that the handler has made instead, or "the end of the handler". */
   readonly actual: string
 }
 
@@ -93,13 +96,13 @@ export type OnChildFailure = "wait" | "fail" | "continue"
 export interface Job<A, B> extends Relatives {
   readonly id: string
   readonly state: JobState
-  /** `undefined` if it does not fit the schema of the queue. */
+  /** The payload, or `undefined` if the queue's schema refuses it. */
   readonly payload: A | undefined
   /** The number of attempts that have begun. */
   readonly attempts: number
   readonly priority: number
   readonly group: string | undefined
-  /** When a delayed job is due, when a running one has begun, or when the job has ended. */
+  /** The time at which a delayed job is due, a running job began, or a finished job ended. */
   readonly at: Date | undefined
   /** The program that runs the job, or `undefined` if the job does not run. */
   readonly worker: JobWorker | undefined
@@ -118,9 +121,12 @@ export interface Job<A, B> extends Relatives {
    * the lowest priority.
    */
   readonly stuck?: Mismatch
-  /** Only from `get`: the errors of its attempts, the oldest first, if it has any. */
+  /**
+   * The errors of the job's attempts, the oldest first. Only `get` sets it, and only if there are
+   * any.
+   */
   readonly errors?: ReadonlyArray<AttemptError>
-  /** Only from `get`: its steps, the oldest first, if it has any. */
+  /** The job's steps, the oldest first. Only `get` sets it, and only if there are any. */
   readonly steps?: ReadonlyArray<JobStep>
   /** The result of a completed job. */
   readonly result: B | undefined
@@ -167,7 +173,10 @@ export interface StoredOptions {
    * schema refused the job.
    */
   readonly declines?: number | undefined
-  /** Set if the latest `runs` runs did not match the job's history, from feature level 6 on. */
+  /**
+   * Set if the job's latest runs did not match its history. `runs` counts them. It is stored from
+   * feature level 6 on.
+   */
   readonly stuck?: Mismatch & { readonly runs: number } | undefined
   /** The number of children. Only the jobs of flows have it. */
   readonly children?: number | undefined
@@ -190,7 +199,10 @@ export interface JobHeader {
   readonly payloadBytes: number
   /** True if the caller chose the id, which then stays reserved after the job is completed. */
   readonly isCustomId: boolean
-  /** The most attempts that the worker which got the job allows. */
+  /**
+   * The limit on attempts that applied when a worker last got the job: the job's own `attempts`, or
+   * else the worker's. It is 0 before the first attempt.
+   */
   readonly maxAttempts: number
   readonly options?: StoredOptions | undefined
 }

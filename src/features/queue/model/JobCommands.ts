@@ -51,13 +51,15 @@ export const toCommands = <A>(
 /** `element` is the payload, and `ticket` the header. Users see these names in `titan inspect`. */
 const newJob = struct({ id: text, element: bytes, ticket: bytes }, {
   dueMs: count,
-  /** The job replaces one with the same id that has ended. */
+  /**
+   * If true, a completed or failed job with the same id is deleted, so that this one can be added.
+   */
   replaces: flag
 })
 export type NewJob = TypeOf<typeof newJob>
 
 const outcome = union({
-  /** Without a result, the record of the job only reserves its id. */
+  /** The job has succeeded. Without `result`, its record only reserves its id. */
   Completed: struct({}, { result: bytes }),
   Failed: struct({ error: text }),
   /**
@@ -93,11 +95,14 @@ const work = struct({
   ends: shortList(() => end),
   /** The number of jobs that the worker can hold after these ends. */
   capacity: count,
-  /** The number of further jobs to prefetch if this is the queue's only worker. */
+  /** The number of jobs to prefetch beyond `capacity`, if this is the queue's only worker. */
   ahead: count,
   /** The most attempts for jobs that don't have the option `attempts`. */
   attempts: count,
-  /** True if the leader would notice the end of the worker's connection. */
+  /**
+   * True if the worker's subscription is at the leader. Only then may it get jobs without asking,
+   * because the leader would notice if its connection ended.
+   */
   canReceive: flag
 })
 export type Work = TypeOf<typeof work>
@@ -112,7 +117,10 @@ const flowJob = struct({ ...ref, element: bytes, ticket: bytes }, {
 })
 export type FlowJob = TypeOf<typeof flowJob>
 
-/** Adds jobs to the flow whose root has this id. `token` tells apart two programs that add it. */
+/**
+ * Adds some jobs to the flow whose root has this `id`. All parts of one `add` call have the same
+ * `token`, so that two programs that add a flow with this id can't mix their parts.
+ */
 const flowPart = struct({ id: text, token: text, jobs: shortList(() => flowJob), isLast: flag })
 export type FlowPart = TypeOf<typeof flowPart>
 
@@ -123,13 +131,13 @@ export type FlowPart = TypeOf<typeof flowPart>
 const followed = struct(ref, { place: text })
 export type Followed = TypeOf<typeof followed>
 
-/** Positions among the children of a job. */
+/** A range of indexes in the list of a job's children. */
 const range = struct({ from: count, count })
 export type Range = TypeOf<typeof range>
 
 const flowStep = union({
   Part: flowPart,
-  /** Removes a flow that still lacks a part. */
+  /** Removes a flow whose last part has not been added. */
   Abort: struct({ id: text, token: text }),
   Follow: struct({ jobs: shortList(() => followed) }),
   /**
@@ -140,7 +148,7 @@ const flowStep = union({
 })
 export type FlowStep = TypeOf<typeof flowStep>
 
-/** The names of prefixes in `QueueKeys`. */
+/** The states that a `Bulk` command can work on, named like their prefixes in `QueueKeys`. */
 export const bulkStates = ["blocked", "waitingInGroups", "waiting", "delayed", "failed", "ended"] as const
 
 /**
@@ -173,7 +181,10 @@ export interface BulkResult {
 const firing = struct({ key: text, revision: count, isEarly: flag }, { nextMs: count })
 export type Firing = TypeOf<typeof firing>
 
-/** A step of the attempt that began at `revision`. `name` is its key below the steps of its job. */
+/**
+ * A record to store for the job's attempt that began at `revision`. `name` is its path below
+ * `steps/ID/`.
+ */
 const step = struct({ worker: text, id: text, revision: count, name: text, value: bytes })
 export type NewStep = TypeOf<typeof step>
 
@@ -181,9 +192,15 @@ const action = union({
   Add: struct({ jobs: shortList(() => newJob) }),
   /** Ends attempts, and dispatches the next jobs to the worker. */
   Work: work,
-  /** Maintenance: moves the jobs that are due, and corrects these keys if they need it. */
+  /**
+   * Maintains the queue: moves the jobs that are due, and repairs each of `keys` if needed, such as
+   * the key of a job whose worker has died.
+   */
   Keep: struct({ keys: shortList(() => text) }, {
-    /** The store's revision on the sender just before it read its clock for `timeMs`. */
+    /**
+     * The store's revision just before the sender read its clock for `timeMs`. Job starts up to
+     * this revision are known to precede `timeMs`, so the rate limits give only those that time.
+     */
     seen: count
   }),
   /**
@@ -195,7 +212,9 @@ const action = union({
   Bulk: bulk,
   /** Stores a message for the `waitFor` of a job. `message` is JSON. */
   Send: struct({ id: text, name: text, message: bytes }),
-  /** Adds a job whose `id` is its key, or replaces the latest one with that key. */
+  /**
+   * Adds a debounced job, or replaces the latest one with its key. `job.id` is the debounce key.
+   */
   Debounce: struct({ job: newJob }),
   /** Adds the next job of each schedule. */
   Fire: struct({ schedules: shortList(() => firing) }),
@@ -253,7 +272,7 @@ export const levelOf = (action: Action): number => {
   }
 }
 
-/** Returns the jobs that a step adds to flows. */
+/** Returns the jobs that a flow command adds. */
 export const addedBy = (step: FlowStep): ReadonlyArray<FlowJob> =>
   step._tag === "Part" || step._tag === "Children" ? step.jobs : []
 
@@ -266,7 +285,10 @@ export const jobSubscription = struct({ queue: text, worker: text })
 const given = struct({ id: text, revision: count, header: bytes, payload: bytes })
 export type DispatchedJob = TypeOf<typeof given>
 
-/** A message to a worker. The first one has no jobs. `isWoken` tells it to ask for jobs. */
+/**
+ * A message from the servers to a worker. The first one of a subscription has no jobs. `isWoken`
+ * tells the worker to ask for jobs, and `isLeading` says whether the sender is the leader.
+ */
 export const delivery = struct({ jobs: list(given), isWoken: flag, isLeading: flag })
 export type Delivery = TypeOf<typeof delivery>
 

@@ -14,9 +14,9 @@ import { attemptsDefault, backoffDefault, groupLimitDefault, keepMsDefault, prio
  */
 export interface GrowingPauses {
   readonly first: Durations.Input
-  /** Each pause is so many times as long as the one before. Default: 2. */
+  /** The factor by which each pause is longer than the one before. Default: 2. */
   readonly factor?: number
-  /** Default: 5 minutes, or `first` if that is longer. */
+  /** The longest pause. Default: 5 minutes, or `first` if that is longer. */
   readonly longest?: Durations.Input
 }
 
@@ -36,7 +36,7 @@ export interface JobOptions {
   readonly backoff?: Durations.Input | GrowingPauses | undefined
   /** Each pause is longer by a random time up to this one. Default: 0. */
   readonly jitter?: Durations.Input | undefined
-  /** An attempt that takes longer is interrupted, and has failed. Default: no limit. */
+  /** The time after which an attempt is interrupted and counts as failed. Default: no limit. */
   readonly timeLimit?: Durations.Input | undefined
   /**
    * Jobs with a higher priority run first. From -1000 to 1000, by default 0.
@@ -247,7 +247,7 @@ export interface Row {
   /** The range of an integer, by default from 1. A duration with `min` must be longer than 0. */
   readonly min?: number
   readonly max?: number
-  /** A duration for error messages. */
+  /** An example of a valid duration, for error messages. */
   readonly example?: string
   /** Advice at the end of the error message for an invalid text. */
   readonly advice?: string
@@ -256,7 +256,10 @@ export interface Row {
    * set, a number above 0 and up to 1 is refused, because it is probably meant as such a fraction.
    */
   readonly fractionOf?: string
-  /** The field that stores the option with the job, unless it has the value `omitted`. */
+  /**
+   * The field of `StoredOptions` that holds the option. It is left out if the value equals
+   * `omitted`.
+   */
   readonly field?: keyof StoredOptions
   readonly omitted?: number | string
   /** True if children without this option get their parent's value. */
@@ -270,7 +273,10 @@ export interface Row {
 const pauses = `${backoffDefault.firstMs / 1000}s..${backoffDefault.longestMs / 60_000}min`
 const keepHours = keepMsDefault / 3_600_000
 
-/** Flags and the fields of stored records follow the order of these rows. */
+/**
+ * All options of jobs, queues and workers. Command-line flags and the fields of stored records
+ * follow the order of these rows.
+ */
 export const table: ReadonlyArray<Row> = [{
   name: "id",
   type: "text",

@@ -7,7 +7,7 @@ export const backoffDefault = { firstMs: 1000, factor: 2, longestMs: 300_000 } a
 export const groupLimitDefault = 1
 export const concurrencyDefault = 1
 export const ttlMsDefault = 30_000
-/** The record of a job whose id was chosen is kept for a day. */
+/** The default of `keep` for a job whose id the caller has chosen: a day. */
 export const keepMsDefault = 86_400_000
 
 // Limits that clients apply.
@@ -24,7 +24,7 @@ export const declines = { max: 70, pauses: { firstMs: 100, factor: 2, longestMs:
 export const unmarkedStuckMs = 15_000
 /** The record of a job whose result `run` waits for is kept for at least this time. */
 export const awaitedMs = 60_000
-/** Longer lines of a log are cut, in characters. Any line fits into `logBytesMax`. */
+/** Log lines are cut to this many characters, so that any line fits into `logBytesMax`. */
 export const logLineMax = 4096
 /** The size limit of one error as JSON, with its causes. It is less than `errorsBytesMax`. */
 export const errorDetailsBytesMax = 4 << 10
@@ -32,9 +32,15 @@ export const errorDetailsBytesMax = 4 << 10
 export const commandBytes = 256 << 10
 /** The most jobs in one transaction of `OldServerFallback.ts`. It is less than `jobsMax`. */
 export const fallbackJobsMax = 8
-/** A worker prefetches jobs if its latest ones took less than this time. */
+/**
+ * A job counts as quick if it takes fewer milliseconds than this. A worker whose jobs are quick
+ * prefetches the next ones.
+ */
 export const quickMs = 20
-/** A worker returns prefetched jobs that have not begun after this time, more than `quickMs`. */
+/**
+ * A worker gives back prefetched jobs that it has not begun after this many milliseconds. It is
+ * longer than `quickMs`.
+ */
 export const unstartedMs = 50
 /** A worker keeps taking jobs while at most this many results wait for room in the store. */
 export const parkedMax = 64
@@ -46,16 +52,22 @@ export const parkedMax = 64
 export const stall = { afterMs: 10_000, delayMsMax: 600_000, parkedMax: 256 } as const
 /** A worker repeats a failed report after this time. */
 export const reportRetryMs = 500
-/** The first pause of a result that waits for room. It doubles up to `reportRetryMs`. */
+/**
+ * The first pause before a worker resends a result that a full store has refused. It doubles up to
+ * `reportRetryMs`.
+ */
 export const parkedMsMin = 10
-/** A worker repeats a warning at most so often. */
+/** The shortest time between two identical warnings of a worker about a full store. */
 export const warningMs = 60_000
-/** A worker that closes tries for this time to store the results of completed jobs. */
+/**
+ * A worker that shuts down tries for this long to store the results of completed jobs. It is also
+ * the time limit of each clean-up then.
+ */
 export const closingMs = 5000
 /** The most steps of one job. A worker reads all of them into its memory. */
 export const stepsMax = 10_000
 export const stepAttemptsMax = 1000
-/** A worker keeps the histories of waiting jobs up to this size. */
+/** The size of a worker's cache for the histories of jobs that will run again. */
 export const cachedStepBytesMax = 32 << 20
 /** The time for which a replay waits for the handler to make a call that its history has. */
 export const missingCallMs = 1000
@@ -78,7 +90,10 @@ export const loggedLinesMax = 30_000
 export const unfinishedMs = 30_000
 /** The longest name of a step or a schedule, in characters. */
 export const nameMax = 200
-/** The number of scheduler turns that concurrent fibers may need to decide a race. */
+/**
+ * The number of times that the sequencer yields to the handler after an outcome, so that concurrent
+ * fibers can finish deciding a race.
+ */
 export const settleTurns = 3
 /**
  * A handler gets the outcome of its next call only once its pending log lines and progress reports
@@ -91,7 +106,10 @@ export const reportsMax = 16
  * handler makes outside of steps (`Requests.ts`).
  */
 export const requestStayMs = 60_000
-/** A waiting job stays in its worker if a timer is due within this time of its latest call. */
+/**
+ * A waiting job stays in its worker if one of its handler's timers is due within this time after
+ * its latest call began or ended.
+ */
 export const timerStayMs = 10_000
 /**
  * The most timers that the history records as fired between two calls. Further ones are assumed to
@@ -125,18 +143,24 @@ export const roomMs = 30_000
 
 // Limits of the rules. Servers compute their state with these, so a change needs a feature level.
 
-/** The latest time that a `Date` can have, in milliseconds. It has the 16 digits of a key. */
+/**
+ * The latest time that a `Date` can have, in milliseconds. It fits the 16 digits that keys have for
+ * a time.
+ */
 export const timeMax = 8.64e15
-/** The highest priority, with the 4 digits of a key. The lowest one is its negative. */
+/** The highest priority. It fits the 4 digits that keys have for it. The lowest is its negative. */
 export const priorityMax = 1000
 /** The most jobs that one command adds. The same limit applies to ends, moves and dispatches. */
 export const jobsMax = 64
 /** The number of plain jobs that one `Bulk` command changes. */
 export const bulkJobsMax = 256
-/** Larger jobs are not prefetched, because the worker keeps them in its memory. */
+/** Jobs with a larger payload are not prefetched, because the worker would hold them in memory. */
 export const prefetchBytesMax = 16 << 10
 export const headerBytesMax = 32 << 10
-/** The longest errors that are kept, in characters. A job can be delayed many times. */
+/**
+ * The error of a failed job is cut to `errorMax` characters. That of a delayed job is cut to
+ * `delayedErrorMax`, because it can be stored again with every retry.
+ */
 export const errorMax = 16_384
 export const delayedErrorMax = 2048
 /** A job keeps the details of its latest errors up to this size. */
@@ -153,7 +177,10 @@ export const logBytesMax = 64 << 10
  * less than `logBytesMax`.
  */
 export const latestLogBytesMax = 4 << 10
-/** If a delay seems to begin more than this far in the future, the clock was set back. */
+/**
+ * If the stored start of a delay lies more than this far in the future, the clock was set back
+ * since, and the delay begins again.
+ */
 export const clockStepMs = 10_000
 /**
  * If a schedule's next time and the clock disagree by less than this, the clock counts as right,
@@ -187,7 +214,10 @@ export const marksMax = 16
 export const markMs = 300_000
 /** The most jobs of one debounce key that the rules read at once, the newest first. */
 export const seriesReadMax = 16
-/** A debounced job has a record for at least this time if older ones need its result. */
+/**
+ * A debounced job's record is kept for at least this time if it has replaced older jobs whose
+ * callers wait for its result.
+ */
 export const answerKeepMs = 60_000
 /** The most jobs that one command adds to a flow, or handles in `Follow`. At most `jobsMax`. */
 export const flowPartMax = 32
@@ -214,8 +244,8 @@ export const messagesMax = 10_000
 /** The most refused messages that `send` examines to find one that it can replace. */
 export const refusalsMax = 16
 /**
- * The delay of a job whose history an older worker would misread, depending on whether a newer
- * worker is present.
+ * An older worker that would misread a job's history doesn't get the job. The job is delayed
+ * instead: by `present` if the queue has a newer worker, and otherwise by `absent`.
  */
 export const newerWorkerMs = { present: 1000, absent: 15_000 } as const
 /** The pauses between the runs of a stuck job. */

@@ -154,7 +154,7 @@ export const keysOf = (name: string): QueueKeys => {
   return latestKeys
 }
 
-/** The ids of debounced jobs begin with this. */
+/** Returns the prefix of the ids of all jobs with this debounce key. */
 export const debounced = (key: string): string => `debounce/${escape(key)}/`
 
 /** Returns the id of a debounced job. The ids of one key sort from the newest to the oldest. */
@@ -183,8 +183,8 @@ export const splitKey = (prefix: string, key: string): { readonly part: string; 
 }
 
 /**
- * Returns the place in a waiting job's key, in a form by which jobs whose worker crashed (see
- * `asSuspect`) and other jobs sort in one order.
+ * Returns the place in a waiting job's key without the changes of `asSuspect`. That makes the
+ * places of suspects and of other jobs comparable.
  */
 export const rankOf = (keys: QueueKeys, key: string): string => splitKey(keys.waiting, key).part.replace(/[!-]/g, "")
 
@@ -195,13 +195,16 @@ export const idIn = (keys: QueueKeys, prefix: string, key: string): string => {
   return prefix === keys.waitingInGroups ? splitKey(`${prefix}${part}/`, key).id : id
 }
 
-/** Returns the time in a key below a prefix such as `delayed`. A damaged key is due at once. */
+/**
+ * Returns the time in a key below a prefix such as `delayed`. Returns 0 for a damaged key, which is
+ * thus due at once.
+ */
 export const timeIn = (prefix: string, key: string): number =>
   Number(/^\d{16}(?=\/)/.exec(key.slice(prefix.length))?.[0] ?? 0)
 
 /**
- * A worker's name is at most as long as a place, so that a job's key below `running` is never
- * longer than its key below `waiting`.
+ * Matches a valid worker name. It is at most as long as a place, so that a job's key below
+ * `running` is never longer than its key below `waiting`.
  */
 export const workerPattern = /^[\w-]{1,23}$/
 

@@ -24,7 +24,9 @@ const decoder = new TextDecoder()
 
 export const textOf = (value: Uint8Array | undefined): string => decoder.decode(value)
 
-/** Returns the last part of the value of a delayed or running job. */
+/**
+ * Returns the `detail` of a header: the error of a delayed job, or the progress of a running one.
+ */
 export const readDetail = (value: Uint8Array): unknown => JSON.parse(textOf(value))[6]
 
 /**
@@ -95,7 +97,10 @@ const fromJson = ({ attempts, elementBytes, isCustomId, maxAttempts, terms }: He
 
 export const encodeFailure = (header: JobHeader, error: string): string => JSON.stringify({ ...toJson(header), error })
 
-/** This text is part of the stored format: only it marks a failure that a child has caused. */
+/**
+ * The end of the error of a job that has failed because of a child. It is part of the stored
+ * format, because nothing else marks such a failure.
+ */
 const childErrorSuffix = "below it has failed"
 
 /**
@@ -111,7 +116,9 @@ interface Failure {
   readonly reason: "AttemptFailed" | "ChildFailed"
 }
 
-/** Reads a dead letter. Its payload is still in the job's own key. */
+/**
+ * Decodes the record of a job that has failed for good. Its payload is not in it, but below `jobs`.
+ */
 export const decodeFailure = (value: Uint8Array): Failure => {
   const json = JSON.parse(textOf(value))
   const isFromChild = typeof json.error === "string" && json.error.endsWith(childErrorSuffix)
@@ -134,7 +141,10 @@ export interface End {
   readonly kept?: Kept | undefined
 }
 
-/** Returns the record of a completed job with its result. Servers copy the JSON unread. */
+/**
+ * Encodes the record of a completed job. The JSON of the result and the payload is copied without
+ * being parsed.
+ */
 export const encodeKept = (at: number, result: Uint8Array, payload: Uint8Array, header: JobHeader): Uint8Array => {
   const end = `,${JSON.stringify(toJson(header))}]`
   const parts = [`completed ${at} [`, result, ",", payload.length === 0 ? "null" : payload, end]
@@ -209,7 +219,7 @@ export const decodeIfSound = (type: End["type"], value: Uint8Array): JobHeader |
   }
 }
 
-/** Returns a record with nothing but its outcome and its result. */
+/** Returns the record of a completed job without its payload and header. */
 export const withoutPayload = (value: Uint8Array): Uint8Array => {
   const start = startOfKept(value)
   return start === 0 ? value : Buffer.concat([value.subarray(0, endOfJson(value, start)), Buffer.from(",null,{}]")])
@@ -228,7 +238,9 @@ export const resultOf = (value: Uint8Array): Uint8Array | undefined => {
 export interface SeriesOrder {
   /** The job that has run last. */
   readonly last: string
-  /** The job that was released last, after it was held back. */
+  /**
+   * The job that `releaseNext` has most recently put back into the queue, after it was held back.
+   */
   readonly next: string
 }
 
@@ -290,7 +302,7 @@ export const decodeMark = (value: Uint8Array) => {
   return { company, running }
 }
 
-/** A revision or a time, and a number of jobs that have begun up to it. */
+/** A number of jobs that have begun, with the revision or time of the latest of these starts. */
 export type Starts = readonly [at: number, count: number]
 
 /**
@@ -322,7 +334,10 @@ export const encodeErrorLine = ({ atMs, attempt, details }: StoredError): Uint8A
 
 export const encodeLogLine = (line: string): Uint8Array => Buffer.from(`${JSON.stringify(line.toWellFormed())}\n`)
 
-/** Any client of the store can have changed a log, so a line that is no JSON stays as it is. */
+/**
+ * Decodes the lines of a log. A line that is not JSON is returned as it is, because any client of
+ * the store can have changed the log.
+ */
 export const decodeLog = (value: Uint8Array): Array<string> =>
   textOf(value).split("\n").slice(0, -1).map((line) =>
     Result.getOrElse(Result.try(() => String(JSON.parse(line))), () => line)

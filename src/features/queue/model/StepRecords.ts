@@ -88,7 +88,7 @@ export const parsePath = (path: string): Path => {
 
 export const endedPath = (call: string): string => `ended/${call}`
 
-/** Returns true if the work has got the Nth message of a name, or its timeout. */
+/** Returns true if the handler has received the Nth message of a name, or its timeout. */
 export const isRead = (has: (path: string) => boolean, name: string, occurrence: number): boolean =>
   has(endedPath(pathOf("wait", name, occurrence))) || (occurrence === 1 && has(pathOf("end", name)))
 
@@ -100,7 +100,7 @@ export const unreadKey = (keys: QueueKeys, id: string): string => keys.stepsOf(i
 export const encodeStep = (atMs: number, text: string | Uint8Array): Uint8Array =>
   Buffer.concat([Buffer.from(`${Math.max(0, Math.floor(atMs))} `), typeof text === "string" ? Buffer.from(text) : text])
 
-/** Encodes a record of a worker. */
+/** Encodes a record in format 2, as workers write it. The servers use `encodeStep`. */
 export const encodeOrdered = (atMs: number, text: string): Uint8Array =>
   Buffer.from(`${Math.max(0, Math.floor(atMs))}.2 ${text}`)
 

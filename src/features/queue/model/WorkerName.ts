@@ -14,7 +14,7 @@ export interface JobWorker {
   readonly pid: number | undefined
 }
 
-/** Example: "mailer, process 4242 on web1". */
+/** Describes a worker for people, such as "mailer, process 4242 on web1". */
 export const describeWorker = ({ host, label, pid }: JobWorker): string => {
   if (host === undefined) return label || "a worker of an earlier version"
   const process = `process ${pid} on ${host}`

@@ -34,7 +34,10 @@ class Maintainer {
   /** The jobs to check. With `isDeep`, a job's descendants are checked as well. */
   readonly toCheck = new Map<string, { readonly job: JobRef; readonly isDeep: boolean }>()
 
-  /** The time that each incomplete flow has waited for a part, in this round and the last. */
+  /**
+   * How long each incomplete flow has waited for its next part, as of this round. `#silentBefore`
+   * has the values of the previous round.
+   */
   #silent = new Map<string, number>()
   #silentBefore = new Map<string, number>()
   #lastMs = 0
@@ -106,7 +109,8 @@ class Maintainer {
 
   /** Checks a job, and its descendants down to `levels` levels below it. */
   *#check(job: JobRef, levels: number, timeMs: number): Generator<Followed | undefined, void> {
-    // A damaged value must not stop the other flows.
+    // Ignore errors, so that a damaged record of this flow doesn't stop the maintenance of the
+    // others.
     const { due, isOpen = false } = Result.getOrUndefined(Result.try(() => this.#try(job, timeMs))) ?? {}
     // Keep checking a flow that is still being added. The program that adds it may die, and the
     // flow must then be removed.

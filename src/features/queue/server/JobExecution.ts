@@ -68,7 +68,10 @@ export const firstKeys = (
   return found
 }
 
-/** Returns the keys of a state, as the command of entry `revision` reads and changes them. */
+/**
+ * Returns the view of the store through which the rules read and change keys. Writes get the
+ * revision `revision`.
+ */
 export const keysIn = (state: State, revision: number = state.revision): Keys => ({
   revision,
   level: state.level,
@@ -141,7 +144,9 @@ const change = (store: Keys, keys: QueueKeys, moves: Moves, { action, timeMs }: 
   return action._tag === "Bulk" ? Bulk.execute(store, keys, moves, action) : undefined
 }
 
-/** Runs the rules, and returns the result with the moves in all queues. */
+/**
+ * Runs the rules. Returns the command's result, and the `Moves` of each queue that it has touched.
+ */
 const runRules = (state: State, given: Keys, keys: QueueKeys, command: JobCommand): readonly [StoreResult, Queues] => {
   const { action, queue, timeMs } = command
   let flows: FlowRules | undefined
@@ -200,7 +205,7 @@ export const execute = (state: State, command: JobCommand, index: number): Store
   }
 }
 
-/** The number of workers among whose jobs `findJob` looks. */
+/** `findJob` searches the running jobs of at most this many workers. */
 const workersMax = 1000
 
 /**

@@ -31,7 +31,10 @@ const removed = ({ keys }: State, text: string): Change => {
   return { key, before: storedSize(key, keys.get(key)), after: 0 }
 }
 
-/** The approximate sizes of a job's record in its flow, and of a record without its texts. */
+/**
+ * The estimated sizes of a job's `member` record in a flow, and of a job's record without its
+ * payload, result or error.
+ */
 const memberBytes = 300
 const recordBytes = 200
 

@@ -47,7 +47,10 @@ interface Chores {
   /** Keys to check. Those that end with a slash also stand for all keys below them. */
   readonly toCheck: Set<string>
   readonly isDue: Latch.Latch
-  /** The next time at which something is due, if that is far away. `watchClock` wakes the queue. */
+  /**
+   * The next time at which something in the queue is due, if that is more than `watchMs` away. The
+   * queue then has no timer of its own, and `watchClock` wakes it.
+   */
   farMs?: number | undefined
 }
 
@@ -86,7 +89,10 @@ export const propose = Effect.fnUntraced(function*(leader: Leader, command: JobC
   return answer._tag === "Some"
 })
 
-/** Returns the root of each queue. It reads bytes, so that damaged keys hide no later queue. */
+/**
+ * Yields the key prefix of each queue. It scans the keys as bytes, so that a key that isn't valid
+ * text can't hide the queues after it.
+ */
 function* allRoots(store: LocalStore): Generator<string> {
   for (let from = allQueues;;) {
     const [[key] = [""]] = store.state.keys.entries(from)
@@ -186,7 +192,10 @@ const correctSchedules = Effect.fnUntraced(function*({ leader, pace, store }: Ma
   }
 })
 
-/** Looks after a queue until it has nothing to wait for. */
+/**
+ * Runs the maintenance of one queue. Ends when the queue has no keys to check and nothing that will
+ * become due.
+ */
 const serve = Effect.fnUntraced(function*(maintainer: Maintainer, chores: Chores) {
   for (const { isDue, keys, toCheck } = chores;;) {
     isDue.closeUnsafe()

@@ -34,7 +34,10 @@ interface Workers {
   readonly all: Map<string, Subscriber>
   /** The number of jobs that each idle worker can take, the longest idle first. */
   readonly idle: Map<string, number>
-  /** The number of jobs that each woken worker can take. It is expected to ask in a moment. */
+  /**
+   * The workers that were woken and are about to ask for jobs, each with the number that it can
+   * take.
+   */
   readonly woken: Map<string, { readonly room: number }>
 }
 
@@ -62,7 +65,10 @@ export class WorkerConnections {
    * be waiting for a suspect of another queue to end.
    */
   readonly #withSuspects = new Set<ByteKey>()
-  /** Exists while this server leads. Called with the keys of a queue when a worker disconnects. */
+  /**
+   * Called with the keys of a queue when one of its workers disconnects. It is set only while this
+   * server leads.
+   */
   onLeft: ((keys: QueueKeys) => void) | undefined
 
   constructor(store: LocalStore) {

@@ -83,7 +83,10 @@ const secureSeed = (): Uint8Array => {
  */
 export type Way = "grouped" | "shared" | "holder" | "waiter"
 
-/** Adds the names of the servers to upgrade to an error, if the leader is too old to give them. */
+/**
+ * Turns an old leader's refusal of a command into an error that names the servers to upgrade. The
+ * names come from the servers' status, because such a leader can't give them.
+ */
 const explainUnreadable = (
   { status = Effect.succeed([]) }: Client,
   error: Malformed
@@ -101,9 +104,12 @@ export interface Access extends Pick<Client, "hasOneCommand"> {
   /** Returns the time and the seed for the statements of one transaction. */
   readonly circumstances: Effect.Effect<Pick<Work, "timeMs" | "seed">>
   readonly ask: (query: Query, reading?: Reading) => Effect.Effect<Outcome, SqlFailure>
-  /** Sends statements to the leader. With `store`, they take effect together with that command. */
+  /**
+   * Sends statements to the leader. `store` is an encoded command of the key-value store, which
+   * takes effect atomically with them.
+   */
   readonly run: (run: Run, way: Way, store?: Uint8Array) => Effect.Effect<Outcome, SqlFailure>
-  /** Returns the messages of one server. It doesn't connect again after a failure. */
+  /** Subscribes at one server, and returns its messages. It doesn't reconnect after a failure. */
   readonly subscribe: (
     subscription: Subscription,
     options?: { readonly atLeader?: boolean | undefined }
@@ -218,7 +224,10 @@ const direct = (client: Client, name: string): Access => {
   }
 }
 
-/** Lets all requests wait for the migrations. A subscription begins anyway if they take long. */
+/**
+ * Wraps `access`, so that requests wait until this server has applied its migrations. If that wait
+ * times out, a request fails, but a subscription starts anyway.
+ */
 const afterMigrations = (access: Access, { migrating }: OwnDatabase): Access => {
   const after = <A>(request: () => Effect.Effect<A, SqlFailure>): Effect.Effect<A, SqlFailure> => {
     const wait = migrating()

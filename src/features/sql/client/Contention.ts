@@ -4,7 +4,10 @@
  * transactions don't make its read-only ones take the lock.
  */
 
-/** Under contention, one transaction in this many tries without the lock, as a probe. */
+/**
+ * Under contention, one transaction in this many still runs without the lock, as a *probe* of
+ * whether conflicts have become rare again.
+ */
 const probeEvery = 32
 
 export class Contention {

@@ -51,7 +51,10 @@ ErrorIdentity.share({ DatabaseError })
  */
 export type SqlFailure = DatabaseError | ProposeError | ReadError | Malformed | StoreError
 
-/** Web pages and word processors insert these. SQLite takes them as letters of a name. */
+/**
+ * Matches special spaces and curly quotes, which get into SQL that is copied from web pages and
+ * word processors. SQLite takes them for letters of a name.
+ */
 const lookalike = /[\u00a0\u200b\u202f\u2018\u2019\u201c\u201d]/
 
 /** Advice for those errors of SQLite that have a different remedy in Titan. */
@@ -77,7 +80,7 @@ const placeOf = (position: number): string => `statement ${position + 1}: `
 /** Returns the position of the statement that has failed, if it was part of a batch. */
 export const positionOf = (error: SqlFailure): number | undefined => "position" in error ? error.position : undefined
 
-/** Returns the message without the outcome and the position. */
+/** Returns an error's message without its prefixes, such as "not applied: statement 2: ". */
 export const detailOf = (error: SqlFailure): string => {
   const position = positionOf(error)
   return withoutOutcome(error.message).slice(position === undefined ? 0 : placeOf(position).length)

@@ -25,7 +25,7 @@ export interface Imported {
   readonly warnings: ReadonlyArray<string>
 }
 
-/** No leader has kept the whole file, so nothing was imported. */
+/** The upload was lost before the import, as after a change of the leader. Nothing was imported. */
 export class UploadLost extends Data.TaggedError("UploadLost") {}
 
 /** Some servers are too old for uploads, so nothing was imported. */
@@ -45,7 +45,10 @@ const piecesUnderWay = 4
  */
 export const attemptsMax = 5
 
-/** The longest wait for the deletion of an upload, which expires anyway. */
+/**
+ * The longest wait for the leader to delete a finished upload. It is short, because an upload
+ * expires by itself anyway.
+ */
 const endMs = 2000
 
 const sending = (client: Access.Client, name: string): Send =>
@@ -103,7 +106,10 @@ const attempt = Effect.fnUntraced(
   Effect.scoped
 )
 
-/** Imports a file at most once. A new leader gets the upload again. */
+/**
+ * Uploads and imports a file. If the upload is lost, as after a change of the leader, it is
+ * repeated. The import takes effect at most once.
+ */
 export const run = <E>(
   client: Access.Client,
   name: string,

@@ -11,8 +11,8 @@ import { DatabaseError, type SqlFailure } from "./DatabaseError.ts"
 const holdMs = 5000
 
 /**
- * The most attempts of such a write. An attempt can fail because the leader rolls the statements
- * back if the leadership changes, or if the commit is late.
+ * The most attempts of a write with a large result. An attempt fails if the leader rolls the
+ * statements back, which it does if the leadership changes or the commit comes too late.
  */
 const attemptsMax = 3
 

@@ -20,7 +20,10 @@ export class LockConnection {
     this.#access = access
   }
 
-  /** Subscribes, unless a subscription is open or was refused. */
+  /**
+   * Opens the subscription for `turn`. Does nothing if one is open, or if the servers have refused
+   * it.
+   */
   keep(turn: Version): Effect.Effect<void> {
     const exit = this.#fiber?.pollUnsafe()
     if (this.#fiber !== undefined && !(exit?._tag === "Success" && exit.value)) return Effect.void

@@ -41,7 +41,10 @@ export const inside = (enclosing: ReadonlyArray<Outer>, tx: Marked): ReadonlyArr
   enclosing.concat(tx[outerKey] ?? []).filter(({ state }) => state() !== "Over")
 
 export interface Nesting {
-  /** True if an enclosing transaction has taken the lock. A new one then begins without it. */
+  /**
+   * True if an enclosing transaction holds or has reserved the write lock. A new transaction then
+   * begins without the lock.
+   */
   readonly isNested: boolean
   /**
    * True while an enclosing transaction holds the lock. A lock that it has only reserved before its

@@ -39,15 +39,16 @@ export interface Options {
   /** Lets the leader free the lock when this client disconnects. */
   readonly isTiedToConnection?: boolean
   /**
-   * Lets the first statements return without waiting for earlier commits. The caller must end with
-   * `confirm`.
+   * Lets the first statements return *tentative* results, which may show earlier commits that are
+   * not in the log yet. The caller must end with `confirm`, which waits for those.
    */
   readonly acceptsTentative?: boolean
   /** Gives the statements the longer time limit of a migration. */
   readonly isLong?: boolean
   /**
-   * Once the statements exceed this size, a transaction that makes other writes wait no longer
-   * keeps them, and so can't send them again.
+   * The size up to which a transaction that blocks other writes keeps its statements for a replay.
+   * Beyond it, the client drops them, and the transaction has a conflict if the leader takes it
+   * back.
    */
   readonly keptBytes?: number
 }
@@ -65,7 +66,9 @@ interface Request {
   readonly run: Run
   readonly way: Way
   readonly store?: Uint8Array | undefined
-  /** The number of statements in this request and before it. */
+  /**
+   * The number of the transaction's statements that the leader has once it has run this request.
+   */
   readonly sent: number
   /** True if this request includes the `End`, so that no further request is needed. */
   readonly isLast: boolean
@@ -122,7 +125,10 @@ export class OpenTransaction {
     return this.#state.phase._tag === "Reading"
   }
 
-  /** The lock that the leader has granted. The client doesn't learn of its expiry. */
+  /**
+   * The kind of write lock that the leader has granted. It may have expired, because the client is
+   * not told of that.
+   */
   get lockState(): "None" | "Reserved" | "Held" {
     const { phase } = this.#state
     if (phase._tag === "Reading" && phase.reserved !== undefined) return "Reserved"
@@ -153,7 +159,10 @@ export class OpenTransaction {
     return phase.turn === undefined && this.transcript.steps.some(({ seen }) => seen.code !== undefined)
   }
 
-  /** Returns a request with the next steps that the leader may lack, and with `end` if it fits. */
+  /**
+   * Builds the next request. It has the next steps that the leader may lack, and `end` if that fits
+   * too.
+   */
   #nextRequest(end: End, endBytes: number): Request {
     const { phase, revision } = this.#state
     const isHeld = phase._tag === "Holding"
@@ -192,7 +201,10 @@ export class OpenTransaction {
     }
   }
 
-  /** Returns `undefined` if the request has got no answer. */
+  /**
+   * Sends a request, and updates the state from its outcome. Returns `undefined` if a request other
+   * than a commit got no answer, so that the caller sends the statements again.
+   */
   #exchange(request: Request): Effect.Effect<Outcome | undefined, SqlFailure> {
     const { kind, run, store, way } = request
     return Effect.matchEffect(
@@ -225,7 +237,10 @@ export class OpenTransaction {
     return this.transcript.updateRowids(succeeded - results.length, results) ? outcome : conflict
   }
 
-  /** Fails if the servers refuse statements for their size. Otherwise they only compile them. */
+  /**
+   * Fails with `TooLarge` if the servers refuse the statements for their size. The statements are
+   * only compiled for this test, not run.
+   */
   #checkSize(given: ReadonlyArray<Statement>): Effect.Effect<unknown, SqlFailure> {
     const statements = given.map((one) => ({ ...one, isDescribed: true }))
     const sent = this.#access.run({ work: encodeWork({ ...this.#circumstances, statements }) }, "shared")
@@ -335,7 +350,8 @@ export class OpenTransaction {
     // After an error or an interruption, the leader may have run a statement that the transcript
     // lacks, so give up the turn.
     if (end._tag === "Commit" || !cause.reasons.every(hasNotRun)) return this.release
-    // A refused request leaves a transaction as it was: with its lock, or reading without one.
+    // The request was refused without running, so the transaction goes on as before. If it was
+    // reading from a snapshot, release any lock that it has just got, and return to that snapshot.
     if (reads === undefined || !isRepeatable(this.#state.phase)) return Effect.void
     return Effect.map(this.release, () => void (this.#state = step(this.#state, { _tag: "Refused", reads })))
   }

@@ -35,11 +35,14 @@ export type Row = Record<string, Value>
  * @since 0.2.0
  */
 export interface Changed {
-  /** The number of rows that it has inserted, updated or deleted. */
+  /** The number of rows that the statement has inserted, updated or deleted. */
   readonly changes: number
   /** The rowid of the last row that this request has inserted, or 0. */
   readonly lastInsertRowid: number | bigint
-  /** Pass it as `minIndex` to a stale read that must see this write. It is 0 in a transaction. */
+  /**
+   * The database's revision after this statement. Pass it as `minIndex` to a stale read that must
+   * see this write. It is 0 in a transaction.
+   */
   readonly revision: number
 }
 
@@ -93,16 +96,17 @@ export interface Statements<O> {
 }
 
 /**
- * A place in a transaction to which it can return.
+ * A point in a transaction to which it can be rolled back.
  *
  * @category models
  * @since 0.2.0
  */
 export interface Savepoint {
   /**
-   * Takes back the statements, jobs and keys since the savepoint. The savepoint stays.
+   * Undoes the statements, jobs and keys that were added since the savepoint. The savepoint can be
+   * used again.
    *
-   * Conditions of `require` stay too. SQL's `rollback to` does the same.
+   * Conditions of `require` are not undone. SQL's `rollback to` behaves in the same way.
    */
   readonly rollback: Effect.Effect<void, SqlFailure>
 }
@@ -127,7 +131,10 @@ export interface Transaction extends Statements<never> {
   ) => Effect.Effect<{ readonly id: string }, E | SqlFailure>
   /** Adds an operation of the store, such as `Txn.put("latest", "7")`. */
   readonly store: (operation: Txn.Operation<unknown>) => Effect.Effect<void, SqlFailure>
-  /** Commits only if this condition on the store is true then, such as `Txn.exists("open")`. */
+  /**
+   * Makes the commit depend on a condition on the key-value store, such as `Txn.exists("open")`.
+   * The condition is checked at the commit.
+   */
   readonly require: (condition: Txn.Condition) => Effect.Effect<void, SqlFailure>
   readonly savepoint: Effect.Effect<Savepoint, SqlFailure>
 }
@@ -144,9 +151,14 @@ export interface Transaction extends Statements<never> {
  * @since 0.2.0
  */
 export interface OpenTransaction extends Transaction {
-  /** Fails with the reason `Conflict` if it lost the lock, and others changed what it read. */
+  /**
+   * Commits the transaction. Fails with the reason `Conflict` if the transaction has lost the lock,
+   * and other writes have changed what it read.
+   */
   readonly commit: Effect.Effect<void, SqlFailure>
-  /** Takes everything back, and lets other writes go on at once. It does nothing after `commit`. */
+  /**
+   * Undoes the whole transaction, and frees the write lock at once. It does nothing after `commit`.
+   */
   readonly rollback: Effect.Effect<void>
 }
 

@@ -8,7 +8,7 @@ import { DatabaseError, type SqlFailure } from "./DatabaseError.ts"
 
 type Read = (query: Query) => Effect.Effect<Outcome, SqlFailure>
 
-/** The longest pause between two requests for a ticket, in milliseconds. */
+/** The longest pause between two polls for a slow read's result, in milliseconds. */
 const pauseMsMax = 100
 
 /**

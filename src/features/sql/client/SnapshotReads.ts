@@ -37,7 +37,10 @@ const needsSnapshot = (statement: Statement): boolean =>
     ? unrepeatable.test(statement.sql)
     : /^(?:explain|pragma|savepoint)$/.test(keywordOf(statement.sql))
 
-/** Stands for the revision of a failed read, which reports none. It never counts as current. */
+/**
+ * The revision that is recorded for a failed read, because a failure reports none. It equals no
+ * real revision, so `isCurrent` is false afterwards.
+ */
 const unknownRevision = -1
 
 const conflict: Outcome = { _tag: "Conflict" }
@@ -53,8 +56,8 @@ const ask = (access: Access, reads: Reads): Reading<Extract<Outcome, { readonly 
   )
 
 /**
- * Returns true if the writer needn't be asked. `Refused` isn't final, because the writer allows
- * some statements that a shared reader refuses.
+ * Returns true if a reader's outcome can go to the caller, without asking the writer. `Refused`
+ * isn't final, because the writer allows some statements that a shared reader refuses.
  */
 const isFinal = (outcome: Outcome | undefined): boolean =>
   outcome?._tag === "Done" || (outcome?._tag === "Failed" && outcome.reason !== "Refused")

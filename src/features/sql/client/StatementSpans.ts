@@ -1,4 +1,7 @@
-/** Makes spans with OpenTelemetry's conventions for databases. They never have values or rows. */
+/**
+ * Makes spans with OpenTelemetry's conventions for databases. They never contain a statement's
+ * values or rows.
+ */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Option from "effect/Option"
@@ -15,7 +18,10 @@ interface Call {
   readonly batchSize?: number
 }
 
-/** A span has at most so many characters of text, and so many different statements of a batch. */
+/**
+ * The SQL text in a span is cut to `charactersMax` characters. For a batch, it shows at most
+ * `textsMax` different statements.
+ */
 const charactersMax = 4096
 const textsMax = 20
 

@@ -64,7 +64,7 @@ export const toStatement = (sql: string, given: Values = []): Messages.Statement
   if (typeof given !== "object" || given === null || given instanceof Uint8Array || given instanceof Date) {
     return `the values must be a list, such as [7], or an object, but are ${shown(given)}`
   }
-  // SQLite ends a statement at a zero byte.
+  // Refuse a zero byte, because SQLite would silently ignore the text after it.
   if (sql.includes("\0")) return "the statement contains the character U+0000; pass such text as a value"
   const { count, names } = placeholders.get(sql) ?? placeholders.set(sql, placeholdersOf(sql))
   if (Array.isArray(given)) {

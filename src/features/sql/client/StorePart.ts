@@ -11,7 +11,10 @@ import { foreignLeasePart } from "../../../services/errors/Refusal.ts"
 import * as Reply from "../../../services/machine/encoding/Reply.ts"
 import { DatabaseError, type SqlFailure } from "./DatabaseError.ts"
 
-/** Returns a copy, because the program may reuse its buffers before the commit. */
+/**
+ * Converts an operation for `StorePart.include`. The result is a deep copy, because the program may
+ * reuse its buffers before the commit.
+ */
 export const toStorePart = ({ operation }: Txn.Operation<unknown>): Effect.Effect<Operations.Txn, SqlFailure> => {
   if (Result.isFailure(operation)) return Effect.fail(malformed(operation.failure))
   const copy = decoded(codecs.command, codecs.command.encode({ _tag: "Write", operation: operation.success }))
@@ -26,7 +29,10 @@ const falseCondition = (): DatabaseError =>
     message: "not applied: a condition of require is false; read its keys, and decide again"
   })
 
-/** Returns the error for the reply with which the store has refused its part. */
+/**
+ * Fails with the error for a commit whose command the key-value store has refused. `reply` is the
+ * store's answer.
+ */
 export const storeRefusal = (reply: Uint8Array): Effect.Effect<never, SqlFailure> => {
   if (Reply.isDenied(reply)) return Effect.fail(new Unauthorized({ attempts: [], part: foreignLeasePart }))
   // `toStorePart` has checked that each part can be decoded. So if the server can't decode the

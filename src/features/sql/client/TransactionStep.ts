@@ -17,9 +17,15 @@ export type Phase =
   | { readonly _tag: "Reading"; readonly reads: SnapshotReads; readonly turn?: undefined; readonly reserved?: Version }
   /** The writer has none of the statements, so the next request begins with the first one. */
   | { readonly _tag: "Replaying"; readonly turn?: undefined }
-  /** The writer has run `ran` statements in `turn`, but takes them back for any other request. */
+  /**
+   * The writer has run `ran` statements in `turn`, but other writes don't wait. If one arrives, the
+   * writer rolls these statements back.
+   */
   | { readonly _tag: "Optimistic"; readonly turn: Version; readonly ran: number }
-  /** Other writes wait, so a request has only the statements after the first `ran`. */
+  /**
+   * The transaction makes other writes wait, so the writer keeps its first `ran` statements. The
+   * next request sends only the later ones.
+   */
   | { readonly _tag: "Holding"; readonly turn: Version; readonly ran: number; readonly isRepeatable: boolean }
   /**
    * The leader no longer keeps the transaction open, and the client hasn't kept all statements for
@@ -51,7 +57,10 @@ export type Event =
   | { readonly _tag: "Reserved"; readonly turn: Version }
   /** A statement needs the writer. */
   | { readonly _tag: "LeftReaders" }
-  /** The servers have refused that statement without running it, and the turn is released. */
+  /**
+   * The servers have refused the first statement for the writer without running it, so the
+   * transaction returns to `Reading`. Its turn is already released.
+   */
   | { readonly _tag: "Refused"; readonly reads: SnapshotReads }
   /**
    * The transaction should make other writes wait from now on, because a replay has become costly,

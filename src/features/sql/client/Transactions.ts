@@ -303,7 +303,10 @@ const secondHoldMs = 500
  */
 const readingAttemptsMax = 5
 
-/** After a leader at feature level 4 refuses tentative results, this many attempts ask for none. */
+/**
+ * The number of attempts that ask for no tentative results after a leader at feature level 4 has
+ * refused them. The client then asks again, in case the leader was upgraded.
+ */
 const plainAttemptsMax = 1000
 
 /**

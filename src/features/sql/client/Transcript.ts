@@ -15,7 +15,10 @@ export interface Step {
   rowid?: StatementResult["lastInsertRowid"]
 }
 
-/** One request repeats at most so many statements, or bytes. */
+/**
+ * One request of a replay has at most `repeatedSteps` statements that the leader lacks, and about
+ * `repeatedBytes` bytes.
+ */
 export const repeatedSteps = 1000
 export const repeatedBytes = 256 << 10
 
@@ -57,7 +60,10 @@ export class Transcript {
   /** The size of the steps that were added since the last `forget`. */
   bytes = 0
 
-  /** False if a second run would probably have other results. */
+  /**
+   * False if a replay would probably have other results, because a read depends on the time or on
+   * random numbers.
+   */
   get isDeterministic(): boolean {
     const lastRead = this.steps.findLastIndex(({ seen }) => seen.digest !== undefined)
     return !this.steps.some((step, i) => mayDiffer(step) || (i < lastRead && storesRandom(step)))
@@ -106,7 +112,7 @@ export class Transcript {
     return { to, isLast: to === this.steps.length && (bytes === 0 || bytes + endBytes <= repeatedBytes) }
   }
 
-  /** Drops the first steps. */
+  /** Drops the first `count` steps to save memory. They can't be replayed afterwards. */
   forget(count: number): void {
     this.steps = this.steps.slice(count)
     this.bytes = 0

@@ -28,11 +28,14 @@ import { DatabaseError, fromFailure, type SqlFailure } from "./DatabaseError.ts"
  */
 export type Change<R = Record<string, Value>> =
   & {
-    /** The revision of the write. All changes of a transaction have it, and maybe others. */
+    /**
+     * The revision of the write. All changes of a transaction have the same one, and several
+     * transactions can share it.
+     */
     readonly revision: number
     /**
-     * Pass it as `after` to go on behind this change. A watch that goes on in the middle of a
-     * transaction repeats that transaction.
+     * The position of this change. Pass it as `after` to resume a watch after it. A watch that
+     * resumes in the middle of a transaction repeats that transaction.
      */
     readonly position: string
   }
@@ -51,7 +54,10 @@ export type Change<R = Record<string, Value>> =
 export interface WatchOptions {
   /** The first revision to deliver. Default: the first one after the watch has started. */
   readonly from?: number | undefined
-  /** Delivers what follows the `position` of a change. It notices a restored cluster. */
+  /**
+   * Starts after the change with this `position`. Unlike `from`, it detects that the cluster was
+   * restored since.
+   */
   readonly after?: string | undefined
   /** Watches at the leader if possible, which learns of changes some milliseconds earlier. */
   readonly atLeader?: boolean | undefined
@@ -105,7 +111,7 @@ const beginningAfter = (position: string): Beginning | undefined => {
 
 /** The progress of one watch, over all its connections. */
 class Cursor {
-  /** The first revision that is not delivered. */
+  /** The first revision that has not been delivered yet. */
   from: number
   clusterId: string | undefined
   /**
@@ -135,7 +141,10 @@ class Cursor {
     return (count === 0 ? "" : `${count}:`) + positionAfter(revision - 1, this.clusterId)
   }
 
-  /** Returns the pieces that an event completes. */
+  /**
+   * Adds an event from the server, and returns the pieces of the revisions that are complete with
+   * it.
+   */
   accept(event: WatchEvent): ReadonlyArray<Piece | Compacted> {
     if (event._tag === "Compacted") return [new Compacted({ revision: event.revision })]
     if (event._tag === "Started") {

@@ -124,7 +124,10 @@ export class WriteBatching {
     })
   }
 
-  /** Sends `run` by the end of this tick, after all earlier ones. */
+  /**
+   * Sends a write by the end of this tick, after all earlier ones. With `mayShare`, it can share
+   * its command with other writes.
+   */
   run(run: Run, mayShare: boolean): Effect.Effect<Outcome, SqlFailure> {
     return Effect.flatMap(
       Effect.withFiber(({ context }) => this.#join(run.work, mayShare && run.work.length <= memberBytesMax, context)),

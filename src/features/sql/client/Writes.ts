@@ -9,7 +9,10 @@ import * as LargeResults from "./LargeResults.ts"
 import type { Result } from "./Service.ts"
 import { toResult } from "./Statements.ts"
 
-/** The most attempts of a request that the leader takes back. */
+/**
+ * The most times that a request is sent while the leader answers `Again`, which means that it has
+ * rolled the statements back.
+ */
 export const attemptsMax = 100
 
 export type Options = Pick<Work, "isMigration" | "isUnchecked" | "stream" | "keepsResults">

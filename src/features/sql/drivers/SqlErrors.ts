@@ -36,7 +36,8 @@ const ofDatabase = (error: DatabaseError, fields: Fields): SqlError.SqlErrorReas
 }
 
 const reasonOf = (error: SqlFailure, fields: Fields): SqlError.SqlErrorReason => {
-  // A retry could apply the write twice, and `UnknownError` is not retryable.
+  // Report a write with an unknown outcome as `UnknownError`, which is not retryable, because a
+  // retry could apply it twice.
   if ("outcome" in error && error.outcome === "unknown") return new SqlError.UnknownError(fields)
   switch (error._tag) {
     case "DatabaseError":

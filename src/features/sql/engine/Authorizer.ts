@@ -1,4 +1,7 @@
-/** Decides what the statements of programs may do. SQLite asks while it compiles them. */
+/**
+ * Decides what the statements of programs may do. SQLite calls the authorizer for each action of a
+ * statement that it compiles.
+ */
 import { phrases } from "../model/ReleasedTexts.ts"
 import { constants } from "../model/Sqlite.ts"
 
@@ -30,7 +33,8 @@ export const isOwn = (name: string | null): boolean =>
 export const setOf = (names: string): ReadonlySet<string> => new Set(names.trim().split(/\s+/))
 
 /**
- * Pragmas that may have an argument, because it names a part of the database or is stored in it.
+ * The pragmas that programs may call with an argument. It names a part of the database or is stored
+ * in it, and changes no lasting setting of the shared connection.
  */
 const pragmasOfDatabase = setOf(`
   table_info table_xinfo table_list index_list index_info index_xinfo foreign_key_list
@@ -100,7 +104,10 @@ export class Sightings {
   changesStatistics = false
   usesTemporary = false
   droppedTable: string | undefined
-  /** BEGIN, RELEASE or ROLLBACK, and the name of the savepoint in lower case. */
+  /**
+   * For a savepoint statement: its action (BEGIN, RELEASE or ROLLBACK), and the savepoint's name in
+   * lower case.
+   */
   savepoint: readonly [string, string] | undefined
 }
 

@@ -15,5 +15,8 @@ export const linear = `
   subtype tan tanh time timediff trunc typeof unicode unistr unistr_quote unixepoch unlikely upper
   zeroblob`
 
-/** Functions whose time is linear in their arguments' size. `(1)` means only with one argument. */
+/**
+ * The functions whose time is linear in the size of their arguments. A name with `(1)` qualifies
+ * only when it is called with one argument.
+ */
 export const linearFunctions = setOf(`${linear} trim(1) ltrim(1) rtrim(1) unhex(1)`)

@@ -28,10 +28,13 @@ interface Span {
 /** Once a span has this size, the next row begins a new span. */
 const spanBytes = 64 << 10
 
-/** A longer span would not fit into a row of the history. */
+/**
+ * The largest size of a span. A longer one would not fit into a row of the stored history of
+ * changes.
+ */
 const spanBytesMax = answerBytesMax - (1 << 20)
 
-/** The memory that a span itself takes. */
+/** The estimated bytes that each span adds to the record, besides its rows. */
 const spanCost = 128
 
 /** The most arguments of all calls in one command. Node keeps about 40 bytes for each one. */
@@ -75,7 +78,7 @@ export class ChangeRecorder {
    * kept, because a rollback can bring back the triggers that use them.
    */
   readonly #shapes: Array<Shape> = []
-  /** The positions of the shapes, by the definitions of their tables. */
+  /** The index of each shape in `#shapes`, by the `create table` text of its table. */
   readonly #ids = new Map<string, number>()
   #out: Output | undefined
   /** The open savepoints, with the length of the record at each. */
@@ -108,7 +111,9 @@ export class ChangeRecorder {
     for (const id of this.#tables().values()) this.#install(id)
   }
 
-  /** Takes back the changes after `length`. */
+  /**
+   * Drops the recorded changes after the first `length` bytes, because SQLite has rolled them back.
+   */
   #shorten(length: number): void {
     this.#spans.length = this.#spans.findLastIndex(({ start }) => start < length) + 1
     const last = this.#spans.at(-1)
@@ -148,7 +153,7 @@ export class ChangeRecorder {
     return this.#isNoted ? Number(this.#connection.own(`select length from temp.${recorderName}`).get()?.["length"]) : 0
   }
 
-  /** Returns the positions of the shapes of all tables that can be watched, by name. */
+  /** Maps the name of each table that can be watched to the index of its shape in `#shapes`. */
   #tables(): ReadonlyMap<string, number> {
     return this.#connection.perSchema("recorded tables", () => {
       const tables = this.#connection.own(
@@ -163,7 +168,8 @@ export class ChangeRecorder {
   #idOf(table: string, definition: string): number {
     const known = this.#ids.get(definition)
     if (known !== undefined) return known
-    // The expression of a virtual column may fail, which would make a delete fail.
+    // Leave out virtual generated columns. A trigger that reads one evaluates its expression, and
+    // an error there would make even a delete fail.
     const stored = this.#connection.own("select name from pragma_table_xinfo(?, 'main') where hidden <> 2").all(table)
     this.#ids.set(definition, this.#shapes.length)
     return this.#shapes.push({ table, columns: stored.map(({ name }) => String(name)) }) - 1
@@ -210,7 +216,10 @@ export class ChangeRecorder {
     return this.#connection.perSchema("fail", inSchema) || failing.test(compiled.sourceSQL)
   }
 
-  /** Runs a statement, and takes back from the record what SQLite takes back. */
+  /**
+   * Runs a statement. If SQLite rolls rows back, after an error or for `rollback to`, this drops
+   * them from the record too.
+   */
   follow<A>(prepared: Prepared, run: () => A): A {
     const start = this.#out?.length ?? 0
     this.#mayKeepRows = prepared.mayWrite && this.#hasSeveral && this.#mayFail(prepared)

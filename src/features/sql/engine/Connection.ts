@@ -36,11 +36,13 @@ export interface Prepared extends Readonly<Sightings> {
   clockFaults?: ReadonlySet<string | undefined>
 }
 
-/** The room that is left for the rows of an answer. */
+/**
+ * The limits on the rows of an answer. `bytes` is the room that is left, and shrinks with each row.
+ */
 export interface Budget {
   bytes: number
   readonly rows?: number
-  /** The number of values so far. */
+  /** The number of values in the rows so far, which `answerValuesMax` limits. */
   values?: number
 }
 
@@ -122,7 +124,7 @@ const lengthOf = (values: ReadonlyArray<Value>): number => {
 export class Connection {
   readonly database: DatabaseSync
   readonly authorizer: Authorizer
-  /** The largest result. */
+  /** The size limit of a statement's result, in bytes. */
   readonly bytesMax: number
   #rowBytesMax: number
   readonly #own = new Map<string, StatementSync>()
@@ -131,7 +133,10 @@ export class Connection {
   /** Called before a statement of a program is compiled. */
   beforeCompile: (() => void) | undefined
 
-  /** A connection with `settings` can write, and runs them as its first SQL. */
+  /**
+   * Opens a connection. With `settings`, it can write, and runs that SQL first. Without, it is
+   * read-only.
+   */
   constructor(path: string | URL, authorizer: Authorizer, settings?: string, additions?: Additions) {
     this.database = openWith(path, { readOnly: settings === undefined, timeout: busyMs }, additions)
     this.authorizer = authorizer
@@ -176,7 +181,7 @@ export class Connection {
     this.#facts.clear()
   }
 
-  /** Returns a fact about the schema, which `find` works out once. */
+  /** Returns the result of `find`, cached under `key` until the schema changes. */
   perSchema<A>(key: string, find: () => A): A {
     if (!this.#facts.has(key)) this.#facts.set(key, find())
     return this.#facts.get(key) as A
@@ -322,7 +327,7 @@ export class Connection {
     }
   }
 
-  /** Runs a statement that has columns. */
+  /** Runs a statement that returns rows, and charges them to `budget`. Throws if they exceed it. */
   rows({ columns, compiled, cost }: Prepared, statement: Statement, budget: Budget): Array<Array<Value>> {
     const { bytes: bytesMax, rows: rowsLimit = rowsMax } = budget
     for (const name of columns) budget.bytes -= sizeOf(name)

@@ -27,7 +27,10 @@ const isAsSeen = (seen: Seen, sql: string, { changes, lastInsertRowid, rows }: S
   && (seen.lastInsertRowid ?? lastInsertRowid) === lastInsertRowid
   && (seen.digest === undefined || Buffer.compare(seen.digest, digestOf(sql, rows)) === 0)
 
-/** The `.dump` of sqlite3 has this statement, which needs a writable schema. */
+/**
+ * Matches a statement in the `.dump` of sqlite3 that works only with a writable schema. Scripts
+ * skip it.
+ */
 const createsSequence = /^CREATE TABLE IF NOT EXISTS sqlite_sequence\(name,seq\);/
 
 export abstract class Execution {
@@ -38,7 +41,8 @@ export abstract class Execution {
   constructor(connection: Connection, recorder: ChangeRecorder | undefined) {
     this.connection = connection
     this.#recorder = recorder
-    // `last_insert_rowid()` and `changes()` must not tell what this connection has run before.
+    // Reset `last_insert_rowid()` and `changes()`, so that they don't depend on what this
+    // connection has run before.
     connection.resetCounters()
   }
 
@@ -80,7 +84,8 @@ export abstract class Execution {
     const counted = columns.length === 0 ? this.undoable(prepared, statement, run) : connection.counters()
     const isChange = changingRows.has(keyword) && (keyword !== "with" || this.isWrite(prepared))
     const lastInsertRowid = narrowed(BigInt(counted.lastInsertRowid))
-    // Statements after a change of the schema, or after its rollback, may have other columns.
+    // Drop the compiled statements, because their columns may differ after a change of the schema,
+    // or after its rollback.
     if (changingSchema.has(keyword) || (this.mayChangeSchema && keyword === "rollback")) connection.forget()
     return { columns, rows, changes: isChange ? Number(counted.changes) : 0, lastInsertRowid }
   }

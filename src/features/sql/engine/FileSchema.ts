@@ -11,7 +11,10 @@ export interface Definition {
   readonly sql: string
 }
 
-/** Leaves out the tables of SQLite, and those that Titan keeps up to feature level 3. */
+/**
+ * Returns the definitions of a file's tables, indexes, views and triggers. Leaves out SQLite's own,
+ * and the tables that Titan keeps up to feature level 3.
+ */
 export const definitionsOf = (database: DatabaseSync): ReadonlyArray<Definition> =>
   database.prepare(
     `select type, name, tbl_name as "table", sql from main.sqlite_schema where sql is not null
@@ -23,7 +26,10 @@ export const moduleOf = ({ sql }: Pick<Definition, "sql">): string | undefined =
 
 export const isFullText = (table: Pick<Definition, "sql">): boolean => /^fts[345]$/.test(moduleOf(table) ?? "")
 
-/** SQLite ignores the case of ASCII letters in names. */
+/**
+ * Returns a name in the form for comparisons. Like SQLite, it ignores the case of ASCII letters
+ * only.
+ */
 export const folded = (name: string): string => name.replaceAll(/[A-Z]/g, (letter) => letter.toLowerCase())
 
 const anyName = String.raw`(?:'[^']*')+|(?:"[^"]*")+|(?:\x60[^\x60]*\x60)+|\[[^\]]*\]|[\w$\u0080-\uffff]+`
@@ -54,7 +60,10 @@ export const columnsOf = (database: DatabaseSync, table: string): ReadonlyArray<
   database.prepare("select name from pragma_table_xinfo(?, 'main') where hidden = 0").all(table)
     .map(({ name }) => quoted(String(name)))
 
-/** Returns a statement that compiles only if the definition works. */
+/**
+ * Returns a statement that uses the definition, such as an insert for an insert trigger. Compiling
+ * it tests whether the definition works.
+ */
 export const probeOf = (database: DatabaseSync, definition: Definition): string => {
   const { sql, table, type } = definition
   const name = `main.${quoted(table)}`

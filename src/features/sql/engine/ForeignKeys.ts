@@ -23,7 +23,10 @@ export interface Violations {
 
 export const noViolations: Violations = { counted: [], mismatches: new Map(), tables: new Set() }
 
-/** The parent's columns of a foreign key are missing or not unique. SQLite has no code for that. */
+/**
+ * Returns true for SQLite's error that the parent columns of a foreign key are missing or not
+ * unique. It tests the message, because that error has no code of its own.
+ */
 export const isMismatch = (problem = ""): boolean => problem.startsWith("foreign key mismatch")
 
 const keys = `select name, "table" as parent from main.sqlite_schema, pragma_foreign_key_list(name, 'main')

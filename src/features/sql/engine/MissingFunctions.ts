@@ -42,7 +42,8 @@ const missing = (name: string, object: string) => (): never => {
 }
 
 /**
- * Runs `load`, which reads the schema. Replaces each function that prevents this by one that fails.
+ * Runs `load`, which reads the schema. If a function keeps the schema from loading, it defines a
+ * stub in its place and tries again. The stub fails any statement that calls it.
  */
 export const withSchema = <A>(database: DatabaseSync, load: () => A, replaced: ReadonlyArray<string> = []): A => {
   try {

@@ -1,4 +1,7 @@
-/** Reads the committed pages from the writer's WAL, and compares each with its previous content. */
+/**
+ * Reads the committed pages from the writer's WAL, and compares each with its previous content. The
+ * differences go into the log as one or more *parts*.
+ */
 import { Buffer } from "node:buffer"
 import { closeSync, fstatSync, ftruncateSync, openSync, readSync } from "node:fs"
 import {

@@ -7,7 +7,10 @@ import { syncCodes, TimeLimitReached } from "./Failures.ts"
 export interface Call {
   readonly method: string
   readonly values: ReadonlyArray<unknown>
-  /** If earlier calls have taken long, the process skips this one, and answers `isPassedOver`. */
+  /**
+   * If true, the process may skip this call when earlier ones have taken longer than `holdUpMs`. It
+   * then answers `isPassedOver`.
+   */
   readonly canWait?: boolean
 }
 
@@ -25,7 +28,7 @@ export interface Trouble {
   readonly isPassedOver?: boolean
 }
 
-/** `ms` is the time that the call has taken. */
+/** The result of a call, or its error. `ms` is the time that the call has taken. */
 export type Answer = ({ readonly value: unknown } | { readonly trouble: Trouble }) & { readonly ms?: number }
 
 /** After this many milliseconds of calls, the process skips further ones that have `canWait`. */
@@ -56,7 +59,10 @@ export const perform = (target: () => object, { method, values }: Call): Answer 
   }
 }
 
-/** Each write is a call of `run` with bytes. Those and their answers skip V8's slow serializer. */
+/**
+ * The kinds of frames. A call of `run` with bytes, and an answer with bytes, are sent raw. Every
+ * write uses those two, and V8's serializer, which the others use, is slow.
+ */
 const kinds = { serialized: 0, run: 1, bytes: 2 } as const
 
 /** A frame is `length u32 · kind u8 · ms f64 · body`. The length counts the bytes after it. */

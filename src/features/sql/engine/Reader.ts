@@ -13,7 +13,7 @@ import { type Additions, toBound } from "./UserFunctions.ts"
 
 /** The state of a server's file. */
 export interface Head {
-  /** The index of its last command. */
+  /** The log index of the last command that was applied to the file. */
   readonly revision: number
   /** A number that changes with the schema. */
   readonly schema: number
@@ -21,7 +21,10 @@ export interface Head {
 
 export interface Answered {
   readonly reply: Uint8Array
-  /** The server may run the text in its own thread. See `Cost.isBrief` and `Cost.isRange`. */
+  /**
+   * True if the statement is so cheap that the server may run the same text in its own thread. See
+   * `Cost.isBrief` and `Cost.isRange`.
+   */
   readonly isBrief: boolean
 }
 
@@ -105,8 +108,9 @@ export class Reader {
   }
 
   /**
+   * Runs a read. Returns its outcome, and whether the server may run this text in its own thread.
    * `revision` and `schema` describe the state that the server had applied when it got the read.
-   * `isCurrent` is true if the file can't have a later one.
+   * `isCurrent` is true if the file can't have a later state.
    */
   run(statement: Statement, { revision, schema }: Head, isCurrent = false): readonly [Outcome, isBrief: boolean] {
     const connection = this.#connection
@@ -116,7 +120,8 @@ export class Reader {
       if (statement.isDescribed === true) {
         return [{ _tag: "Done", revision, results: [describe(prepared, statement)] }, false]
       }
-      // The bytecode of such a statement doesn't show that it writes, so `costOf` would miss it.
+      // Trust the authorizer for a pragma or `select` that writes. Their bytecode doesn't show the
+      // write, so `costOf` would miss it.
       if (prepared.mayWrite && (prepared.keyword === "pragma" || prepared.keyword === "select")) {
         return [{ _tag: "IsWrite" }, false]
       }

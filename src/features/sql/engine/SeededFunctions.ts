@@ -37,7 +37,7 @@ export class SeededFunctions {
   readonly #calls = new Map<string, StatementSync>()
   #work: Pick<Work, "timeMs" | "seed"> = { timeMs: 0, seed: new Uint8Array() }
   #draws = 0
-  /** Collects the functions that get `'now'`. */
+  /** The names of the functions that have read the clock or the time zone, for `checkClock`. */
   readonly clockReaders = new Set<string>()
 
   readonly #hasTimeZone: boolean
@@ -47,7 +47,8 @@ export class SeededFunctions {
     this.#hasTimeZone = hasTimeZone
     this.#blobBytesMax = database.limits.length
     const options = { varargs: true, useBigIntArguments: true }
-    // Indexes and generated columns accept only functions with this flag.
+    // Declare the replacements deterministic, because indexes and generated columns accept no
+    // others.
     const pure = { ...options, deterministic: true }
     for (const [name, at] of Object.entries(timeFunctions)) {
       database.function(name, pure, (...values) => this.#time(name, at, values))

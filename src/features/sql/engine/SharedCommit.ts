@@ -25,7 +25,10 @@ const isOnRows = ({ isScript, sql }: Statement): boolean => {
   return isScript !== true && (keyword === "select" || changingRows.has(keyword))
 }
 
-/** Returns true if a savepoint gives each write the result of a transaction of its own. */
+/**
+ * Returns true if the writes can share a commit, because running each in a savepoint has the same
+ * result as running it in a transaction of its own.
+ */
 export const canShareCommit = (connection: Connection, works: ReadonlyArray<Work>): boolean =>
   works.every(({ isMigration, statements }) => isMigration !== true && statements.every(isOnRows))
   && !actsAtCommit(connection)

@@ -41,7 +41,7 @@ export class SnapshotReaders {
     return replies.encode({ ...outcome, results })
   }
 
-  /** Returns true if no statement has looked at the file. */
+  /** Returns true if no statement of this snapshot has read from the database file yet. */
   isUnused(id: number): boolean {
     return this.#open.get(id)?.reader.hasReadFile === false
   }

@@ -1,4 +1,7 @@
-/** Keeps the transactions of the writer within the limit of the database, and the free space. */
+/**
+ * Refuses the writer's transactions that would exceed the database's size limit, or the free disk
+ * space.
+ */
 import { statfsSync } from "node:fs"
 import { count, flag, struct, type TypeOf } from "../../../layers/wire/Encoding.ts"
 import { noRows, type Recorded } from "../model/Changes.ts"
@@ -35,7 +38,10 @@ const reserveBytesMax = 384 << 20
 export const reserveOf = (usedBytes: number, fileBytes: number): number =>
   Math.min(3 * usedBytes, Math.max(reserveBytesMax - (fileBytes - usedBytes), reserveBytesMax / 2))
 
-/** Statements may exceed the limit by this much, because any change can split a few pages. */
+/**
+ * A transaction may exceed the size limit by this much, because even a delete can split a few
+ * pages.
+ */
 const slackBytes = 64 << 10
 
 /**
@@ -54,10 +60,15 @@ const tightCachePages = 128
 /** Each changed page is written three times: to the writer's WAL, the log and the server's WAL. */
 const copies = 3
 
-/** With this much room, a quick transaction needs no check, because it can't use it all. */
+/**
+ * With more room than this, a quick transaction skips the checks, because it can't write that much.
+ */
 const ampleBytes = 512 << 20
 
-/** SQLite's `max_page_count` is this far beyond the available room, more than its cache holds. */
+/**
+ * SQLite's `max_page_count` is set this far beyond the available room, as a hard stop for a
+ * statement that is still running. It is more than SQLite's cache holds.
+ */
 const overrunBytes = 64 << 20
 
 const growing = /\b(?:insert|update|create|analyze|replace\s+into)\b/i
@@ -80,12 +91,14 @@ export class SpaceLimit {
   readonly #bytesMax: number
   readonly #connection: Connection
   readonly #differences: PageDiff
-  /** True if the disk stops a statement before the limit does. */
+  /** True if the free disk space allows a smaller database than `bytesMax` does. */
   readonly #isDiskTighter: boolean
   readonly #usualCache: number
   #budget: Budget | undefined
   #isTight = false
-  /** The room that the open transaction leaves for its recorded rows. */
+  /**
+   * The disk space that remains after the open transaction's pages, for its record of changed rows.
+   */
   #leftBytes = Infinity
   #freeBytes = 0
   /** True if the disk had no room for the present task. */
@@ -114,12 +127,14 @@ export class SpaceLimit {
     return Number(this.#connection.own(`pragma ${name}`).get()?.[name])
   }
 
-  /** The free space that growth may use. */
+  /** The free disk space into which the database may grow: all but what the budget holds back. */
   get #roomBytes(): number {
     return this.#freeBytes - (this.#budget?.heldBytes ?? 0) - (this.#budget?.reserveBytes ?? 0)
   }
 
-  /** The size from which the writer's WAL takes too much of the room. */
+  /**
+   * The growth of the writer's WAL at which it takes too much of the free space, and is replaced.
+   */
   get walBytesMax(): number {
     return Math.max(this.#roomBytes / 8, spareBytes / 2)
   }
@@ -135,7 +150,7 @@ export class SpaceLimit {
     this.#connection.database.exec(`pragma cache_size = ${isTight ? tightCachePages : this.#usualCache}`)
   }
 
-  /** True if neither the limit nor the end of the disk is near. */
+  /** True if the database is far from both its size limit and a full disk. */
   get isAmple(): boolean {
     return Math.min(this.#bytesMax - this.#differences.usedBytes, this.#roomBytes) > ampleBytes
   }
@@ -171,7 +186,8 @@ export class SpaceLimit {
     const freeBytes = this.measure() + this.#differences.uncommittedBytes
     const addedBytes = after.fileBytes - (given?.fileBytes ?? this.#differences.size * pageBytes)
     const atPeak = freeBytes - spareBytes - copies * changedBytes - Math.max(0, addedBytes)
-    // The log keeps the changed pages. New ones also get into the file and the next snapshot.
+    // The space that stays free afterwards. The log keeps a copy of each changed page, and each
+    // added page is also stored in the file and in the next snapshot.
     const afterwards = freeBytes - (given?.heldBytes ?? 0) - changedBytes - 2 * addedBytes
     this.#leftBytes = Math.min(atPeak, afterwards)
     if (atPeak < 0) throw this.#refusal()

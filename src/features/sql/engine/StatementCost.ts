@@ -30,10 +30,13 @@ export interface Cost {
   readonly limit?: number | undefined
 }
 
-/** These jump back to the beginning of a loop over a cursor. */
+/** The opcodes that jump back to the beginning of a loop over a cursor. */
 const loopEnds: ReadonlySet<string> = new Set(["Next", "Prev", "SorterNext"])
 
-/** These visit a whole table, or change the schema. Virtual tables hide their loops. */
+/**
+ * The opcodes that may take any time: they visit a whole table, change the schema, or use a virtual
+ * table, whose loops the program doesn't show.
+ */
 const unbounded: ReadonlySet<string> = new Set([
   "Count",
   "Clear",
@@ -46,7 +49,10 @@ const unbounded: ReadonlySet<string> = new Set([
   "VUpdate"
 ])
 
-/** Each instruction can handle a value of 8 MiB, and a brief read blocks its server. */
+/**
+ * The most instructions, function calls and result columns of a brief read. They are low because
+ * such a read blocks the server's thread, and each instruction may handle a value of 8 MiB.
+ */
 const limits = { instructions: 400, calls: 16, columns: 100 } as const
 
 const opens = /^(?:Open|Reopen|SorterOpen)/
@@ -89,7 +95,7 @@ const isBrief = (program: Program, sequenceRoot: number): boolean => {
   return loops.every(([first], k) => first > (loops[k - 1]?.[1] ?? -1))
 }
 
-/** In these instructions, the second operand is no address. In all others it may be one. */
+/** Matches the opcodes whose operand `p2` is not a jump target. For all others, it may be one. */
 const neverJumps = /^(?:Column|Rowid|IdxRowid|DeferredSeek|S?Copy|Integer|String8|Null|Variable|Affinity)$/
 
 /** Opcodes that jump in ways that `isRange` doesn't follow, or do an unknown amount of work. */

@@ -15,7 +15,7 @@ import { TimeLimitReached } from "./Failures.ts"
 let running: { readonly limitMs: number; beganMs: number } | undefined
 
 const spentMs = (): number => {
-  // Other runtimes count only for the whole process.
+  // A runtime without `threadCpuUsage` can measure only the whole process.
   const { system, user } = process.threadCpuUsage?.() ?? process.cpuUsage()
   return (system + user) / 1000
 }

@@ -116,11 +116,14 @@ export class Transaction extends Execution {
   #usesTemporary = false
   #hasChanges = false
   mayWrite = false
-  /** Lets a write with too large a result fail without an effect. */
+  /**
+   * If true, a statement that a size limit or a refusal stops is undone, so that the transaction
+   * can go on.
+   */
   undoesLargeResults = false
   /** True if the latest statement has not run, or was taken back at a limit or a refusal. */
   isUndone = false
-  /** The time that its statements have taken. */
+  /** The milliseconds that the transaction's statements have taken so far. */
   spentMs = 0
 
   constructor(parts: Parts, work: Work, isSingle: boolean, sharesCommit = false) {
@@ -195,7 +198,8 @@ export class Transaction extends Execution {
     if (keyword === "drop" && droppedTable !== undefined && this.#stream !== undefined && !this.#isMigration) {
       checkReferringRows(this.connection, droppedTable)
     }
-    // A migration skips these statements, so a stream would report a commit that never happened.
+    // Refuse these in a libSQL stream. In a migration, the authorizer skips them, so the stream
+    // would report a commit that never happened.
     if (this.#stream !== undefined && /^(?:begin|commit|end)$/.test(keyword)) {
       throw new Refusal("Refused", "this form of begin or commit is not possible; leave out the transaction's name")
     }
@@ -238,7 +242,8 @@ export class Transaction extends Execution {
     // late copy of the same request could drop something.
     this.mayWrite ||= mayWrite || changingSchema.has(keyword)
     this.#usesTemporary ||= usesTemporary
-    // Virtual tables keep options in memory after a rollback, until the schema is loaded again.
+    // Treat a write that mentions `rank` as a change of the schema too. It may set an option of a
+    // full-text table, which stays in memory after a rollback until the schema is loaded again.
     this.mayChangeSchema ||= changingSchema.has(keyword) || (mayWrite && /\brank\b/i.test(prepared.compiled.sourceSQL))
     functions?.clockReaders.clear()
     const result = perform()
@@ -270,7 +275,7 @@ export class Transaction extends Execution {
     }
   }
 
-  /** Throws if SQLite refuses the commit, as for a deferred foreign key. */
+  /** Commits the transaction. Throws if a check refuses it, as for a deferred foreign key. */
   commit({ isUnchecked, statements }: Work): void {
     if (this.#isMigration && isUnchecked !== true) {
       const before = endsRowImport(statements) ? undefined : this.#violations
@@ -309,7 +314,7 @@ export class Transaction extends Execution {
     }
   }
 
-  /** Takes back what is not committed, and leaves the connection as it was. */
+  /** Rolls the transaction back unless it has committed, and restores the connection's settings. */
   end(): void {
     const { connection } = this
     if (!this.#isCommitted && connection.database.isTransaction) this.#rollBack()

@@ -29,7 +29,10 @@ export interface Additions {
  */
 export const toBound = (value: Value): SQLInputValue => Number.isSafeInteger(value) ? BigInt(value as number) : value
 
-/** Titan's own statements call these built-in functions without arguments, and no others. */
+/**
+ * Matches the built-in functions that Titan's own statements call, always without arguments. A
+ * program's function with such a name must leave that form in place.
+ */
 const usedByTitan = /^(?:changes|count|last_insert_rowid)$/i
 
 /**
@@ -50,7 +53,7 @@ export const define = (
   const options = { deterministic, useBigIntArguments: true }
   if (spared.length === 0) return database.function(name, { ...options, varargs: true }, call)
   for (let count = 0; count <= argumentsMax; count++) {
-    // Node takes the number of arguments from `length`.
+    // Set `length`, because Node takes a function's number of arguments from it.
     if (!spared.includes(count)) {
       database.function(name, options, Object.defineProperty(call, "length", { value: count }))
     }

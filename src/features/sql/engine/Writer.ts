@@ -65,10 +65,13 @@ export type Task = TypeOf<typeof task>
 const answer = union({
   /** The transaction has ended without a change. */
   Unchanged: struct({ reply: bytes }, { lacksRoom: flag }),
-  /** Its statements only read, so the log needs no record of them. */
+  /** The transaction's statements have only read, so the log needs no record of them. */
   Read: struct({ reply: bytes }),
   Open: struct({ reply: bytes, isHeld: flag }),
-  /** With `hasMore`, `next` returns the further parts. */
+  /**
+   * The transaction has committed, and `part` has its changed pages. With `hasMore`, `next` returns
+   * further parts.
+   */
   Committed: struct({ part: bytes, hasMore: flag })
 })
 export type Answer = TypeOf<typeof answer>
@@ -82,27 +85,39 @@ export const answers = codecOf(1, struct({ answers: list(answer), isWorn: flag }
 
 export interface Options {
   readonly path: string
-  /** The pages that the database has. */
+  /** The number of pages in the database. */
   readonly size: number
   readonly freePages: number
   readonly bytesMax: number
   readonly isRecorded: boolean
-  /** True if all servers read packed changes. */
+  /** True if all servers can read changes that `ChangePacker.ts` has compressed. */
   readonly isPacked: boolean
-  /** Takes the time and the random numbers from each request, so that a second run equals it. */
+  /**
+   * If true, the time and the random numbers come from each request, so that a second run of it has
+   * the same results.
+   */
   readonly isSeeded: boolean
   /** False in simulations, where nothing may depend on how long a statement takes. */
   readonly isTimed: boolean
 }
 
-/** A call begins no further task after so many milliseconds, or bytes of answers. */
+/**
+ * One call of `run` starts no further task once it has taken `callMs` milliseconds, or its answers
+ * exceed `callBytes`.
+ */
 const callMs = 10
 const callBytes = 1 << 20
 
-/** A transaction gets the lock once it has taken this long, because a replay would be as slow. */
+/**
+ * An open transaction that has taken this many milliseconds gets the write lock. Otherwise another
+ * write could roll it back, and replaying it would take as long again.
+ */
 const slowMs = 100
 
-/** The WAL is replaced when it has grown by so much, or earlier if room is short. */
+/**
+ * The writer's WAL is replaced once it has grown by this many bytes plus its initial size, or
+ * earlier if disk space is short.
+ */
 const wornBytes = 128 << 20
 
 const unreadable = Uint8Array.of(1)
@@ -113,7 +128,10 @@ const isVacuum = ({ statements: [first, second] }: Work): boolean =>
 
 const unchanged = (outcome: Outcome): Answer => ({ _tag: "Unchanged", reply: replies.encode(outcome) })
 
-/** The revision of `Done` is 0, because it is known only when the command is applied. */
+/**
+ * The result of a transaction that has ended. A `Done` outcome has the revision 0, because the real
+ * one is known only when the command is applied.
+ */
 interface Ended {
   readonly outcome: Outcome
   readonly changes: ReadonlyArray<Recorded> | undefined
@@ -178,7 +196,10 @@ export class Writer {
     return { _tag: "Committed", ...this.next() }
   }
 
-  /** Runs outside of a transaction and of the authorizer, because it attaches a temporary file. */
+  /**
+   * Runs `vacuum`. It runs outside of a transaction and without the authorizer, because SQLite
+   * attaches a temporary file for it.
+   */
   #vacuum(): Answer {
     const { connection, room } = this.#parts
     this.#end()
@@ -242,7 +263,10 @@ export class Writer {
     return unchanged({ _tag: "Rehearsed", results, proof: { schema: 0, sqlite: 0 }, isBrief, isWrite })
   }
 
-  /** Ends the transaction. It has `changes` if it has committed. */
+  /**
+   * Runs the remaining statements, commits, and ends the transaction. The result has `changes` only
+   * if it has committed.
+   */
   #commit(transaction: Transaction, work: Work, { hasStorePart = false, skip }: Partial<Task> = {}): Ended {
     let changes: Ended["changes"]
     const executed = this.#execute(transaction, work, skip, (resultBytes) => {
@@ -300,7 +324,10 @@ export class Writer {
     return { all, changes }
   }
 
-  /** Each write of a group succeeds or fails by itself. The log gets their pages together. */
+  /**
+   * Runs a group of writes. Each succeeds or fails by itself, but the log gets their pages
+   * together.
+   */
   #performGroup(encoded: ReadonlyArray<Uint8Array>, groupMs: number): Answer {
     const { connection, room } = this.#parts
     const endMs = this.#options.isTimed ? performance.now() + groupMs : Infinity
@@ -399,7 +426,10 @@ export class Writers {
     this.#additions = additions
   }
 
-  /** Opens no writer, and returns the reason, if the files are not the database with this stamp. */
+  /**
+   * Opens a new writer. If the files are not the database with this stamp, returns the difference
+   * instead.
+   */
   open(options: Options, stamp: Stamp): string | undefined {
     this.close()
     try {

@@ -29,7 +29,7 @@ interface CheckedJob {
   readonly replaces?: boolean
 }
 
-/** An empty payload stands for `undefined`. Throws if the text is not JSON. */
+/** Parses a stored payload. Empty text stands for `undefined`. Throws if the text is not JSON. */
 export const parsePayload = (text: string): unknown => text === "" ? undefined : JSON.parse(text)
 
 /**
@@ -111,7 +111,10 @@ export const toSingleJob = (queue: QueueClient, input: Input, payload: unknown, 
     ? Effect.flatMap(toCheckedJob(input, payload, options), (checked) => toNewJob(queue, checked))
     : Effect.fail(malformed("a job with children needs a request of its own; use add or run"))
 
-/** Adds a job, or replaces the one with the same key that has not begun. */
+/**
+ * Adds a debounced job. If a job with the same `debounce` key has not begun yet, the new one
+ * replaces it.
+ */
 export const debounce = Effect.fnUntraced(
   function*(queue: QueueClient, input: Input, payload: unknown, options: AddOptions) {
     const { debounce: key = "", maxDelay, ...others } = options

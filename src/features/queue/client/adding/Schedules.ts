@@ -33,7 +33,7 @@ import { type Input, toCheckedJob, toNewJob } from "./AddJob.ts"
  * @since 0.2.0
  */
 export interface ScheduleOptions extends Omit<AddOptions, "id" | "delay" | "debounce" | "maxDelay" | "children"> {
-  /** Such as "Europe/Berlin". Default: UTC. */
+  /** The time zone of the schedule, such as "Europe/Berlin". Default: UTC. */
   readonly timeZone?: string | undefined
 }
 
@@ -48,7 +48,7 @@ export interface JobSchedule<A> {
   /** A cron expression. */
   readonly schedule: string
   readonly timeZone: string
-  /** `undefined` if it does not fit the schema of the queue. */
+  /** The payload of the jobs, or `undefined` if the queue's schema refuses it. */
   readonly payload: A | undefined
   readonly next: Date
 }
@@ -109,7 +109,7 @@ export const set = Effect.fnUntraced(function*(
   })
 })
 
-/** Returns false if there was no such schedule. */
+/** Removes a schedule. Returns false if there was none with this name. */
 export const remove = (queue: QueueClient, name: string) =>
   Effect.andThen(refuseIf(nameProblem("a schedule", name)), replace(queue, name, () => undefined))
 

@@ -124,8 +124,9 @@ const executePart = Effect.fnUntraced(
 )
 
 /**
- * Splits an action into transactions. Ends are sent apart from claims of new jobs, because workers
- * compete for those, so they can conflict.
+ * Splits an action into parts that each fit into a transaction. A worker's reports of ended
+ * attempts are kept apart from its claims of new jobs, because a claim can conflict with those of
+ * other workers and would make the whole transaction fail.
  */
 const split = (action: Action): ReadonlyArray<Action> => {
   switch (action._tag) {

@@ -30,7 +30,10 @@ export interface StoredJob extends Omit<Job<never, string>, "payload" | "errors"
   readonly header: JobHeader | undefined
 }
 
-/** The key whose prefix shows a job's state, such as waiting or running. */
+/**
+ * The position of a job in its queue. `entry` is the key whose prefix shows the job's state, such
+ * as waiting or running.
+ */
 export interface Place {
   /** The revision at which the job had this state. */
   readonly at: number
@@ -49,14 +52,14 @@ export const prefixes = (keys: QueueKeys, state: JobState, hasWorkers: boolean):
   return state === "running" && !hasWorkers ? [] : [keys[state === "completed" ? "ended" : state]]
 }
 
-/** Returns true if the queue had a worker at a revision, or has one now. */
+/** Returns true if the queue had a worker at the revision `at`. The default, 0, means now. */
 export const hasWorkers = (store: Store, keys: QueueKeys, at: number = 0) =>
   Effect.map(
     store.range({ prefix: keys.workers }, { countOnly: true, ...(at > 0 && { revision: at }) }),
     ({ count }) => count > 0
   )
 
-/** Returns the prefixes of a state at a revision, or now. */
+/** Returns the key prefixes of the jobs in a state, at the revision `at`. 0 means now. */
 export const prefixesAt = (store: Store, keys: QueueKeys, state: JobState, at: number = 0) =>
   Effect.map(
     state === "waiting" || state === "running" ? hasWorkers(store, keys, at) : Effect.succeed(true),
@@ -103,7 +106,7 @@ export const counts = Effect.fnUntraced(function*(store: Store, keys: QueueKeys,
   }
 })
 
-/** The details of a job that its key contains. */
+/** The details of a job that can be decoded from the entry of its `Place`. */
 type Found = Partial<Pick<StoredJob, "header" | "payload" | "progress" | "error" | "result">> & {
   readonly at?: number | undefined
 }
@@ -203,8 +206,8 @@ export const list = (store: Store, keys: QueueKeys, chosen: ReadonlyArray<JobSta
   })
 
 /**
- * Finds the key that says in which state a job is. Servers of earlier versions can't, so the client
- * reads the keys of the queue then, at one revision.
+ * Finds the key that shows a job's state. Servers of earlier versions can't search for it, so the
+ * client then scans the keys of the queue itself, at one revision.
  */
 export const find = Effect.fnUntraced(function*(store: Store, keys: QueueKeys, id: string) {
   const found = yield* findKey(store, { _tag: "FindJob", queue: keys.name, id })
@@ -320,7 +323,8 @@ export const failureHolding = Effect.fnUntraced(function*(store: Store, keys: Qu
 const childrenMs = 500
 
 /**
- * A waiting program also rereads the job at this interval, because a removal may leave no record.
+ * A program that waits for a job's result also reads the job again at this interval. A removed job
+ * may leave no record of its end, so the watch would never report it.
  */
 const lookMs = 10_000
 

@@ -15,7 +15,10 @@ type Store = KeyValueClient.Service
 
 const noPosition: Malformed = malformed("after must be the field next of the previous page")
 
-/** Returns at least `limit` jobs after a key, if there are so many, in the order of their keys. */
+/**
+ * Returns the jobs whose keys follow `after`, in key order: at least `limit`, or all that are left.
+ * Failed jobs come in reverse order.
+ */
 const inOrder = Effect.fnUntraced(function*(
   store: Store,
   keys: QueueKeys,
@@ -76,8 +79,9 @@ const latestCompleted = Effect.fnUntraced(
 )
 
 /**
- * Returns a page of jobs in one state: those that run next come first, and of those that have
- * ended, the latest. `after` is the `next` of the previous page. Longer payloads are left out.
+ * Returns a page of the jobs in one state. Jobs that run next come first, and ended jobs are listed
+ * with the latest first. `after` is the `next` of the previous page. Payloads above `bytesMax` are
+ * left out.
  */
 export const page = Effect.fnUntraced(function*(
   store: Store,

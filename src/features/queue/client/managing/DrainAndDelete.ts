@@ -1,6 +1,6 @@
 /**
- * Empties and deletes queues. Short commands remove one whole job after the other, so that the
- * servers stay quick, and a call that ends early leaves a queue that works.
+ * Empties and deletes queues. The work is split into short commands, so that the servers stay
+ * responsive. Each command removes whole jobs, so a call that ends early leaves a working queue.
  */
 import * as Effect from "effect/Effect"
 import * as Arguments from "../../../../layers/kv/Arguments.ts"

@@ -57,7 +57,7 @@ interface Conditions {
   readonly before?: (place: Lookup.Place) => Effect.Effect<void, RequestError>
 }
 
-/** Changes a job that does not run. */
+/** Retries or removes a job. Fails with `JobRunning` if the job is running. */
 export const changeOne = Effect.fnUntraced(function*(
   store: KeyValueClient.Service,
   keys: QueueKeys,
@@ -114,7 +114,7 @@ export interface Options {
   readonly state?: "failed" | "delayed"
   /** Continues an earlier call. Jobs that have failed since are left out. */
   readonly upTo?: string | undefined
-  /** Returns after so many jobs. Default: no limit. */
+  /** The call returns once it has changed at least this many jobs. Default: no limit. */
   readonly limit?: number
   /** Prepares a job for its change. Returns false to leave it out. */
   readonly admit?: (place: Lookup.Place) => Effect.Effect<boolean, RequestError>
@@ -188,7 +188,10 @@ const isChild = (store: KeyValueClient.Service, { name }: QueueKeys, { id }: Loo
     : Effect.succeed(false)
 }
 
-/** Removes old records in all queues, except children and those with their own `keep`. */
+/**
+ * Removes old completed and failed jobs in all queues. Keeps the children of flows, and completed
+ * jobs that have their own `keep`.
+ */
 export const cleanup = Effect.fnUntraced(function*(
   store: KeyValueClient.Service,
   clock: LeaderClock,

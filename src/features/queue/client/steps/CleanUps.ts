@@ -49,8 +49,8 @@ export class CleanUps {
 
   /**
    * Runs the clean-ups. A completed job may still have running steps, such as the loser of a race.
-   * Its clean-ups then wait for those in the background. In all other cases, the steps have ended
-   * or were told to stop.
+   * Its clean-ups then run in the background, once those steps have ended. In all other cases, the
+   * steps have ended or were told to stop.
    */
   end(isCompleted: boolean): Effect.Effect<void> {
     const { isDrained, worker } = this.#run

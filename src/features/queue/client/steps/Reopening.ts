@@ -136,7 +136,10 @@ export const retry = Effect.fnUntraced(function*(queue: QueueClient, id: string)
 const hasSteps = ({ keys, store }: QueueClient) =>
   Effect.map(store.range({ prefix: keys.steps }, { countOnly: true }), ({ count }) => count > 0)
 
-/** Retries failed jobs, and counts as `refused` those that `retry` would refuse. */
+/**
+ * Retries failed jobs. Skips workflows whose failure can't be reopened, and counts them as
+ * `refused`.
+ */
 export const retryMany = Effect.fnUntraced(function*(queue: QueueClient, options: Pick<Options, "upTo" | "limit">) {
   let refused = 0
   const admit = Effect.fnUntraced(function*(place: Lookup.Place) {

@@ -34,7 +34,10 @@ const warnOfIgnored = (run: JobSteps): Effect.Effect<void> =>
     return Effect.logWarning(`${step} of ${run.title} has failed, but the work has never awaited it`, error)
   }, { discard: true })
 
-/** Ends the steps after the work has ended with `exit`, or was interrupted without one. */
+/**
+ * Finishes a run: waits for the steps that still run, and aborts them if the job will run again.
+ * `exit` is the handler's result, or `undefined` if the handler was interrupted.
+ */
 export const endSteps = Effect.fnUntraced(
   function*(run: JobSteps, exit: Exit.Exit<unknown, unknown> | undefined, restore: Restore) {
     const cause = exit !== undefined && Exit.isFailure(exit) ? exit.cause : undefined

@@ -26,9 +26,10 @@ import { plainJson } from "./StepFormats.ts"
  */
 export interface StepOptions<A> {
   /**
-   * The type of the stored value. Default: any value of JSON, in which a date becomes text.
+   * The schema of the stored value. Default: any JSON value, in which a date becomes text.
    *
-   * If it refuses a stored value, the job is left to other workers.
+   * If the schema refuses a stored value, the job is left to other workers, whose schema may
+   * differ.
    */
   readonly schema?: Schema.Codec<A, unknown> | undefined
 }

@@ -6,7 +6,10 @@ import { parsePayload } from "../adding/AddJob.ts"
 import { Declined, type Unrecoverable } from "../JobErrors.ts"
 import { unstorable } from "./records/StepJournal.ts"
 
-/** The format of results without a schema. Later attempts must get the same value as the first. */
+/**
+ * The format of results without a schema. It refuses values that JSON can't hold, because later
+ * attempts must get the same value as the first.
+ */
 export const plainJson: Format<unknown, never> = {
   encode: (value) =>
     value === undefined

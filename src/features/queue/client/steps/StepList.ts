@@ -23,7 +23,10 @@ const stepOf = (call: string, state: JobStep["state"], atMs: number, json?: stri
   return { name, kind: kind === "wait" ? "message" : kind as JobStep["kind"], state, at: dateOf(atMs), result }
 }
 
-/** One row for each call, at the position of its latest record. */
+/**
+ * Turns a job's records into one row per call. The rows are in the order of each call's latest
+ * record.
+ */
 class Rows {
   readonly all = new Map<string, JobStep>()
   readonly #nowMs: number
@@ -85,7 +88,10 @@ class Rows {
   }
 }
 
-/** Returns the outcomes in their order, and then the open waits of a job that has not ended. */
+/**
+ * Returns a job's calls for display: first those with an outcome, in their order, and then the open
+ * waits, unless the job has ended.
+ */
 export const stepsOf = Effect.fnUntraced(function*(queue: QueueClient, id: string, state: JobState) {
   const { records } = (fits(queue.keys.stepsOf(id) + "unread") ? yield* read(queue, id) : undefined) ?? {}
   if (records === undefined || records.size === 0) return {}

@@ -30,7 +30,7 @@ export class StepSlots {
     this.#size = size
   }
 
-  /** The worker takes new jobs while it has fewer than this. */
+  /** The number of jobs that the worker may hold: its `concurrency`, plus one per pausing job. */
   get capacity(): number {
     return this.#size + this.#pausing.size
   }

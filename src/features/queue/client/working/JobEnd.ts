@@ -1,4 +1,4 @@
-/** Waits for the end of a job that this worker has had, in whichever worker that happens. */
+/** Waits until a job that this worker has run is over, even if another worker finishes it. */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import * as Txn from "../../../../layers/kv/client/Txn.ts"

@@ -17,7 +17,7 @@ interface Batch {
   readonly isStored: Deferred.Deferred<void, RequestError>
 }
 
-/** The log of one attempt. It stores lines in order, also if the work doesn't wait for them. */
+/** The log of one attempt. It stores lines in order, even if the handler doesn't wait for them. */
 export class Writer {
   readonly #queue: QueueClient
   readonly #job: HeldJob
@@ -60,7 +60,10 @@ export class Writer {
   }
 }
 
-/** Returns the log of a job. It also reads the job, because a log outlives its job for a moment. */
+/**
+ * Returns the log of a job, or no lines if the job is gone. That is checked separately, because the
+ * log of a removed job is deleted only a moment later.
+ */
 export const read = Effect.fnUntraced(function*({ keys, store }: Pick<QueueClient, "keys" | "store">, id: string) {
   const { results: [older, latest, { items: [job] }, ended] } = yield* run(
     store,

@@ -28,7 +28,10 @@ export class Reports {
   #steps: JobSteps | undefined
   #writer: Logs.Writer | undefined
   #earlyLines: Array<string> | undefined
-  /** The reports outside of steps that are under way. */
+  /**
+   * One latch for each log line or progress report that the handler has made outside of steps, and
+   * that is still being stored.
+   */
   #pending: Set<Latch.Latch> | undefined
 
   constructor(worker: QueueWorker, job: HeldJob, beginSteps: () => JobSteps) {
@@ -42,7 +45,10 @@ export class Reports {
     for (const line of this.#earlyLines ?? []) steps.journal.lines.add(line)
   }
 
-  /** Waits for the reports outside of steps. `undefined` if none is under way. */
+  /**
+   * Waits until the log lines and progress reports made outside of steps are stored. `undefined` if
+   * there are none to wait for.
+   */
   get pending(): Effect.Effect<void> | undefined {
     if (this.#pending === undefined || this.#pending.size === 0) return undefined
     return Effect.forEach([...this.#pending], (latch) => latch.await, { discard: true })

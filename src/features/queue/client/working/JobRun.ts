@@ -52,7 +52,10 @@ export class JobRun {
     return this.#steps?.suspension
   }
 
-  /** Ends the steps, and then runs the clean-ups. A run without either returns `undefined`. */
+  /**
+   * Ends the steps, and then runs the clean-ups. Returns `undefined` if there is nothing to do,
+   * because the run has used neither.
+   */
   end(exit: Exit.Exit<unknown, unknown> | undefined, restore: Restore): Effect.Effect<void> | undefined {
     const check = exit && this.#worker.rules.checkEnd?.(this.steps(), exit, restore)
     return check ? Effect.flatMap(check, () => this.#end(exit, restore) ?? Effect.void) : this.#end(exit, restore)

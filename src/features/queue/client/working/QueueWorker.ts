@@ -67,7 +67,10 @@ export class QueueWorker {
     this.#reporter = new WorkReporter(this, this.#lease)
   }
 
-  /** Starts a worker. When the scope closes, it stores its ends and returns its other jobs. */
+  /**
+   * Starts a worker. When the scope closes, the worker reports the attempts that have ended, and
+   * gives its other jobs back to the queue.
+   */
   static readonly make = Effect.fnUntraced(function*(
     queue: QueueClient,
     options: WorkOptions,
@@ -93,8 +96,9 @@ export class QueueWorker {
   /**
    * Runs an attempt, or delays the job instead. It delays a job only if the worker is stalled,
    * because a full store refuses its results, and the job is a child in a flow other than the
-   * oldest. The worker thus gets to the jobs of the oldest flow, for which the store keeps the most
-   * room. The delay grows with the stall, so that the worker gets even to those of a low priority.
+   * oldest. The worker thus reaches the jobs of the oldest flow, for which the store keeps the most
+   * room. The delay grows with the stall, so that delayed jobs stay out of the way even if the
+   * oldest flow has a low priority.
    */
   unlessPassedOver<E, R>(job: HeldJob, attempt: () => Effect.Effect<Ending, E, R>): Effect.Effect<Ending, E, R> {
     const { stalledMs } = this.#reporter
@@ -114,8 +118,9 @@ export class QueueWorker {
   }
 
   /**
-   * Reports the last ends and leaves the queue, but waits only briefly: without an answer, the end
-   * of the lease returns the jobs. It waits longer if completed jobs would be lost.
+   * Reports the last ends and leaves the queue. It waits only briefly for the servers, because they
+   * take the jobs back anyway when the lease ends. If the result of a completed job is not stored
+   * yet, it waits up to `closingMs`, because that job would run again.
    */
   #close(): Effect.Effect<void> {
     const limitMs = [...this.jobs.held.values()].some(({ isCompleted }) => isCompleted) ? closingMs : undefined

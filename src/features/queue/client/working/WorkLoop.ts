@@ -56,7 +56,7 @@ export interface RunningJob {
   readonly isHeld: Txn.Condition
   /** The results of its children, in their order. A child that was removed has `undefined`. */
   readonly children: ReadonlyArray<unknown>
-  /** Shows others how far the job is, with any value that JSON has. */
+  /** Stores the job's progress, which others can read with `get`. It can be any JSON value. */
   readonly progress: (value: unknown) => Effect.Effect<void, KeyValueClient.WriteError>
   /**
    * Adds a line to the job's log, unless this attempt has ended or lost the job. The log keeps its
@@ -64,7 +64,8 @@ export interface RunningJob {
    */
   readonly log: (text: string) => Effect.Effect<void, RequestError>
   /**
-   * Completes the job although its worker is being interrupted.
+   * Sets the job's result, so that the job completes even if its worker then interrupts the
+   * handler.
    *
    * @internal
    */
@@ -85,7 +86,7 @@ export interface RunningJob {
  */
 export interface JobWithSteps extends RunningJob, Steps {
   /**
-   * Returns the steps for programs without Effect.
+   * Returns the implementation of the steps, which the API without Effect builds on.
    *
    * @internal
    */
@@ -160,7 +161,7 @@ export interface Formats<A, B> {
   readonly result: Format<B, B>
 }
 
-/** The work of a job. */
+/** A worker's handler, with everything that is needed to run it for a job. */
 interface Performer<A, B, E, R> {
   readonly perform: (payload: A, job: WorkflowJob) => Effect.Effect<B, E, R>
   readonly formats: Formats<A, B>
@@ -192,8 +193,8 @@ const viewOf = (worker: QueueWorker, job: HeldJob, { reports, steps }: JobRun) =
 const completed: Effect.Effect<Outcome> = Effect.succeed({ _tag: "Completed" })
 
 /**
- * Runs one attempt of a job, and returns how it has ended. An attempt that the stop of its worker
- * interrupts does not count.
+ * Runs one attempt of a job, and returns its outcome. If the worker stops and interrupts the
+ * attempt, the attempt does not count.
  */
 const attempt = <A, B, E, R>(
   worker: QueueWorker,

@@ -49,7 +49,10 @@ export class WorkReporter {
     this.#lease = lease
   }
 
-  /** The time since `#fullSinceMs`, once that is long enough to count as a stall. */
+  /**
+   * How long this worker has been blocked by a full store (see `#fullSinceMs`). `undefined` until
+   * that has lasted for `stall.afterMs`.
+   */
   get stalledMs(): number | undefined {
     const ms = this.#fullSinceMs === undefined ? 0 : this.#owner.queue.clock.elapsedMs - this.#fullSinceMs
     return ms < stall.afterMs ? undefined : ms
@@ -104,7 +107,10 @@ export class WorkReporter {
     if (capacity > 0) yield* this.#lease.answered(sent.success.isRegistered)
   })
 
-  /** Takes the ends that fit into one command. After a refusal, ends go one by one. */
+  /**
+   * Takes the next ends that fit into one command. Ends from a batch that the servers have refused
+   * are taken one at a time.
+   */
   #takeBatch(): ReadonlyArray<Ended> {
     const { keys } = this.#owner.queue
     const next = this.#unsent.slice(0, jobsMax)

@@ -11,7 +11,7 @@ import { decodeHeader, decodeIfSound, decodeOutcome, encodeHeader } from "../Que
 import type { Keys, Moves, Stored } from "./JobMoves.ts"
 import * as Logs from "./LogRules.ts"
 
-/** In the limit on the jobs of one command, reading this many bytes of a record counts as a job. */
+/** A large record counts as several jobs towards `bulkJobsMax`: one more per this many bytes. */
 const jobBytes = 4096
 
 const retry = (store: Keys, keys: QueueKeys, moves: Moves, id: string, { key, value }: Stored): boolean => {

@@ -28,7 +28,10 @@ const withCrashes = (header: JobHeader, crashes: number | undefined): JobHeader 
 
 export const afterCrash = (header: JobHeader): JobHeader => withCrashes(header, crashesOf(header) + 1)
 
-/** Returns the header of a suspect whose attempt has ended without a crash. */
+/**
+ * Returns the header without its count of crashes, for a suspect whose attempt has ended without
+ * one.
+ */
 export const cleared = (header: JobHeader): JobHeader => withCrashes(header, undefined)
 
 const companyOf = ({ attempts, maxAttempts, options }: JobHeader): Company =>
@@ -69,7 +72,7 @@ export const mark = (store: Keys, keys: QueueKeys, { beganMs, id, worker }: Atte
   store.put(keys.expiringAt(beganMs + markMs, id), key)
 }
 
-/** Deletes the mark of an attempt that has ended. `running` is its key. */
+/** Deletes the mark of an attempt that has ended. `running` is the job's entry below `running`. */
 export const unmark = (store: Keys, keys: QueueKeys, running: Stored): void => {
   const { id, part: worker } = splitKey(keys.running, running.key)
   store.delete(markOf(store, keys, worker, running.createRevision, id))

@@ -30,11 +30,17 @@ const seriesOfJob = (store: Keys, { header, id }: Placed): string | undefined =>
 const read = (store: Keys, keys: QueueKeys, series: string): Records.SeriesOrder =>
   Records.decodeOrder(store.get(keys.orderOf(series))?.value)
 
-/** Updates the record of a series. A new leader finds the series by it. */
+/**
+ * Creates or updates the key `debounce/KEY` of a series. A new leader scans those keys to find the
+ * series that it must check.
+ */
 export const record = (store: Keys, keys: QueueKeys, series: string, change?: Partial<Records.SeriesOrder>): void =>
   store.put(keys.orderOf(series), Records.encodeOrder({ ...read(store, keys, series), ...change }))
 
-/** Counts the jobs and records of a series. An operator can retry any of them. */
+/**
+ * Counts the jobs of a series and the records of its ended jobs. Those count too, because an
+ * operator can retry them.
+ */
 const sizeOf = (store: Keys, keys: QueueKeys, series: string): number =>
   store.count(keys.job(series)) + store.count(keys.endOf(series))
 
@@ -62,13 +68,13 @@ const isRunning = ({ keys, store }: RuleContext, series: string): boolean => {
   return false
 }
 
-/** Returns the job that has run last, if it is newer than this one. */
+/** Returns the id of the job of the series that has run last, if that job is newer than `id`. */
 export const overtakerOf = (store: Keys, keys: QueueKeys, series: string, id: string): string | undefined => {
   const { last } = read(store, keys, series)
   return last !== "" && series + last < id ? series + last : undefined
 }
 
-/** Returns true if a newer job has yet to end. */
+/** Returns true if the series has a newer job than `id` that has not ended. */
 const hasSuccessor = ({ keys, store }: RuleContext, series: string, id: string): boolean => {
   const newest = store.first(keys.job(series), 1)[0]?.key.slice(keys.jobs.length) ?? id
   return newest < id && seriesOf(newest) === series && store.get(keys.endOf(newest)) === undefined
@@ -148,7 +154,10 @@ const answer = (context: RuleContext, job: Placed, ended: Stored): void => {
   moves.fail(job.id, job.header, `a newer job has replaced this one, and has failed: ${error}`, timeMs)
 }
 
-/** Removes a replaced job. If callers need its result, it gets that of the newer job instead. */
+/**
+ * Removes a job that a newer one has replaced. If a caller waits for its result, the job stays
+ * until the newer one has ended, and then gets that job's result.
+ */
 const replace = (context: RuleContext, series: string, job: Placed): void => {
   const { keys, store } = context
   const overtaker = overtakerOf(store, keys, series, job.id)
@@ -175,7 +184,10 @@ const releaseNext = (context: RuleContext, series: string): void => {
   record(store, keys, series, { next: job.id.slice(series.length) })
 }
 
-/** Brings a series up to date. `key` names its record. */
+/**
+ * Brings a series up to date: ends its replaced jobs, and releases a held-back one if none is
+ * running. `key` is the series' key below `debounce`.
+ */
 export const settle = (context: RuleContext, key: string): void => {
   const { keys, store } = context
   const series = `${key.slice(keys.root.length)}/`

@@ -1,4 +1,4 @@
-/** Adds debounced jobs, from feature level 4 on. Their ids begin with their key. */
+/** Adds debounced jobs, from feature level 4 on. A job's id begins with its debounce key. */
 import { hasFeature } from "../../../../support/Features.ts"
 import { isAmount, type JobHeader, keepMsOf, priorityOf } from "../Job.ts"
 import type { BulkResult, NewJob } from "../JobCommands.ts"
@@ -25,7 +25,10 @@ const unbegun = (store: Keys, keys: QueueKeys, series: string, id: string): Stor
   return hasBegun ? undefined : place
 }
 
-/** Returns the earliest time that the `maxDelay` of any call has set for this job. */
+/**
+ * Returns the time beyond which a debounced job can't be postponed. It is the earliest deadline
+ * that the `maxDelay` of this call or of an earlier one has set.
+ */
 const latestMsOf = ({ options }: JobHeader, before: JobHeader | undefined, timeMs: number): number => {
   const earlierMs = before?.options?.latestMs
   const ownMs = isAmount(options?.maxDelayMs) ? timeMs + options.maxDelayMs : Infinity

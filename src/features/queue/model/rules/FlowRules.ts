@@ -134,8 +134,9 @@ export class FlowRules {
   }
 
   /**
-   * Returns a refusal if an id is in use. An earlier flow holds its ids while it is being added,
-   * and after its end until the leader has cleaned it up.
+   * Returns `IdsTaken` if one of the ids is in use, and `Busy` if an earlier flow still holds one.
+   * A flow holds its ids while it is being added, and after its end until the leader has cleaned it
+   * up.
    */
   #refuseIds(jobs: ReadonlyArray<FlowJob>, isBeingAdded: boolean): PartResult | undefined {
     const store = this.#store
@@ -221,7 +222,8 @@ export class FlowRules {
   /** Returns the parent, if it still waits for this job. */
   #waiterOf({ id, member: { parent }, queue }: Found): Found | undefined {
     const link = parent && this.#store.get(childKey(flowKeysOf(parent).pending, parent.index))
-    // After a removal, a later flow can have a parent with the same id.
+    // Check that the link names this job, because the parent may have been removed, and its id
+    // reused by a later flow.
     return parent && link && textOf(link.value) === encodeChild({ id, queue }) ? this.find(parent) : undefined
   }
 
@@ -357,7 +359,10 @@ export class FlowRules {
     this.#release(job, member.dueMs, blocked.value, place)
   }
 
-  /** Removes a job by the key that the leader names. Only `cancel` removes a job that runs. */
+  /**
+   * Removes a job of a flow. `place` is its key as the leader has found it. A running job is only
+   * detached from its parent, unless an ancestor was cancelled or the queue has no worker.
+   */
   #remove(job: Found, place: string | undefined): void {
     const store = this.#store
     const { blocked, ended, id, keys } = job
@@ -385,8 +390,8 @@ export class FlowRules {
   }
 
   /**
-   * Gives the parent a job's result. The results of the job's own children stay for as long as its
-   * record does.
+   * Handles a job that has completed or was removed: gives its parent the result, and deletes its
+   * flow keys. The results of the job's own children stay for as long as its record does.
    */
   #end(job: Found, waiter: Found | undefined): void {
     const store = this.#store

@@ -42,14 +42,20 @@ const startsOf = (keys: QueueKeys, group: string, { perMs }: Rate): string => `$
 export const left = (store: Keys, keys: QueueKeys, group: string, rate: Rate | undefined): number =>
   rate === undefined ? Infinity : rate.jobs - store.count(startsOf(keys, group, rate))
 
-/** Counts a start, or returns false if the group must wait. `position` is unique in the command. */
+/**
+ * Records that a job of the group starts. Returns false instead if the group's rate is used up.
+ * `position` distinguishes the starts within one command.
+ */
 export const start = (store: Keys, keys: QueueKeys, group: string, rate: Rate, position: number): boolean => {
   if (left(store, keys, group, rate) <= 0) return false
   store.put(`${startsOf(keys, group, rate)}${store.revision}-${position}`, "")
   return true
 }
 
-/** Writes the time into a start that has none, or whose time shows that the clock was set back. */
+/**
+ * Writes the current time into a start's key, and schedules its expiry. It does so if the key has
+ * no time yet, or a time in the future, which shows that the clock was set back.
+ */
 export const stamp = (store: Keys, keys: QueueKeys, { key, value }: Stored, timeMs: number): void => {
   if (!hasFeature(store, "groupRates") || (value.length > 0 && !(Number(textOf(value)) > timeMs + clockStepMs))) return
   const { id } = splitKey(keys.starts, key)

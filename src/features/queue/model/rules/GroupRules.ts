@@ -20,7 +20,7 @@ export interface Holder {
   readonly id: string
   readonly key: string
   readonly header: JobHeader
-  /** Its place in the group. */
+  /** The job's place in its group's queue. It returns there if it loses the turn. */
   readonly place: string
 }
 
@@ -73,7 +73,10 @@ const holders = (store: Keys, keys: QueueKeys, group: string, count: number = tu
   return found.toSorted((a, b) => Number(a.place < b.place) - Number(a.place > b.place))
 }
 
-/** Returns false if no job that waits for a worker can have a lower priority than this one. */
+/**
+ * Returns true if some waiting job may have a lower priority than `header`. This cheap test saves
+ * reading a group's holders when none of them can be overtaken.
+ */
 const hasLessUrgent = (store: Keys, keys: QueueKeys, header: JobHeader): boolean => {
   const behind = `${placeAfter(0, 0, priorityOf(header)).slice(0, -23)}:`
   return store.first(keys.waiting, 1, `${keys.waiting}${behind}`).length + store.first(keys.suspects, 1).length > 0
@@ -82,7 +85,10 @@ const hasLessUrgent = (store: Keys, keys: QueueKeys, header: JobHeader): boolean
 const overtakes = (store: Keys, place: string, header: JobHeader, holder: Holder): boolean =>
   continuesAttempt(store, header) ? place < holder.place : priorityOf(header) > priorityOf(holder.header)
 
-/** Pairs the first jobs that wait for a turn with the holders whose turn they take. */
+/**
+ * Finds the jobs at the head of a group's queue that may take another job's turn, because they have
+ * a higher priority, or are older and were woken. Returns each with the holder that loses its turn.
+ */
 const overtaking = (store: Keys, keys: QueueKeys, group: string): ReadonlyArray<readonly [Stored, Holder]> => {
   const [next] = hasFeature(store, "revocableTurns") ? store.first(keys.waitingIn(group), 1) : []
   const header = next && decodeHeader(next.value)

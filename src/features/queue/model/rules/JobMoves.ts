@@ -32,12 +32,15 @@ export interface Keys extends Writer {
   readonly revision: number
   readonly level: number
   readonly get: (key: string) => Stored | undefined
-  /** Returns the first keys below a prefix. Only the rules from level 4 on use `from`. */
+  /**
+   * Returns the first `count` keys below a prefix, starting at the key `from` if given. Rules below
+   * level 4 don't pass `from`.
+   */
   readonly first: (prefix: string, count: number, from?: string) => ReadonlyArray<Stored>
   readonly count: (prefix: string) => number
   /** Returns the key of a job that waits or is delayed. */
   readonly placeOf?: (keys: QueueKeys, id: string) => Stored | undefined
-  /** Brings the flow of a job up to date with its end, from level 4 on. */
+  /** Updates a job's flow after the job has ended. It is present from feature level 4 on. */
   readonly follow?: (id: string) => void
   /** Tells a worker of its new jobs. `room` is the number of further ones that it can take. */
   readonly deliver?: (worker: string, jobs: ReadonlyArray<DispatchedJob>, room: number) => void
@@ -56,7 +59,10 @@ export class Moves {
   /** The number of jobs that have begun to wait for a worker. */
   waiting = 0
 
-  /** Jobs wait behind those that were added up to `revision`. `next` orders them. */
+  /**
+   * Jobs that these moves queue wait behind those that were added up to `revision`. `next` is the
+   * first sequence number for their places.
+   */
   constructor(writer: Writer, keys: QueueKeys, revision: number, next: number = 0) {
     this.#writer = writer
     this.#keys = keys
@@ -113,7 +119,7 @@ export class Moves {
     this.endTurn(id, header)
   }
 
-  /** Turns a job into a dead letter. */
+  /** Marks a job as failed for good. */
   fail(id: string, header: JobHeader, error: string, atMs: number): void {
     this.#writer.put(this.#keys.failedAt(atMs, id), encodeFailure(header, error.slice(0, errorMax)))
     this.#writer.put(this.#keys.endOf(id), encodeOutcome("failed", atMs))

@@ -36,7 +36,10 @@ export const append = (store: Keys, keys: QueueKeys, log: Extract<Action, { read
   store.put(keys.log(id), isFull ? none : Buffer.concat(latest))
 }
 
-/** Makes sure that a job has its own log, so that `sweep` later finds its other keys. */
+/**
+ * Creates an empty log for a job that has none. Call it before storing errors or steps, because
+ * `sweep` deletes those only together with a log.
+ */
 export const begin = (store: Keys, keys: QueueKeys, id: string): void => {
   sweep(store, keys, id)
   if (store.get(keys.log(id)) === undefined) store.put(keys.log(id), none)

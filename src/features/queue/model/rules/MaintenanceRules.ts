@@ -54,7 +54,10 @@ const expire = ({ keys, moves, store }: RuleContext, due: Stored): void => {
   if (ended?.createRevision === due.createRevision) store.delete(ended.key)
 }
 
-/** Corrects a key that the leader has named, if it still needs that. */
+/**
+ * Checks a key that the leader has listed in `Keep`, and repairs it if that is still needed. The
+ * key's prefix decides what that means.
+ */
 const correct = (context: RuleContext, key: string): void => {
   const { keys, store, timeMs } = context
   const found = store.get(key)

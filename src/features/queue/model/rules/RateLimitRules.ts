@@ -108,6 +108,9 @@ export const maintain = (store: Keys, keys: QueueKeys, timeMs: number, seen: num
   }
 }
 
-/** Returns the times at which `maintain` forgets the next starts. */
+/**
+ * Returns, for each limit, the time at which its oldest starts stop counting. The leader must run
+ * `maintain` then.
+ */
 export const endsMs = (store: Keys, keys: QueueKeys): ReadonlyArray<number> =>
   limitsOf(store, keys).flatMap(({ perMs, timed: [first] }) => first === undefined ? [] : [first[0] + countsMs(perMs)])

@@ -12,7 +12,10 @@ export class RuleContext {
   readonly moves: Moves
   /** The most jobs that the command dispatches. */
   readonly dispatchMax: number
-  /** The number of jobs that the command may still move by itself. The leader moves the rest. */
+  /**
+   * The work that the command may still do on maintenance, such as moving due jobs, counted in
+   * plain jobs. The leader does the rest in later commands.
+   */
   budget: number
 
   constructor(store: Keys, { queue, timeMs }: Omit<JobCommand, "action">, limit: number) {
@@ -24,7 +27,7 @@ export class RuleContext {
     this.budget = limit
   }
 
-  /** Deletes a key, and charges it to the budget. */
+  /** Deletes a job's key, and subtracts the job's cost from `budget`. */
   take(key: string, header?: Uint8Array): void {
     this.budget -= weightOf(key, header)
     this.store.delete(key)

@@ -14,7 +14,10 @@ import type { Keys } from "./JobMoves.ts"
 interface Progress {
   readonly nextMs: number
   readonly sinceMs: number
-  /** Pairs of `nextMs` and `sinceMs` from before the clock was set back, the latest first. */
+  /**
+   * Earlier values of `nextMs` and `sinceMs`, in pairs, the latest first. A pair is saved whenever
+   * the clock is set back, so that the schedule can resume there if the clock jumps forward again.
+   */
   readonly former: ReadonlyArray<number>
 }
 
@@ -69,7 +72,7 @@ export const fire = (
     const dueMs = timeIn(keys.due, key)
     const name = splitKey(keys.due, key).id
     const stored = store.get(keys.schedules + name)
-    // The schedule has changed since the leader has read it.
+    // Skip the schedule if it has changed since the leader read it.
     if ((stored?.revision ?? 0) !== revision || !key.startsWith(keys.due)) return []
     store.delete(key)
     const schedule = stored && decodeSchedule(stored.value)

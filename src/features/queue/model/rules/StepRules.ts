@@ -51,7 +51,10 @@ export const suspend = (
   store.follow?.(id)
 }
 
-/** Returns the header with which a job runs. */
+/**
+ * Returns the header for a job that begins to run. It clears `suspended`, and notes in `hasWaited`
+ * that the job has come back from a wait.
+ */
 export const resumed = (store: Keys, header: JobHeader): JobHeader => {
   if (!hasFeature(store, "steps") || header.options?.suspended === undefined) return header
   const options = { ...header.options, suspended: undefined }
@@ -90,7 +93,10 @@ export const leaveToNewer = (
   return true
 }
 
-/** Returns the delayed key of a job that is suspended, for any reason or `only` for one. */
+/**
+ * Returns a job's key below `delayed` if the job is suspended. With `only`, it must be suspended
+ * for that reason.
+ */
 export const suspendedPlace = (
   store: Keys,
   keys: QueueKeys,
@@ -102,7 +108,10 @@ export const suspendedPlace = (
   return reason !== undefined && reason === (only ?? reason) ? place : undefined
 }
 
-/** Lets a suspended job run again. A running job instead runs again as soon as it tries to wait. */
+/**
+ * Puts a suspended job back into the queue. If the job is running, this writes its `unread` key
+ * instead, so that it runs again at once when it next tries to wait.
+ */
 export const wake = (store: Keys, keys: QueueKeys, moves: Moves, id: string): void => {
   const suspended = suspendedPlace(store, keys, id)
   if (suspended !== undefined) {

@@ -40,7 +40,7 @@ export class CallScope {
   /** The names that the calls have taken, including those of nested steps. */
   readonly names: Array<string> = []
 
-  /** `step` is the path of the step whose work this is, and empty for the work of the job. */
+  /** `step` is the path of the step that makes this scope's calls, or "" for the job's handler. */
   constructor(run: RunOfScopes, step: string) {
     this.run = run
     this.sequencer = new Sequencer(
@@ -87,5 +87,5 @@ export interface StepWork {
   hasFailed?: boolean
 }
 
-/** The step in whose work this code runs. */
+/** The step or clean-up that the current fiber runs in. `undefined` in the handler itself. */
 export const Within = Context.Reference<StepWork | undefined>("titan/queue/Within", { defaultValue: () => undefined })

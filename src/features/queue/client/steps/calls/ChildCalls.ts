@@ -46,7 +46,10 @@ const place = Effect.fnUntraced(function*(run: JobSteps, path: string, count: nu
   return rangeOf(yield* journal.write({ path, text: JSON.stringify({ from, count }) }))
 })
 
-/** Adds the children that are missing, and returns their positions. */
+/**
+ * Adds those children of the call that don't exist yet. Returns the range of indexes of all its
+ * children.
+ */
 const add = Effect.fnUntraced(function*(run: JobSteps, name: string, children: ReadonlyArray<ChildJob>) {
   const { input, job, journal, queue } = run
   const jobs = yield* Effect.catchTag(

@@ -36,7 +36,7 @@ import { MessageWaits } from "./MessageWaits.ts"
 
 /** The rules in which `workflow` differs from `work`. */
 export interface RunRules extends ScopeRules {
-  /** Wraps the handler, inside of its time limit. */
+  /** Wraps the handler. The job's time limit applies to the wrapped effect. */
   readonly around?: <A, E, R>(run: JobSteps, handler: Effect.Effect<A, E, R>) => Effect.Effect<A, E, R>
   /** Runs when the handler has ended, even if it has made no call. */
   readonly checkEnd?: (run: JobSteps, exit: Exit.Exit<unknown, unknown>, restore: Restore) => Effect.Effect<void>
@@ -106,7 +106,10 @@ export class JobSteps implements RunOfScopes {
   readonly failed = new Map<unknown, string>()
   #timelines: ReadonlyMap<string, History.Timeline> | undefined
   readonly #usedScopes = new Set<string>()
-  /** The time at which the job left to wait. `wentOn` clears it. */
+  /**
+   * The time at which the job left its worker to wait. `wentOn` uses it to measure how long the
+   * handler went on afterwards, and clears it.
+   */
   #leftMs: number | undefined
 
   /** The index that the next added child gets among all children of the job. */
@@ -117,7 +120,9 @@ export class JobSteps implements RunOfScopes {
    */
   readonly sparePlaces = new Map<string, ReadonlyArray<number>>()
   readonly messageWaits = new MessageWaits()
-  /** Set once the job leaves its worker, to wait or to begin again. */
+  /**
+   * The outcome to report for this run, set once the job leaves its worker to wait or to run again.
+   */
   suspension: Ending | undefined
   /** True once the time limit or the worker interrupts a workflow. */
   isInterrupted = false
@@ -411,7 +416,8 @@ export class JobSteps implements RunOfScopes {
   }
 
   /**
-   * How long a run stays in its worker, from its start, before a wait may suspend it. See `wentOn`.
+   * How long a run stays in its worker, from its start, before a wait may suspend it. It is 0
+   * unless `wentOn` has found that an earlier run was suspended too soon.
    */
   get #stayMs(): number {
     const stayMs = Number(this.journal.known(pathOf("message", overrun))?.text ?? 0) || 0

@@ -8,7 +8,10 @@ import { parsePath } from "../../../model/StepRecords.ts"
 export interface OpenWait {
   readonly name: string
   readonly moment: number
-  /** True if a call that began together with it has ended first. Only `work` needs this. */
+  /**
+   * True if another call that began together with this wait has ended first, so the wait may have
+   * lost a race. Only `work` needs this.
+   */
   mayHaveLost: boolean
   /** True if a later wait for the same message name has begun after `mayHaveLost` was set. */
   isReplaced: boolean

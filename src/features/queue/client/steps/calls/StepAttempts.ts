@@ -61,8 +61,8 @@ const evictLater = Effect.fnUntraced(function*(run: JobSteps): Effect.fn.Return<
 })
 
 /**
- * Refuses to repeat a failed step that has inner steps. Those keep their stored outcomes, so they
- * would not run again.
+ * Refuses a second call of a failed step if that step has inner steps. The inner steps would return
+ * their stored outcomes instead of running again.
  */
 const refuseRepeatedParts = Effect.fnUntraced(function*(run: JobSteps, call: Call, path: string) {
   const { kind, name, occurrence } = parsePath(call.id)

@@ -65,7 +65,7 @@ class MessageWait {
   readonly #name: string
   readonly #wait: OpenWait
   readonly #own: number
-  /** True if it has begun while an earlier wait of this name was open. */
+  /** True if this wait began while an earlier wait for the same message name was open. */
   readonly #isBehindOther: boolean
   readonly #inherited: ReadonlyArray<number>
 
@@ -96,7 +96,10 @@ class MessageWait {
     return this.#inherited.find((place) => this.#at(place)?.text !== timedOut) ?? this.#own
   }
 
-  /** Stores a timeout under the message's own key, so that only one of the two ever counts. */
+  /**
+   * Writes a timeout at the message's key, unless the message is there, and returns what the key
+   * holds. Because they share a key, a wait can't both time out and get its message.
+   */
   #close(place: number): Effect.Effect<KnownRecord, StepError> {
     return this.#run.journal.write({ path: pathOf("message", this.#name, place), text: timedOut })
   }

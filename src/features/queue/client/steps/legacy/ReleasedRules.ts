@@ -1,4 +1,4 @@
-/** The rules of steps inside of `work`, on which programs for 0.2 and 0.3 rely. */
+/** The rules for steps in `queue.work`. Programs written for Titan 0.2 and 0.3 rely on them. */
 import * as Effect from "effect/Effect"
 import { hasRetries, policyOf } from "../../RetryBackoff.ts"
 import type { RunRules } from "../RunRules.ts"

@@ -27,7 +27,7 @@ interface Given {
   readonly error: unknown
   /** The number of calls that had begun when the handler received this failure. */
   readonly callCount: number
-  /** Its position in the timeline, if an earlier run has stored it. */
+  /** The failure's position in the timeline, if an earlier run has stored it. */
   readonly position?: number
   readonly copy?: WatchedCopy
 }

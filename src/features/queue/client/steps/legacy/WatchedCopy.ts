@@ -34,7 +34,7 @@ const watchedGaps = (missed: Set<string>): Gaps => {
 export class WatchedCopy extends ErrorCopy {
   /** The missing parts that code has looked at, such as "the field response.data". */
   readonly missed: Set<string>
-  /** True if its class is in the worker's option `errors`. */
+  /** True if the error's class is in the worker's option `errors`. */
   readonly isListed: boolean
 
   constructor(stored: StoredError, listed: ReadonlyArray<ErrorClass>) {

@@ -25,7 +25,8 @@ export interface Call {
    */
   readonly endedBefore?: ((gate: Gate, id: string) => Effect.Effect<boolean, StepError>) | undefined
   /**
-   * The time of its outcome by the leader's clock. Set only if any call was in a wait at that time.
+   * The time of the call's outcome, by the leader's clock. Set only if some call of the scope was
+   * waiting then.
    */
   endedAtMs?: number
 }
@@ -37,21 +38,21 @@ export type NextTurn = Deferred.Deferred<Turn, StepError>
  * has given it the turn. It leaves `Working` without needing the turn.
  */
 export type CallState =
-  /** Has neither got a stored outcome nor started. */
+  /** The call has been made, and waits for its stored outcome or for permission to start. */
   | { readonly _tag: "Asking"; readonly call: Call; readonly turn: NextTurn }
   /** A `job.patched`, which only needs to know whether earlier runs got beyond this point. */
   | { readonly _tag: "Probing"; readonly call: Call; readonly turn: NextTurn }
-  /** Has the turn. No other call gets one meanwhile. */
+  /** The call has the turn. No other call gets it meanwhile. */
   | { readonly _tag: "Active"; readonly call: Call }
-  /** Runs the work of its step. */
+  /** The call is running the work of its step. */
   | { readonly _tag: "Working"; readonly call: Call }
   /**
-   * Its work has ended at `atMs`, by this machine's clock. It waits for the turn to deliver the
-   * outcome.
+   * The call's work ended at `atMs`, by this machine's clock. The call waits for the turn, so that
+   * it can deliver the outcome.
    */
   | { readonly _tag: "Finished"; readonly call: Call; readonly turn: NextTurn; readonly atMs: number }
   | { readonly _tag: "Waiting"; readonly call: Call; readonly turn: NextTurn; readonly wait: Wait }
-  /** Has ended, with or without an outcome. */
+  /** The call has ended, with or without an outcome. */
   | { readonly _tag: "Gone"; readonly call: Call }
 
 type Tag = CallState["_tag"]
@@ -60,7 +61,10 @@ type StateOf<T extends Tag> = Extract<CallState, { readonly _tag: T }>
 
 export class CallStates {
   readonly #all = new Map<string, CallState>()
-  /** An index of `#all`, because a job can have thousands of calls. */
+  /**
+   * The same calls as in `#all`, by state. This avoids scans, because a job can have thousands of
+   * calls.
+   */
   readonly #byTag: Record<Tag, Map<string, CallState>> = {
     Asking: new Map(),
     Probing: new Map(),

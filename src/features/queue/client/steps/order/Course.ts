@@ -37,7 +37,10 @@ export type Stop = (expected: string, actual: string | undefined) => Effect.Effe
 
 const isStep = (call: string): boolean => ["step", "transaction"].includes(parsePath(call).kind)
 
-/** Delays new calls until the handler has made every recorded call. */
+/**
+ * The course of workflows. It holds new calls back until the handler has made every recorded call,
+ * and calls `stop` if one of those stays missing.
+ */
 export const strictCourse = (stop: Stop): Course => ({
   recordsAll: true,
   next: (replay) => {

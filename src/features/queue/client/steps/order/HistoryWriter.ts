@@ -31,11 +31,11 @@ export class HistoryWriter {
   readonly #unlisted = new Map<string, number>()
   /** The call whose outcome is stored but not yet handed to the handler. */
   #unseen: string | undefined
-  /** The answers of `job.patched` in this run, and those that no note has yet. */
+  /** The answers of `job.patched` in this run. `#newPatches` has those that aren't stored yet. */
   readonly #patches = new Map<string, boolean>()
   readonly #newPatches: Array<PatchAnswer> = []
   #hasFailed: true | undefined
-  /** True once this run has got a new outcome. */
+  /** True once a call has got a new outcome in this run, as opposed to a replayed one. */
   hasAppended = false
   hasSlowCalls = false
   /**
@@ -61,7 +61,7 @@ export class HistoryWriter {
     this.#unlisted.clear()
   }
 
-  /** Notes that the work has got the outcome of a call. */
+  /** Notes that the handler has received the outcome of a call. */
   end(call: string): void {
     this.#unlisted.delete(call)
     this.#unseen = undefined
@@ -94,8 +94,9 @@ export class HistoryWriter {
   }
 
   /**
-   * Returns true if the outcome of a call needs no entry. That is so for a call of the handler
-   * itself, if no note lists it yet, and no other call still has to be listed in one.
+   * Returns true if the outcome of a call needs no entry in the history. That requires that the
+   * handler made the call itself, outside of any step, and that it is the only new call that no
+   * note lists yet.
    */
   skip(replay: Replay, call: string): boolean {
     const calls = this.#newCalls(replay)

@@ -37,7 +37,10 @@ export class Pacing {
     if (gate.slowMs > 0 && this.#timeline.timers.size === 0) this.#blocked ??= { gate, sinceMs: nowMs }
   }
 
-  /** True while the replay waits for a call that a timer outside of the history begins. */
+  /**
+   * True while the replay waits for the handler to make a call that is delayed by an unrecorded
+   * timer.
+   */
   get isBlocked(): boolean {
     return this.#blocked !== undefined
   }

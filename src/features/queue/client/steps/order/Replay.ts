@@ -48,7 +48,10 @@ export class Replay {
   #latest = ""
   #hasPassedTail = false
   #hasJumpedToEnd = false
-  /** The jumps that are not stored yet. Later runs take them without waiting. */
+  /**
+   * The jumps of this run that are not stored yet. Once stored, they let later runs make the same
+   * jumps without first waiting for the missing calls.
+   */
   readonly jumps: Array<Jump> = []
   readonly pacing: Pacing
   /**
@@ -104,7 +107,7 @@ export class Replay {
     return this.#awaited.at(-1)
   }
 
-  /** The first call that waits to start, and that no earlier run has made. */
+  /** The first call that waits to start and is new, which means that no earlier run has made it. */
   get firstNew(): string | undefined {
     for (const call of this.#new) {
       if (this.#calls.in("Asking").has(call)) return call
@@ -192,7 +195,7 @@ export class Replay {
     return this.#hasPassedTail ? { _tag: "Live" } : this.blockedAt(undefined)
   }
 
-  /** Notes that the work gets a stored outcome. */
+  /** Notes that the handler gets a stored outcome, and moves the cursor past its entry. */
   give(entry: Entry): void {
     this.#given.add(entry)
     this.pacing.give(entry)
@@ -201,7 +204,7 @@ export class Replay {
     this.#hasPassedTail = false
   }
 
-  /** Notes that the work gets a new outcome. */
+  /** Notes that the handler gets a new outcome. After `jumpToNew`, this records the jump to it. */
   append(call: string): void {
     if (this.#hasJumpedToEnd) this.jumps.push([this.#latest, call])
     this.#hasJumpedToEnd = false

@@ -38,7 +38,10 @@ export class Requests {
     this.#clock = clock
   }
 
-  /** The time until which the job waits for its requests, or `-Infinity` without any. */
+  /**
+   * The time until which the job stays in its worker so that its open requests can finish.
+   * `-Infinity` if there are none.
+   */
   get untilMs(): number {
     let latestMs = -Infinity
     for (const [fiber, { hasForked, sinceMs }] of this.#fibers) {

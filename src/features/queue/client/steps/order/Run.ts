@@ -35,6 +35,6 @@ export interface Host {
   readonly mustStay: () => boolean
   /** Asks the running steps of a failed attempt to stop. */
   readonly abort: () => void
-  /** Returns the errors of steps that the work has never awaited. */
+  /** Returns the errors of failed steps whose promises the handler has never awaited. */
   readonly ignored: () => ReadonlySet<unknown>
 }

@@ -76,7 +76,10 @@ export class Sequencer {
     this.#waits = new OpenWaits(run.journal, this.#calls.in("Waiting"))
   }
 
-  /** The history before this run. It is known from the first turn on. */
+  /**
+   * The history that earlier runs have stored. `undefined` until `load` has read it, which is
+   * before the first turn.
+   */
   get timeline(): Timeline | undefined {
     return this.#replay?.timeline
   }
@@ -166,7 +169,7 @@ export class Sequencer {
     return this.#nextTurn((turn) => ({ _tag: "Waiting", call, turn, wait }))
   }
 
-  /** Stores the outcome of a call as the next entry. */
+  /** Stores the outcome of a call as the next entry of the history. */
   commit({ endedAtMs, id }: Call, outcome: NewRecord): Effect.Effect<void, StepError> {
     return this.#replay === undefined
       ? Effect.die("a call has an outcome before its first turn")
@@ -326,7 +329,10 @@ export class Sequencer {
     return Effect.flatMap(implied, (isGiven) => isGiven ? Effect.void : this.#give(replay, entry))
   }
 
-  /** Starts calls, or hands over a new outcome. A finished step never loses against a timer. */
+  /**
+   * Advances the run once the replay is over: starts the new calls, or gives the turn to a call or
+   * timer that has ended. A finished step comes before a timer that is due.
+   */
   #goOn(replay: Replay, starting: ReadonlyArray<Call>): Effect.Effect<unknown, StepError> {
     this.timers.endReplay()
     if (starting.some(({ isWait }) => isWait) || (starting.length > 0 && !this.timers.isOverdue)) {
@@ -378,7 +384,10 @@ export class Sequencer {
     }
   )
 
-  /** Waits for the calls that earlier runs had begun by now, and then lets the course decide. */
+  /**
+   * Handles a replay that is blocked because the handler has not made a recorded call. Waits for
+   * that call as long as the course allows, and then calls the course's `giveUp`.
+   */
   readonly #whileBlocked = Effect.fnUntraced(function*(this: Sequencer, replay: Replay, blocked: Blocked) {
     if (yield* this.#giveImplied(replay, blocked.gate, this.#asking.keys())) return
     if (this.#isClosed && this.#asking.size > 0) {
@@ -396,7 +405,10 @@ export class Sequencer {
     if (entry !== undefined) yield* this.#give(replay, entry)
   })
 
-  /** Gives the turn to the step, wait or timer that has ended first, or lets the job leave. */
+  /**
+   * Gives the turn to the step, wait or timer that has ended first. If none has ended and all calls
+   * are waiting, the job may leave its worker.
+   */
   readonly #endFirst = Effect.fnUntraced(function*(this: Sequencer, replay: Replay) {
     const { clock, limitAtMs } = this.#run
     const nowMs = yield* clock.nowMs

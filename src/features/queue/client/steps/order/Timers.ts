@@ -28,9 +28,12 @@ export interface Timer {
   readonly name: string
   readonly place: string
   readonly ms: number
-  /** The time from which its duration counts, by this machine's clock. */
+  /**
+   * The time at which the timer began, by this machine's clock. An outage or the end of the replay
+   * can set it to a later time.
+   */
   sinceMs: number
-  /** The due time that this run has stored for it, by the leader's clock. */
+  /** The due time that this run has stored for the timer, by the leader's clock. */
   storedMs?: number
   readonly resume: (leftMs: Effect.Effect<number>) => void
 }
@@ -59,11 +62,14 @@ export class Timers {
    * timers that have begun since, and `counts` does so for each duration.
    */
   #anchor = { event: "", atMs: 0, timers: 0, counts: new Map<number, number>() }
-  /** The names of the timers of the history that this run has begun. */
+  /** The names of the recorded timers that the handler has started again in this run. */
   readonly #resumed = new Set<string>()
   #offsetMs = 0
   #hasNewFiring = false
-  /** True once a new outcome or firing has followed the replay. */
+  /**
+   * True once the run has got past its history: a call has a new outcome, or a timer has fired
+   * anew.
+   */
   #hasGoneOn = false
   #isLive = false
   #isClosed = false
@@ -170,7 +176,7 @@ export class Timers {
     return first
   }
 
-  /** True if a timer was due when the latest call began or ended. */
+  /** True if a pending timer was already due when the latest call began or ended. */
   get isOverdue(): boolean {
     return this.dueMs(this.first()) <= this.#anchor.atMs
   }
@@ -180,7 +186,9 @@ export class Timers {
     return this.#pending.get(fired.find((name) => this.#pending.has(name)) ?? "")
   }
 
-  /** Returns true if the replay has yet to begin or fire a timer before this point. */
+  /**
+   * Returns true if this run has yet to begin or fire a timer that the history has before `gate`.
+   */
   areBehind(gate: Gate): boolean {
     const missing = gate.timers.filter((name) => !this.#resumed.has(name))
     if (!this.#isLive) return missing.length > 0 || this.firedBefore(gate) !== undefined
@@ -237,7 +245,7 @@ export class Timers {
     })
   }
 
-  /** Returns the facts that the history lacks. */
+  /** Returns the facts about timers that are not stored yet, and forgets them. */
   takeFacts(): ReadonlyArray<TimerFact> {
     for (const timer of this.#unnoted) this.#note(timer)
     return this.#facts.splice(0)
@@ -250,7 +258,8 @@ export class Timers {
   keepsJob(wakes: Timeline["wakes"], limitAtMs: number): boolean {
     const { atMs } = this.#anchor
     const halfMs = (atMs + limitAtMs) / 2
-    // Leaving would interrupt a request, and a timer may be its timeout.
+    // Stay while a request is open, because leaving would interrupt it. A pending timer may be that
+    // request's timeout, and would then run out while the job is away.
     if (this.size > 0 && this.#clock.elapsedMs < Math.min(this.requests.untilMs, halfMs)) return true
     const last = wakes.at(-1)
     if (last === undefined) return this.dueMs(this.first()) <= Math.min(atMs + timerStayMs, halfMs)
@@ -262,8 +271,9 @@ export class Timers {
   }
 
   /**
-   * Returns the shortest time for which a repeating timer, such as a heartbeat, lets its job sleep.
-   * That time grows, because the timer would otherwise keep waking the job throughout a long wait.
+   * Returns the shortest time for which a job stays suspended before this timer may wake it. It is
+   * 0 at first, and grows once similar timers have woken the job several times. Otherwise a
+   * repeating timer, such as a heartbeat, would keep waking the job throughout a long wait.
    */
   #pauseMs({ ms }: Timer, wakes: Timeline["wakes"]): number {
     const isLikeIt = (name: string): boolean => isSimilar(this.#timeline.timers.get(name)?.ms ?? 0, ms)

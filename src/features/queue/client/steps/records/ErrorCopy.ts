@@ -6,7 +6,10 @@ import { classOf, type StoredError, type StoredObject, type StoredValue } from "
 
 const copies = new WeakSet<object>()
 
-/** Returns true for a rebuilt error. Titan must pass it on without inspecting it. */
+/**
+ * Returns true if `error` was rebuilt from its stored form. Titan must pass such a copy to the
+ * handler unread, because a `WatchedCopy` would count any read as one by the handler.
+ */
 export const isCopy = (error: unknown): boolean => copies.has(propertiesOf(error))
 
 /** Supplies substitutes for the parts of an error that were not stored or can't be rebuilt. */
@@ -84,7 +87,10 @@ export class ErrorCopy {
     return target
   }
 
-  /** Creates an instance of the nearest known class. Its constructor's arguments are not known. */
+  /**
+   * Creates an instance of the error's class, or of the nearest ancestor that the worker knows. It
+   * doesn't call the class's constructor, because the arguments are not known.
+   */
   #create({ classes, hidden = {} }: StoredObject): object {
     const known = classes.map((name) => classOf(name, this.#listed))
     const nearest = known.find((one) => one !== undefined)

@@ -60,7 +60,7 @@ export interface Note {
   readonly scope?: string | undefined
   /** The call whose outcome was stored together with this note, at the same revision. */
   readonly call?: string | undefined
-  /** True if that outcome has come after the handler had failed. */
+  /** True if the outcome of `call` came only after the handler had failed. */
   readonly isLate?: true | undefined
   readonly begun?: ReadonlyArray<string> | undefined
   /**
@@ -81,7 +81,7 @@ export interface Note {
    */
   readonly requiresPatches?: true | undefined
   readonly timers?: ReadonlyArray<TimerFact> | undefined
-  /** True if the next note has further facts of the same moment. */
+  /** True if `timers` didn't fit into this note, and continues in the next one. */
   readonly isContinued?: true | undefined
   /** A period whose outcomes a replay hands over at their original pace (`Pacing.ts`). */
   readonly paced?: readonly [fromMs: number, toMs: number] | undefined
@@ -109,7 +109,10 @@ export interface Failure {
    * history, so that the call runs again.
    */
   readonly refused?: string | undefined
-  /** True if the work has treated the stored error differently from the original one. */
+  /**
+   * True if the handler may have treated the stored copy of the error differently from the
+   * original. The step then runs again in every run.
+   */
   readonly isMisread?: boolean | undefined
 }
 
@@ -123,7 +126,7 @@ export interface Gate {
   readonly timers: Array<string>
   /** The timers that have fired before this point, in their order. */
   readonly fired: Array<string>
-  /** The calls that these timers have ended. */
+  /** The calls that the handler interrupted after the timers in `fired` had fired. */
   readonly dropped: Array<string>
   /** The time of the latest note with `slowMs`. */
   slowAtMs?: number
@@ -152,10 +155,10 @@ export interface Entry {
 
 const newGate = (): Gate => ({ begun: [], timers: [], fired: [], dropped: [], slowMs: 0, atMs: 0, revision: 0 })
 
-/** Returns the prefix of the failed attempts of a call. */
+/** Returns the path prefix of the records of a call's failed attempts. */
 export const attemptsPath = (call: string): string => `attempt/${escape(call)}/`
 
-/** The history of the work of a job, or of the work of one step. */
+/** The history of the calls that a job's handler, or one of its steps, has made. */
 export class Timeline {
   readonly entries: Array<Entry> = []
   /**
@@ -183,7 +186,10 @@ export class Timeline {
   readonly timers = new Map<string, StoredTimer>()
   /** The names for which each run must call `job.patched`. */
   readonly requiredPatches = new Set<string>()
-  /** The required patches that no call has followed. */
+  /**
+   * The required patches after which no call has begun yet. Reopening a failure moves them to
+   * `liftedPatches`.
+   */
   readonly #latestPatches = new Set<string>()
   /**
    * The patches that are no longer required, because the handler may have asked for them only in
@@ -210,9 +216,12 @@ export class Timeline {
    * open has no entry or note, so only this set shows it.
    */
   readonly sealed = new Set<string>()
-  /** The gate behind the last entry. */
+  /** The gate after the last entry. It collects what has happened since the last outcome. */
   tail: Gate = newGate()
-  /** The number of entries that there were when the last call began. */
+  /**
+   * The number of entries at the time when the last call began. No call has followed the entries
+   * from this position on.
+   */
   lastBegunAt = 0
   /** True if a call began late, because it waited for a timer or other code outside of steps. */
   hasSlowCalls = false
@@ -234,7 +243,7 @@ export class Timeline {
     this.lastBegunAt = Math.max(this.lastBegunAt, position)
   }
 
-  /** Adds a record that proves that its call has begun. */
+  /** Notes that a call has begun, because the history has `record` for it. */
   addCall(call: string, record: StoredRecord): void {
     this.reach(record)
     this.begin(call)
@@ -389,14 +398,17 @@ export const reopenedRecords = (failures: ReadonlyArray<Failure>): ReadonlyMap<s
   return records
 }
 
-/** Returns the call to which a result or an end belongs, unless a note names another one. */
+/**
+ * Returns the id of the call that a `step`, `end` or `ended` record belongs to. If a note was
+ * stored with the record, the caller uses the note's `call` instead.
+ */
 export const callOf = (path: string, text: string): string => {
   if (path.startsWith("step/")) return path
   const { kind, name } = parsePath(path)
   return kind === "end" ? `${text}/${name}` : name
 }
 
-/** Sorts records. A note comes before the outcome that shares its revision. */
+/** Sorts records by revision. A note comes before the outcome that shares its revision. */
 export const inOrder = (records: ReadonlyArray<readonly [string, StoredRecord]>): typeof records =>
   records.toSorted(([a, first], [b, second]) =>
     first.revision - second.revision || Number(b.startsWith("note/")) - Number(a.startsWith("note/"))

@@ -39,7 +39,7 @@ export class LoggedLines {
     return earlier === 0
   }
 
-  /** Returns true if a line is new. */
+  /** Notes that the handler logs a line. Returns false if this repeats a line of an earlier run. */
   add(text: string): boolean {
     return this.#add(hash("sha256", text, "base64").slice(0, hashLength))
   }

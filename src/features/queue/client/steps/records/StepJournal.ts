@@ -53,11 +53,17 @@ export class StepJournal {
   readonly #loading = Semaphore.makeUnsafe(1)
   readonly #isHeld: Txn.Condition
   readonly #postpone: Effect.Effect<never, RequestError>
-  /** Steps are stored one by one, so that their revisions have the order of their ends. */
+  /**
+   * Serializes the writes, so that the revisions of steps are in the order in which the steps
+   * ended.
+   */
   readonly #writing = Semaphore.makeUnsafe(1)
   readonly #prefix: string
   #stored: StepLookup.StoredSteps | undefined
-  /** The records that this run has written or read one by one. */
+  /**
+   * The records that this run has written itself, or has found when it tried to write them.
+   * `#stored` may not have them yet.
+   */
   readonly #own = new Map<string, KnownRecord>()
   #paths = 0
   readonly lines = new LoggedLines()
@@ -159,7 +165,7 @@ export class StepJournal {
     if (this.#stored !== undefined) this.#worker.steps.keep(this.#job.id, this.#stored)
   }
 
-  /** Returns true if the job has gone, or a later run has taken it further than this one. */
+  /** Returns true if the job is gone, or if a later run has stored steps that this one lacks. */
   readonly isOutdated = Effect.gen({ self: this }, function*() {
     const now = yield* StepLookup.read(this.#queue, this.#job.id, undefined, this.#stored)
     const isNew = (path: string) => written.has(parsePath(path).kind) && this.known(path) === undefined
@@ -201,7 +207,10 @@ export class StepJournal {
     return createHash("sha256").update(parts).digest("hex").slice(0, 32)
   }
 
-  /** Reads a step that another program, or a request without an answer, may have stored. */
+  /**
+   * Reads a step's record from the store, bypassing the cache. Another worker may have stored it,
+   * or a write of this run that got no answer.
+   */
   reread(path: string): Effect.Effect<StepRecord | undefined, StepError> {
     const read = this.#queue.store.txn(Txn.if(this.#isHeld).then(Txn.get(this.#prefix + path)))
     return Effect.flatMap(this.patiently(read), ({ results: [found], succeeded }) => {
@@ -238,7 +247,10 @@ export class StepJournal {
     return text === undefined ? undefined : { path: this.newPath("logged"), text }
   }
 
-  /** Stores a record with its note, unless the job has one at that path. Returns the stored one. */
+  /**
+   * Stores a record, together with `note` if given, unless the job already has a record at that
+   * path. Returns the record that the path holds afterwards.
+   */
   readonly write = Effect.fnUntraced(
     function*(this: StepJournal, record: NewRecord, note?: NewRecord): Effect.fn.Return<KnownRecord, StepError> {
       const { path, text } = record

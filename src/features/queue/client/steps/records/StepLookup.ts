@@ -10,7 +10,7 @@ import { inOrder, type Records, type StoredRecord } from "./History.ts"
 
 export interface EndedChildren {
   readonly revision?: number | undefined
-  /** Their results as JSON. */
+  /** The results of the children, as JSON. */
   readonly results?: string
 }
 
@@ -20,7 +20,7 @@ export interface StoredSteps {
   /** A number that changes when a message arrives, or children end, while the job is running. */
   readonly news: number
   readonly records: Records
-  /** The children whose end a worker has read, by the name of their step. */
+  /** A cache for the `waitForChildren` calls whose children have ended, by the call's name. */
   readonly children: Map<string, EndedChildren>
 }
 

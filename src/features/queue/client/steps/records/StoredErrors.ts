@@ -15,7 +15,7 @@ import { orElse, publicForm, secretPattern, urlSecrets } from "../../ErrorDetail
 
 export interface StoredObject {
   readonly type: "object"
-  /** The names of its class and of those above it. A plain object has none. */
+  /** The names of the object's class and of its superclasses. A plain object has none. */
   readonly classes: ReadonlyArray<string>
   readonly fields: Readonly<Record<string, StoredValue>>
   /** The fields that are not enumerable, and the values of its class's getters. */
@@ -31,12 +31,15 @@ export type StoredValue =
   | { readonly type: "list"; readonly items: ReadonlyArray<StoredValue> }
   | { readonly type: "date" | "bigint" | "number"; readonly text: string }
   | { readonly type: "undefined" }
-  /** The value is secret, too large, or no data. `text` has what may be shown of it. */
+  /**
+   * The value was left out because it is secret, too large or not data, such as a function. `text`
+   * has what may be shown of it.
+   */
   | { readonly type: "gap"; readonly text?: string }
 
 export interface StoredError {
   readonly value: StoredValue
-  /** True if Effect has reported it as a defect. */
+  /** True if the step ended with a defect (`Effect.die`) rather than a failure. */
   readonly isDefect?: true
 }
 
@@ -93,8 +96,8 @@ const gettersOf = (prototype: object): ReadonlyArray<string> =>
   Object.entries(Object.getOwnPropertyDescriptors(prototype)).flatMap(([name, { get }]) => get ? [name] : [])
 
 /**
- * Tries the native check first, because a `WatchedCopy` would record an `instanceof` as a test by
- * the handler.
+ * Returns true for an `Error`. It tries the native check first, because a `WatchedCopy` would
+ * record an `instanceof` as a test by the handler.
  */
 const isError = (value: unknown): value is Error => types.isNativeError(value) || value instanceof Error
 
@@ -112,7 +115,10 @@ const gap: StoredValue = { type: "gap" }
 
 interface Walk {
   readonly listed: ReadonlyArray<ErrorClass>
-  /** The most entries of a list, and of an object below the error. It also bounds texts. */
+  /**
+   * The most entries of a list that is stored. The limits on fields, on depth and on the length of
+   * strings are derived from it.
+   */
   readonly width: number
   readonly budget: { characters: number }
   /** The objects that contain the current value, the outermost first. */
@@ -198,7 +204,7 @@ export const brief = (name: string, message: string): StoredError => (
 
 /**
  * Returns the stored form of an error. It copies fewer entries per value until the result fits, so
- * that a huge field displaces no small one.
+ * that a huge field can't crowd out the small ones.
  */
 export const store = (cause: Cause.Cause<unknown>, listed: ReadonlyArray<ErrorClass>): StoredError => {
   for (let width = 256; width >= 1; width /= 4) {

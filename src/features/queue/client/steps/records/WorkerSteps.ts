@@ -42,7 +42,10 @@ export class WorkerSteps {
   #cachedBytes = 0
   readonly #warnings = new Set<string>()
   readonly errors: ReadonlyArray<ErrorClass>
-  /** True from the refusal of a step until there is room for the steps of new jobs again. */
+  /**
+   * True after a full store has refused a step, until `StepJournal` finds room again. Meanwhile,
+   * jobs without steps are postponed before their first one.
+   */
   isShortOfRoom = false
 
   /**
