@@ -108,7 +108,10 @@ class Sorter {
     this.#options = options
   }
 
-  /** Returns true if the client does not read its answers, so that nothing more may be read. */
+  /**
+   * Returns true if too many answers are waiting for the client to read them. No more requests may
+   * then be read from it.
+   */
   get isFull(): boolean {
     const { stream } = this.#options
     return stream !== undefined && WebSocketRoute.isFull(stream)

@@ -93,7 +93,7 @@ export const route = (node: Service, urlOf: UrlOf) =>
       })
   )
 
-/** The caller on a connection with a pass. */
+/** The rights of a program that has opened its connection with a pass. */
 export interface Program {
   /** Returns the present rights. */
   readonly holder: () => Holder | undefined

@@ -16,7 +16,10 @@ const entryBytes = 27
 
 const sampledFlag = 1
 
-/** Further callers of a batch get no span, so that one request can't keep a server busy. */
+/**
+ * The most spans in one batch. Further ones are dropped, so that one request can't keep a server
+ * busy.
+ */
 export const spansMax = 1000
 
 /** Ids are invalid if they have another length, or only zeros. */

@@ -114,7 +114,10 @@ interface Entry {
   sinceMs: number
   /** Set when the connection is to use another protocol than HTTP. */
   upgraded: Upgraded | undefined
-  /** Called when nothing moves on the connection; `undefined` while no data waits to be read. */
+  /**
+   * The listener for the socket's idle timeout. It is set only while data waits for the client to
+   * read it (see `#watch`).
+   */
   onStalled: (() => void) | undefined
   underWay: number
 }
@@ -135,7 +138,7 @@ interface Upgraded {
    */
   readonly bytesBefore: number
   readonly isCaller: boolean
-  /** The time since which nobody serves the connection. */
+  /** The time at which the server stopped serving the connection, if it has (see `left`). */
   leftMs: number | undefined
 }
 
@@ -160,8 +163,8 @@ const notReady =
   "HTTP/1.1 503 Service Unavailable\r\ncache-control: no-store\r\nretry-after: 1\r\ncontent-length: 0\r\nconnection: close\r\n\r\n"
 
 /**
- * Answers on a connection that was to use another protocol. Node no longer listens for its errors,
- * and an error without a listener ends the process.
+ * Refuses a request for an upgrade: writes `answer` and closes the connection. It adds a listener
+ * for errors, because Node has removed its own, and an unhandled error would end the process.
  */
 export const refuseUpgrade = (stream: Duplex, answer: string): void => {
   stream.on("error", () => {}).end(answer)
@@ -210,7 +213,7 @@ export class Connections {
     })
     server.on("upgrade", (request: IncomingMessage, stream: Duplex) => {
       this.#upgraded(request)
-      // Answer here while there are no routes yet.
+      // Refuse the upgrade if this is the only listener, which means that there are no routes yet.
       if (server.listenerCount("upgrade") > 1) return
       refuseUpgrade(stream, notReady)
       this.left(request.socket)
@@ -320,7 +323,7 @@ export class Connections {
     this.#limitUnidentified(entry)
   }
 
-  /** The caller on `stream` is known to be a server. */
+  /** Records that the caller on `stream` has identified itself as a server of the cluster. */
   introduced(stream: Socket): void {
     const entry = this.#byStream.get(stream)
     if (entry?.kind === "surplus") this.#become(entry, "peer")
@@ -507,7 +510,10 @@ export const layerGuard = (connections: Connections, drain: Drain): Layer.Layer<
     )
   )
 
-/** Also closes connections that exceed their limits, for as long as the layer lasts. */
+/**
+ * Like `layerGuard`, but also closes connections that exceed their time or memory limits, for as
+ * long as the layer lasts.
+ */
 export const layer = (options: {
   readonly connections: Connections
   readonly node: string

@@ -103,7 +103,8 @@ const sendWith =
       })
       sent.on("response", (response) => resume(Effect.succeed(response)))
       sent.on("upgrade", (response, socket, head) => {
-        // Node no longer listens for errors here, and one without a listener ends the process.
+        // After an upgrade, Node removes its listener for errors. An unhandled error would end the
+        // process.
         socket.on("error", () => {})
         if (head.length > 0) socket.unshift(head)
         resume(Effect.succeed(response))

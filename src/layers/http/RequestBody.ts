@@ -16,7 +16,7 @@ type Body =
   | { readonly _tag: "TooLong" }
   | { readonly _tag: "NoLength" }
 
-/** The answer to a request without a body: `read` found neither a length nor chunks. */
+/** The error message for a request for which `read` has returned `NoLength`. */
 export const noLength =
   "the request has neither Content-Length nor chunks, so its body, if there was one, was lost on the way; nothing was changed. Send Content-Length: 0 for an empty body"
 

@@ -26,8 +26,9 @@ export interface Credentials {
 }
 
 /**
- * Options with which a server listens and calls others. Making a context of them throws if a text
- * is invalid or the key does not belong to the certificate.
+ * Returns the TLS options with which a server listens and calls other servers.
+ * `createSecureContext` throws for them if a PEM text is invalid, or if the key does not belong to
+ * the certificate.
  */
 export const contextOptions = ({ ca, certificate, key }: Credentials): Tls.SecureContextOptions => ({
   ca,
@@ -88,7 +89,8 @@ export const readPeerCertificate = (socket: Socket): X509Certificate | { readonl
   if (!(socket instanceof Tls.TLSSocket)) return { problem: "it does not come over TLS" }
   const certificate = socket.getPeerX509Certificate()
   if (certificate === undefined) return { problem: "it has no certificate" }
-  // The types promise an error, but a trusted certificate has `null`.
+  // Widen the type. Node's types declare an `Error`, but the value is `null` for a trusted
+  // certificate.
   const { authorizationError }: { readonly authorizationError: Error | string | null } = socket
   if (socket.authorized && authorizationError === null) return certificate
   const why = String(authorizationError)

@@ -189,7 +189,7 @@ export interface AccessControl<C> {
   readonly inside: Map<number, C>
 }
 
-/** A connection that is being served, with its number once RPC has assigned one. */
+/** A connection that is being served. `clientId` is set once RPC has assigned it an id. */
 interface AdmittedConnection {
   readonly caller: unknown
   clientId?: number
@@ -211,7 +211,7 @@ const serveAdmitted = <C, A, E, R>({ inside, until }: AccessControl<C>, caller: 
     return Effect.as(left, HttpServerResponse.empty())
   })
 
-/** Enters the caller into `inside` under `clientId`, when its first message arrives. */
+/** Adds the caller to the map `inside` under `clientId`, when its first message arrives. */
 const introduce = <C>({ inside }: AccessControl<C>, clientId: number): Effect.Effect<void> =>
   Effect.map(Entering, (entered) => {
     if (entered === undefined) return
@@ -220,15 +220,18 @@ const introduce = <C>({ inside }: AccessControl<C>, clientId: number): Effect.Ef
   })
 
 /**
- * Another protocol at the same path that also carries the RPCs. `rpcs` returns the socket on which
- * only they arrive.
+ * A second protocol at the same path, which carries RPCs among its own messages. `rpcs` takes the
+ * socket of the connection, and returns a socket that delivers only the RPCs.
  */
 interface Carrier<C> {
   readonly protocol: string
   readonly rpcs: (socket: Socket.Socket, stream: Stream, caller: C | undefined) => Socket.Socket
 }
 
-/** Serves an admitted connection at another server. Returns `undefined` if it is for this one. */
+/**
+ * Forwards an admitted connection to another server. Returns `undefined` if the connection is meant
+ * for this server.
+ */
 export type Forward = (
   request: HttpServerRequest.HttpServerRequest
 ) => Effect.Effect<HttpServerResponse.HttpServerResponse | undefined>

@@ -75,7 +75,10 @@ export const duration = (name: string, given: unknown, example: string): string 
     ? undefined
     : `${name} must be a duration, such as "${example}", but is ${shown(given)}`
 
-/** Accepts any whole number, because the store clamps it. */
+/**
+ * Checks the `limit` of a list. Any whole number passes, because the store clamps it to the allowed
+ * range.
+ */
 const limit = (given: unknown): string | undefined =>
   given === undefined || Number.isSafeInteger(given)
     ? undefined

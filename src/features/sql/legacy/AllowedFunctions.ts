@@ -16,12 +16,21 @@ export const sharedFunctions = setOf(`${linear}
   geopoly_area geopoly_bbox geopoly_blob geopoly_ccw geopoly_contains_point geopoly_group_bbox
   geopoly_json geopoly_overlap geopoly_regular geopoly_svg geopoly_within geopoly_xform`)
 
-/** `alter table` calls functions whose names begin with `sqlite_`, but these describe a server. */
+/**
+ * Functions that are refused because their results differ between servers. Other functions whose
+ * names begin with `sqlite_` are allowed, because `alter table` calls some of them.
+ */
 export const localFunctions = setOf(`
   sqlite_version sqlite_source_id sqlite_compileoption_get sqlite_compileoption_used sqlite_offset`)
 
-/** fts3 and fts4 are missing, because their work depends on which commands share a transaction. */
+/**
+ * The modules of virtual tables that are allowed. fts3 and fts4 are not, because their work depends
+ * on which commands share a transaction.
+ */
 export const sharedModules = setOf("fts5 fts5vocab rtree rtree_i32 geopoly")
 
-/** These tables describe one server, or exist only in some builds of SQLite. */
+/**
+ * Tables that are refused, because their rows differ between servers, or because only some builds
+ * of SQLite have them.
+ */
 export const localTables = setOf("dbstat sqlite_dbpage sqlite_stmt bytecode tables_used")

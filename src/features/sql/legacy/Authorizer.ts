@@ -13,12 +13,15 @@ import { Refusal } from "../engine/Failures.ts"
 import { constants } from "../model/Sqlite.ts"
 import { localFunctions, localTables, sharedFunctions, sharedModules } from "./AllowedFunctions.ts"
 
-/** These have the same result on every server. `alter table` uses the last one. */
+/**
+ * Pragmas that are allowed, because they have the same result on every server. `quick_check` is
+ * among them because `alter table` runs it.
+ */
 const sharedPragmas = setOf(`
   table_info table_xinfo table_list index_list index_info index_xinfo foreign_key_list
   foreign_key_check user_version application_id quick_check`)
 
-/** These describe one server, and change nothing without an argument. */
+/** Pragmas whose results can differ between servers. Without an argument, they only read. */
 const localPragmas = setOf(`
   integrity_check page_count page_size freelist_count data_version schema_version encoding
   journal_mode foreign_keys database_list compile_options function_list collation_list module_list`)
@@ -78,7 +81,8 @@ export class StatementAuthorizer extends Authorizer {
       case constants.SQLITE_ANALYZE:
         return isOwn(first)
       default:
-        // The places of tables in the file differ between servers, so they read as null.
+        // Make the column `rootpage` read as null, because a table's position in the file differs
+        // between servers.
         return action === constants.SQLITE_READ && second === "rootpage" && first === "sqlite_master"
     }
   }

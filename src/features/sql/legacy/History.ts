@@ -14,14 +14,20 @@ import { unlimited } from "./Settings.ts"
  */
 const table = `${ownPrefix}_history`
 
-/** A chunk ends when it has so many bytes. */
+/** A chunk is closed, and the next one begins, once it has this many bytes. */
 const chunkBytes = 128 << 10
 
-/** The estimated size of a row of the table, and of a run, without its content. */
+/**
+ * The estimated overhead in bytes of a row of the table, and of a run (the changes of one command
+ * to one table).
+ */
 const rowBytes = 32
 const runBytes = 10
 
-/** The table is trimmed each time it has grown by so many bytes. */
+/**
+ * A trim shrinks the table to about this many bytes below `historyBytesMax`, so that the next trim
+ * isn't due at once.
+ */
 const trimBytes = 64 << 10
 
 /** Returns the chunks after `key`, until they have `bytesMin` bytes, and their size. */
@@ -50,7 +56,7 @@ export class History {
   readonly #connection: Connection
   #committed: End
   #end: End
-  /** The sections of the next chunk, and the last one of each table. */
+  /** The sections of the chunk that is being filled. `#latest` has each table's last section. */
   #sections: Array<Section> = []
   readonly #latest = new Map<string, Section & { readonly runs: Array<Run> }>()
   #bytes = 0
@@ -110,7 +116,10 @@ export class History {
     this.flush(revision)
   }
 
-  /** Writes the changes so far. `revision` is the last command's. */
+  /**
+   * Writes the changes that are still in memory to the table. `revision` is the revision of the
+   * last command among them.
+   */
   flush(revision: number): void {
     if (this.#sections.length > 0) this.#write(keyOf(revision), this.#take())
   }

@@ -19,9 +19,9 @@ const format = 1
 const entries = codecOf(format, list(entry))
 
 /**
- * Returns the schema's number after a change. It depends on the seed, because a plain counter would
- * repeat for another schema in a restored or new cluster. The outdated `Proof` of a running client
- * would then be accepted.
+ * Returns the schema number to use after a schema change. The increment comes from the command's
+ * random seed. With a plain counter, a restored or new cluster could reach the same number with a
+ * different schema, and would then accept the outdated `Proof` of a running client.
  */
 export const nextSchema = (schema: number, { seed }: Work): number =>
   (schema + 1 + seed.subarray(8, 11).reduce((number, byte) => 256 * number + byte, 0)) % 2 ** 28
@@ -40,7 +40,7 @@ const rowBytes = `length(entries) + ${rowOverhead}`
 const corrupt = 11
 
 export class Journal {
-  /** The size of all rows up to a revision. */
+  /** Caches the result of `bytesAt`, with the revision for which it is valid. */
   #size: { readonly revision: number; bytes: number } | undefined
   readonly #connection: Connection
   /** A cache of the entries in the row that was read last, by their log index. */
@@ -66,7 +66,10 @@ export class Journal {
     this.#size = { revision, bytes: before + encoded.length + rowOverhead }
   }
 
-  /** Returns the size of the rows. Pass the last revision, so that a rollback causes a recount. */
+  /**
+   * Returns the size of the journal in bytes. `revision` must be that of the file's last command.
+   * If it differs from the cached one, as after a rollback, the rows are counted again.
+   */
   bytesAt(revision: number): number {
     if (this.#size?.revision !== revision) {
       const row = this.#connection.own(`select total(${rowBytes}) as bytes from ${table}`).get()
@@ -96,7 +99,10 @@ export class Journal {
     return { index, term }
   }
 
-  /** Returns true if the file had the state at `position`, and knows all results since then. */
+  /**
+   * Returns true if the file has applied the command at `position`, and the journal still has the
+   * results of all later commands.
+   */
   continues(position: Position): boolean {
     if (position.index > 0) return this.find(position) !== undefined
     const first = this.#connection.own(`select previous from ${table} order by revision limit 1`).get()

@@ -3,7 +3,10 @@ import { type Connection, countersTable } from "../engine/Connection.ts"
 import { toBound } from "../engine/UserFunctions.ts"
 import { answerBytesMax } from "../model/Limits.ts"
 
-/** Lets one of Titan's own statements use rows that are longer than those of programs. */
+/**
+ * Runs `call` without the limit on the length of a row. That limit is meant for the statements of
+ * programs, and Titan's own rows can be longer.
+ */
 export const unlimited = <A>({ database }: Connection, call: () => A): A => {
   database.limits.length = Infinity
   try {

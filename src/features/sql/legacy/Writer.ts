@@ -60,17 +60,20 @@ type Applying<A> = Generator<number, A, StoreReply>
 const unreadable = Uint8Array.of(1)
 const conflict = replies.encode({ _tag: "Conflict" })
 
-/** One transaction of SQLite ends after so many commands, or bytes of results. */
+/** The most commands, and bytes of their results, that share one SQLite transaction. */
 const groupCommandsMax = 256
 const groupBytesMax = resultBytesMax
 
-/** The write-ahead log is copied into the main file when it has so many pages. */
+/** The write-ahead log is copied into the main file once it has this many pages. */
 const checkpointPages = 4000
 
-/** The journal is trimmed once in so many transactions. */
+/** The number of transactions between two trims of the journal. */
 const trimEvery = 64
 
-/** With less free space, a full disk is the likely cause of an error. */
+/**
+ * If the disk has fewer free bytes than this, SQLite's error "database or disk is full" is blamed
+ * on the disk, and not on the statement.
+ */
 const roomBytesMin = 1 << 20
 
 const savepoint = `${ownPrefix}_command`
@@ -110,8 +113,9 @@ export class Writer {
 
   constructor({ isFrozen, path }: { readonly path: string; readonly isFrozen: boolean }) {
     this.#path = path
-    // After a power loss, the file lacks the last commands at worst, and the log has them.
-    // SQLite ignores the errors of its automatic checkpoints, so `#checkpointIfDue` replaces them.
+    // `synchronous = normal` is enough: a power loss can at worst drop the last commands from the
+    // file, and the Raft log still has them. Automatic checkpoints are off, because SQLite ignores
+    // their errors. `#checkpointIfDue` runs checkpoints instead.
     const settings = `pragma journal_mode = wal; pragma synchronous = normal; pragma journal_size_limit = ${
       32 << 20
     }; pragma cache_size = -32768; pragma wal_autocheckpoint = 0`
@@ -198,15 +202,17 @@ export class Writer {
   }
 
   /**
-   * Leaves the main file unchanged until `thaw`, and lets its write-ahead log only grow. Returns
-   * how many bytes of both hold the present state, which must have `revision`.
+   * Lets a snapshot copy the files: until `thaw`, the main file stays unchanged and the write-ahead
+   * log only grows. Returns the number of bytes to copy from each of the two. Throws if the
+   * database has not reached `revision`.
    */
   freeze(revision: number): readonly [number, number] {
     if (this.#head.revision < revision) throw foreign()
     this.#isFrozen = true
     const { checkpointed, log } = this.checkpoint()
     if (log < 0) throw new Error("another program is using the file")
-    // The write-ahead log counts only if a long read has kept the checkpoint from copying it all.
+    // The snapshot needs the write-ahead log only if a long read has kept the checkpoint from
+    // copying all of it into the main file.
     const logBytes = log === checkpointed ? 0 : 32 + log * (24 + this.#pragma("page_size"))
     return [statSync(this.#path).size, logBytes]
   }

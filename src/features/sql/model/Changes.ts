@@ -17,8 +17,8 @@ const run = struct({ revision: count, rows: bytes })
 export type Run = TypeOf<typeof run>
 
 /**
- * Changes of one table with the same columns, in order. A section without runs ends a transaction
- * that shares its revision with others.
+ * Changes of one table with the same columns, in order. Several transactions can share a revision.
+ * A section without runs then marks the end of one of them.
  */
 const section = struct({ table: text, columns: list(text), runs: list(run) })
 export type Section = TypeOf<typeof section>
@@ -29,7 +29,10 @@ export const chunks = codecOf(format, list(section))
 
 const event = union({
   Started: struct({ clusterId: text }),
-  /** The revisions up to `reached` are complete. The sections may begin before the watch does. */
+  /**
+   * With these sections, the watch has all changes up to the revision `reached`. They may also
+   * contain changes from before the watch's first revision.
+   */
   Changed: struct({ reached: count, sections: list(section) }),
   Compacted: struct({ revision: count })
 })
@@ -47,7 +50,7 @@ export const keyOf = (revision: number): bigint => (BigInt(revision + 1) << 12n)
 /** Returns the last revision that is complete with the chunk `key`. */
 export const reachedBy = (key: bigint): number => Number((key + 1n) >> 12n) - 1
 
-/** A table with the columns that it has at some time. */
+/** The name of a table, and the columns that it had when a change was recorded. */
 export interface Shape {
   readonly table: string
   readonly columns: ReadonlyArray<string>
@@ -57,13 +60,16 @@ export interface Shape {
 export interface Recorded {
   readonly shape: Shape
   readonly rows: Uint8Array
-  /** Stands for the end of a transaction in a group. */
+  /** True for an entry without rows that only marks the end of a transaction in a group. */
   readonly isEnd?: boolean
 }
 
 export const noRows = new Uint8Array()
 
-/** Collects the changes of a group. Those that the history could not hold become gaps. */
+/**
+ * Collects the changes of a group of transactions that share one command. Once they exceed the size
+ * of the history, further changes are recorded as gaps, without their rows.
+ */
 export class GroupChanges {
   readonly all: Array<Recorded> = []
   #bytes = 0

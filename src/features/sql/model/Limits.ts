@@ -66,7 +66,7 @@ export const databaseDefaults = { bytesMax: 10 * 2 ** 30, statementMsMax: 5000, 
 /** The highest `statementMsMax`, because timers of Node can't wait longer. */
 export const statementMsLongest = 2 ** 31 - 1
 
-/** A database keeps about so many bytes of changes for watches. */
+/** The approximate size of the recent changes that a database keeps for watches, in bytes. */
 export const historyBytesMax = 64 << 20
 
 /**
@@ -78,7 +78,10 @@ export const commandBytesMax = 32 << 20
 /** The most attempts of a transaction. More would not help, and each can make others wait. */
 export const transactionAttemptsMax = 10
 
-/** A transaction forgets its statements beyond this size, and then can't be repeated. */
+/**
+ * A client keeps the statements of a transaction, so that it can send them again. Beyond this many
+ * bytes it drops them, and the transaction can then not be repeated.
+ */
 export const keptBytesMax = 64 << 20
 
 /** How long other writes wait for the next statement of a long transaction, in milliseconds. */
@@ -102,16 +105,22 @@ export const lockHoldMs = 2 ** 31 - 1
  */
 export const firstLockHoldMs = reconnectMs + 1
 
-/** The most small writes in one command. More would leave the writer idle during their commit. */
+/**
+ * The most small writes that a client sends as one command. Further ones form the next command,
+ * which the writer can run while the log commits the first.
+ */
 export const groupWritesMax = 64
 
 /** The most slow reads that run at the same time. */
 export const slowReadsMax = 3
 
-/** The most read snapshots of a database on a server, their age, and the WAL that they may keep. */
+/**
+ * Limits for the read snapshots of one database on one server: their number, their age, and the
+ * size to which they may let the WAL grow.
+ */
 export const snapshotLimits = { count: 256, ageMs: 600_000, walBytes: 1 << 30 } as const
 
-/** A process for reads or checkpoints ends after so many idle milliseconds, to free memory. */
+/** A process for reads or checkpoints ends after this many idle milliseconds, to free memory. */
 export const processIdleMs = 60_000
 
 /**

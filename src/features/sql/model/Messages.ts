@@ -49,7 +49,10 @@ const statement = struct({ sql: text, values: list(value) }, {
   ...statementOptions,
   /** The result gets `types`, and values beyond `names` belong to parameters without a name. */
   isTyped: flag,
-  /** The positions of values such as 2.0, which must not become integers. Needs `isTyped`. */
+  /**
+   * The positions of the values that must stay real numbers although they are whole, such as 2.0.
+   * Needs `isTyped`.
+   */
   wholeReals: list(count),
   /** Returns only columns, `types` and `isWrite`, and doesn't run the statement. */
   isDescribed: flag,
@@ -108,7 +111,10 @@ const proof = struct({
 })
 export type Proof = TypeOf<typeof proof>
 
-/** Names a state of a database. A leader never uses a serial twice. */
+/**
+ * Identifies a state of a database by a leader's term and a serial number, which that leader never
+ * uses twice.
+ */
 export const version = struct({ term: count, serial: count })
 export type Version = TypeOf<typeof version>
 
@@ -119,7 +125,9 @@ export const isSame = (a: Version, b: Version | undefined): boolean => a.serial 
  * runs SQLite needs to read it.
  */
 const run = struct({ work: bytes }, {
-  /** Leaves the transaction open. Others wait for its next statement for so many milliseconds. */
+  /**
+   * Leaves the transaction open. Other writes wait this many milliseconds for its next statement.
+   */
   holdMs: count,
   /** The leader's id for the open transaction, from its reply to the earlier statements. */
   turn: version,
@@ -128,11 +136,17 @@ const run = struct({ work: bytes }, {
    * run in `turn`. If absent, `work` has only the new statements.
    */
   skip: count,
-  /** A revision that the database has had since the transaction began. */
+  /**
+   * A revision that the transaction has already read. A leader that has reached this revision can
+   * reply without first asking a quorum whether it still leads.
+   */
   revision: count,
   /** The statements get the longer time limit of a migration. */
   isLong: flag,
-  /** The client understands `Reply.running`. */
+  /**
+   * The client understands `Reply.running`, which tells it to send the command again because the
+   * command is still running.
+   */
   isPolled: flag,
   /** `work` has several independent transactions (`groups`), and the reply is `Several`. */
   isGroup: flag,
@@ -250,7 +264,10 @@ const outcome = union({
   Rehearsed: struct({
     results,
     proof,
-    /** The client need not rehearse the same texts again. */
+    /**
+     * True for a quick write that can't change the schema. The client may send the same SQL texts
+     * again without rehearsing them.
+     */
     isBrief: flag,
     isWrite: flag
   }),
@@ -282,7 +299,10 @@ const outcome = union({
   /** The replies to `Reads`, up to the first new statement that has failed. */
   Read: struct({ revision: count, replies: list(bytes) }, {
     snapshot: text,
-    /** No statement has looked at the database, so the transaction has no state to keep yet. */
+    /**
+     * True if no statement has read the database yet. The transaction is then not tied to
+     * `revision`, and its next reads may see a later state.
+     */
     isUnused: flag
   })
 })

@@ -40,7 +40,7 @@ export interface DatabaseOptions {
   readonly bytesMax?: number | string | undefined
   /** The longest time of a statement or batch, in milliseconds. Default 5,000. */
   readonly statementMsMax?: Durations.Ms | undefined
-  /** A transaction loses the write lock after so many idle milliseconds. Default 30,000. */
+  /** A transaction loses the write lock after this many idle milliseconds. Default 30,000. */
   readonly transactionIdleMs?: Durations.Ms | undefined
   /**
    * The largest statement or batch, and the largest result. From 1 MiB to the default, 32 MiB.

@@ -1,4 +1,7 @@
-/** The savepoints of a transaction, by SQLite's rules. A name means its latest savepoint. */
+/**
+ * The savepoints of a transaction, by SQLite's rules. If several have the same name, that name
+ * refers to the latest of them.
+ */
 export class Savepoints<Savepoint extends { readonly name: string }> {
   readonly #stack: Array<Savepoint> = []
   /** The oldest comes first. */

@@ -15,7 +15,10 @@ const quotedOrComment = /--[^\n]*|\/\*[^]*?(?:\*\/|$)|'[^']*'?|"[^"]*"?|`[^`]*`?
 
 const tokens = new RegExp(`${quotedOrComment}|[\\w$\\u0080-\\uffff]+|\\S`, "g")
 
-/** Finds the end of a statement many times faster, because it skips the words. */
+/**
+ * Matches only semicolons, quotes and comments. It finds the end of a statement many times faster
+ * than `tokens`, which also matches every word.
+ */
 const delimiters = new RegExp(`${quotedOrComment}|;`, "g")
 
 const isOpenComment = (token: string): boolean => token.startsWith("/*") && !token.slice(2).endsWith("*/")
@@ -85,7 +88,7 @@ export const wordsOf = (text: string, countMax: number): string => {
 
 export interface SavepointStatement {
   readonly kind: "savepoint" | "release" | "rollback to"
-  /** In lower case. */
+  /** The name of the savepoint, in lower case. */
   readonly name: string
 }
 

@@ -2,7 +2,7 @@
 import { bytes, count, struct, text, type TypeOf, union } from "../../../layers/wire/Encoding.ts"
 import { codecOf } from "./Messages.ts"
 
-/** The leader deletes an upload after so many milliseconds without a command for it. */
+/** The leader deletes an upload after this many milliseconds without a command for it. */
 export const uploadIdleMs = 60_000
 
 const command = union({

@@ -35,7 +35,10 @@ const compressibleBytesMax = 1 << 20
 const fastCompression = { params: { [constants.BROTLI_PARAM_QUALITY]: 1 } }
 
 export interface Span {
-  /** The keys of a block's last chunk, and of the chunk before it. */
+  /**
+   * `key` is the key of the block's last chunk, and `previous` that of the last chunk before the
+   * block.
+   */
   readonly key: bigint
   readonly previous: bigint
   /** The original length of a compressed block. Other blocks have none. */
@@ -69,7 +72,10 @@ export class ChangeHistory {
   readonly #path: string
   #file: number | undefined
   #blocks: Array<Block> = []
-  /** The size of the blocks in a snapshot, and without compression. */
+  /**
+   * `#bytes` is the room that the blocks take in a snapshot. `#plainBytes` is their size without
+   * compression.
+   */
   #bytes = 0
   #plainBytes = 0
   #at = 0

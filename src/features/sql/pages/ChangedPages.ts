@@ -15,7 +15,10 @@ import { codecOf } from "../model/Messages.ts"
 
 export const pageBytes = 4096
 
-/** The end of a transaction. Without `size`, the number of pages stays. */
+/**
+ * The end of a transaction. `size` is the database's new number of pages, and is absent if that
+ * number stays the same.
+ */
 const end = struct({ reply: bytes }, { size: count, freePages: count, isUnrecorded: flag })
 export type End = TypeOf<typeof end>
 
@@ -60,7 +63,10 @@ export const firstPage = (): Buffer => {
 export const wordsOf = ({ buffer, byteOffset, length }: Uint8Array): Int32Array =>
   new Int32Array(buffer, byteOffset, length >> 2)
 
-/** A part ends at so many bytes or pages, which take a server a few milliseconds to apply. */
+/**
+ * The limits on the bytes and the pages of one part. A server needs a few milliseconds to apply a
+ * part of that size.
+ */
 export const partBytes = 256 << 10
 export const partPages = 256
 

@@ -29,20 +29,26 @@ export const stamped = (first: Uint8Array, { index, sum, term }: Stamp): Buffer 
   return page
 }
 
-/** The most unwritten pages in memory. */
+/** Changed pages are flushed to the WAL once this many are waiting in memory. */
 const dirtyMax = 512
-/** The most written pages in memory. */
+/** The most pages that stay cached in memory after they were written to the WAL. */
 const cleanMax = 1024
 
 const ends = ["", "-wal", "-shm"]
 
-/** The longest wait for the lock. A reader takes it briefly if it has seen the index change. */
+/**
+ * The longest wait for SQLite's write lock. Even a reader takes that lock briefly, if the WAL's
+ * index changes while it reads the index.
+ */
 const busyMs = 20
 
 /** SQLite's codes for a damaged file. */
 const damagedCodes: ReadonlySet<number> = new Set([11, 26])
 
-/** The pages of one moment. The WAL must not be emptied while they are read. */
+/**
+ * A view of the pages as they were at one moment. The WAL must not be emptied while the view is in
+ * use.
+ */
 export interface View {
   /**
    * Reads a page into `target` if it has changed since the last checkpoint. For any other page it
@@ -66,7 +72,7 @@ export class PageFile {
    */
   readonly #anchor: DatabaseSync
   readonly #wal: Wal
-  /** The latest committed frame of each page. */
+  /** Maps a page's number to its latest committed frame in the WAL, or to 0 if it has none. */
   #frameOf = new Uint32List()
   /** The pages that checkpoints have moved into the main file, and that no check has read since. */
   readonly moved = new Uint32List()
@@ -80,10 +86,13 @@ export class PageFile {
   #stagedFrames = 0
   /** Buffers of staged pages that are now in the WAL. The next part uses them again. */
   #spare: Array<Buffer> = []
-  /** The stamp and the number of pages after the last commit, which `flush` may not have shown. */
+  /**
+   * The stamp and the number of pages after the last commit. Readers see that commit only after
+   * `flush`.
+   */
   stamp: Stamp
   size: number
-  /** The number with which SQLite tells schemas apart, as readers see it. */
+  /** SQLite's `schema_version` as of the last `flush`, which is the one that readers see. */
   schema: number
   #isFlushed = true
   /** True while SQLite empties the WAL. */

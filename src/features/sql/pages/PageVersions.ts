@@ -63,7 +63,10 @@ export class PageVersions {
     return Math.max(Math.ceil(this.#savedSize / 8), replacedPagesMin)
   }
 
-  /** Returns true once for each capture, when so many pages are replaced that a snapshot is due. */
+  /**
+   * Returns true if enough pages have been replaced that a snapshot is due. After that, it returns
+   * false until the next capture.
+   */
   becomesDue(): boolean {
     if (this.#wasDue || this.#replaced < this.#replacedMax) return false
     return this.#wasDue = true
@@ -110,7 +113,10 @@ export class PageVersions {
     return { name: names[slice] ??= {} }
   }
 
-  /** `size` is the number of pages, and `staged` the unfinished transaction. */
+  /**
+   * Takes the names of all slices for a new snapshot, and starts tracking changes anew. `size` is
+   * the number of pages, and `staged` is the unfinished transaction, if there is one.
+   */
   capture(size: number, staged: { readonly pages: Uint32List } | undefined): Captured {
     const changed = this.#changed
     const earlier = this.#names

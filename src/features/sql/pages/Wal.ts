@@ -12,7 +12,7 @@ export const walHeadBytes = 32
 export const frameHeadBytes = 24
 export const frameBytes = frameHeadBytes + pageBytes
 
-/** Returns the size of a WAL with so many frames, which is also the position of the next one. */
+/** Returns the size of a WAL with this many frames, which is also the next frame's offset. */
 export const walBytes = (frames: number): number => walHeadBytes + frames * frameBytes
 
 interface Descriptors {
@@ -27,7 +27,7 @@ export const readStampedPage = (files: Descriptors, number: number, frame: numbe
   return page
 }
 
-/** Reads a page as all servers have it. */
+/** Reads a page and removes the file's stamp from it, so that it is the same on all servers. */
 export const readPage = (files: Descriptors, number: number, frame: number, page = newPage()): Buffer => {
   unstamp(number, readStampedPage(files, number, frame, page))
   return page
@@ -57,7 +57,7 @@ const aligned = (length: number): Buffer => Buffer.from(new ArrayBuffer(length))
  */
 const sharedFrames = Buffer.allocUnsafeSlow(partPages * frameBytes)
 
-/** Returns memory for so many frames, which is valid until the next call. */
+/** Returns a buffer for this many frames. The next call may reuse its memory. */
 const roomFor = (frames: number): Buffer =>
   frames <= partPages ? sharedFrames.subarray(0, frames * frameBytes) : Buffer.allocUnsafeSlow(frames * frameBytes)
 
@@ -109,19 +109,22 @@ const blockBytes = 32 << 10
 const blockFrames = 4096
 const slots = 8192
 
-/** The first block has room for so many fewer frames, because it begins with the header. */
+/** The header of the index takes the room of this many frames in the first block. */
 const skippedFrames = 34
 
 const blockOf = (frame: number): number => Math.floor((frame - 1 + skippedFrames) / blockFrames)
 
-/** The words of the index's header. */
+/** The positions of the fields in the index's header, counted in 32-bit words. */
 const word = { change: 2, frames: 4, size: 5, frameSum: 6, salt: 8, sum: 10 } as const
 
-/** Appends transactions as SQLite would, so that its readers keep their views. */
+/**
+ * Appends transactions to a WAL as SQLite would, so that SQLite's open read transactions go on
+ * seeing the state with which they began.
+ */
 export class Wal {
   readonly #file: number
   readonly #index: number
-  /** The page of each frame, from position 0. */
+  /** The number of the page in each frame. Frame 1 is at position 0. */
   #pages = new Uint32List()
   /** The number of frames that readers see. */
   published = 0

@@ -64,7 +64,7 @@ export class Files {
   readonly #isBlocking: boolean
   readonly #persist: Persist
 
-  /** With `isBlocking`, no operation waits, so that simulations repeat exactly. */
+  /** With `isBlocking`, all file operations are synchronous, so that simulations repeat exactly. */
   constructor(path: string, isBlocking: boolean, persist: Persist) {
     this.path = path
     this.#isBlocking = isBlocking

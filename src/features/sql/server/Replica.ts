@@ -78,7 +78,10 @@ export class Replica {
   readonly #parts: Parts
   readonly additions: Additions | undefined
   readonly pages: PageReplica
-  /** The replica that has the file. It is `pages`, unless statements have made the file. */
+  /**
+   * The replica that owns the file: a `StatementReplica` while the file comes from a log of
+   * statements, and otherwise `pages`.
+   */
   current: PageReplica | StatementReplica
   readonly readers: Readers
   readonly snapshots: ReadSnapshots
@@ -119,7 +122,10 @@ export class Replica {
     if (!isInThread) given.fork(Effect.forever(Effect.delay(this.shortenWal, shortenMs)))
   }
 
-  /** Empties a long WAL, because a start reads all of it, and a new writer copies it. */
+  /**
+   * Empties the WAL if it is long. A long WAL is costly, because a starting server reads all of it,
+   * and each new writer copies it.
+   */
   readonly shortenWal: Effect.Effect<void> = Effect.suspend(() =>
     this.pages.copy?.isWalLong === true ? this.pages.checkpoint : Effect.void
   )

@@ -22,7 +22,7 @@ export const read = (
     try {
       return { text: copy().value(token).trim() }
     } catch {
-      // This copy is not installed, or doesn't know the value.
+      // Try the next copy of Effect. This one is not installed, or didn't create the token.
     }
   }
   return {

@@ -151,7 +151,7 @@ export const make = Effect.fnUntraced(function*(options: Options): Effect.fn.Ret
   const findWay = Effect.fnUntraced(function*(url: string): Effect.fn.Return<Connection, Unreachable> {
     const straight = yield* Effect.forkIn(connectDirectly(url), clientScope)
     const headStart = Effect.timeoutOption(Fiber.join(straight), Math.min(headStartMsMax, attemptMs / 4))
-    // A refusal is the server's answer, which a detour would not change.
+    // Fail at once if the server has refused this client, because it would refuse a detour too.
     yield* Effect.catchIf(headStart, ({ obstacle }) => obstacle !== "Refused", () => Effect.void)
     const detour = Effect.tap(forwarded.connect(url), () => Effect.sync(() => detours.set(url, monotonicMs(clock))))
     const neither = (error: Unreachable): Effect.Effect<Connection, Unreachable> =>

@@ -48,7 +48,10 @@ export class OwnCluster {
     return (this.#status?.timeline ?? this.#status?.diskMarks) !== undefined
   }
 
-  /** Returns true if the user has chosen this URL. */
+  /**
+   * Returns true if `url` is one of the client's endpoints. For a client without endpoints, it is
+   * true for every URL.
+   */
   isGiven(url: string): boolean {
     return this.#endpoints.length === 0 || this.#endpoints.some((one) => originOf(one) === originOf(url))
   }
@@ -110,7 +113,8 @@ export class OwnCluster {
       // The URL could then lead to an unrelated server that runs a recovered copy of a member's
       // directory.
       if (this.#isRecovered(status) && (this.isInside || (yield* this.findsAlias))) return connection
-      // The cluster at the endpoints may have been restored meanwhile.
+      // Ask the endpoints for their status again before refusing the server. Their cluster may have
+      // been restored since they last answered.
       if (!this.#has(status)) yield* Effect.ignore(this.#ask())
       if (this.#has(status)) return connection
       const reason = "not asked, because the server there is not of the cluster at this client's endpoints"

@@ -100,8 +100,8 @@ export const explainDetour = (gateway: string, error: Unreachable): Unreachable 
 type Sent = typeof Reconfigure.payloadSchema.Type["changes"]
 
 /**
- * Prepares changes for sending. Refuses a new server without an address, because the others could
- * not find it.
+ * Checks changes of the membership before they are sent. Refuses too many at once, and a new server
+ * without an address, because the other servers could not find it.
  */
 const sendable = (changes: ReadonlyArray<Change>): Effect.Effect<Sent, ChangeRefused> => {
   const sent = changes.flatMap((change): Sent => {
@@ -161,7 +161,10 @@ const withFrames = Effect.fnUntraced(function*(
   return undefined
 })
 
-/** Returns functions that turn the end of a connection into `Lost`, after running `broken`. */
+/**
+ * Returns functions that handle the end of a connection: they run `broken`, and then fail with
+ * `Lost`. `orLost` wraps a call, and lets the errors that the server has sent pass unchanged.
+ */
 const losses = (broken: Effect.Effect<void>) => {
   const lost = (cause: Cause.Cause<unknown>): Effect.Effect<never, Lost> =>
     Effect.andThen(broken, Effect.fail(new Lost(fromSystem(describeCause(cause)))))

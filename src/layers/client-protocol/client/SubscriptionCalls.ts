@@ -25,7 +25,10 @@ const batchesMax = 2
  */
 const openingsMax = 128
 
-/** Opens a subscription when there is room, and waits until the server has confirmed it. */
+/**
+ * Opens a subscription with a permit from `openings`, and holds that permit until the server has
+ * confirmed the subscription.
+ */
 const inTurn = <E>(
   openings: Semaphore.Semaphore,
   batches: Stream.Stream<Uint8Array, E>

@@ -109,7 +109,7 @@ class Calls {
   }
 }
 
-/** The connection of this process that has sent most recently. */
+/** The connection from which this process has most recently received a chunk. */
 let latest: symbol | undefined
 
 /**

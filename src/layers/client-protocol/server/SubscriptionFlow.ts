@@ -110,7 +110,10 @@ class Connected {
     })
   }
 
-  /** The batch of a subscription has been sent, or never will be. */
+  /**
+   * Call this when a subscription's batch has been sent, or never will be. It frees the batch's
+   * room, and lets waiting batches go.
+   */
   sent(requestId: Call["requestId"]): void {
     this.#sendingBytes -= this.#sending.get(requestId) ?? 0
     this.#sending.delete(requestId)
@@ -127,7 +130,10 @@ export class SubscriptionFlow {
   readonly #connected = new Map<number, Connected>()
   readonly #beginning = perTurn(begunMax)
 
-  /** Returns the answer to a call that subscribes: an empty batch, and then all others. */
+  /**
+   * Returns the stream that answers a `Subscribe` call: first an empty batch, which confirms the
+   * subscription, and then the batches of messages.
+   */
   readonly serve = <E>(
     call: Call,
     messages: Stream.Stream<Uint8Array, E>

@@ -160,7 +160,8 @@ const renew = Effect.fnUntraced(function*(store: StoreAccess, lease: number) {
       const ttlMs = leases[0]?.ttlMs ?? 0
       return ttlMs === 0 ? yield* new LeaseNotFound({ lease }) : { sentAt, ttlMs, driftPercent, timeMs }
     }
-    // The leader has just changed, or is ending this lease.
+    // The answer is `NotLeading`, so wait and ask again. Either the leader has just changed, or it
+    // is ending this lease.
     yield* Effect.sleep(retryMs)
   }
   return yield* new DeadlineExceeded({ deadlineMs: retriesMax * retryMs, attempts: [] })

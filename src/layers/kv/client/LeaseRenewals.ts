@@ -60,7 +60,10 @@ export interface Renewal {
   /** The time before the request was sent. */
   readonly sentAt: Instant
   readonly ttlMs: number
-  /** The difference between clocks that the servers allow for. */
+  /**
+   * The most by which the servers expect two clocks to differ in speed. The client shortens the
+   * time to live by this percentage.
+   */
   readonly driftPercent: number
   /** The leader's wall clock. */
   readonly timeMs: number | undefined
@@ -81,7 +84,10 @@ export class KeptLease {
   /** True if no server has accepted this client at the latest attempt to renew the lease. */
   isRefused = false
   readonly #hooks: TestHooks.TestHooks
-  /** `TestHooks.suspendedMs` at the latest renewal. */
+  /**
+   * The value of `TestHooks.suspendedMs` at the latest renewal. Time that a simulation has skipped
+   * since then doesn't count toward the lease's age.
+   */
   #suspendedMs: number
 
   constructor(id: number, first: Renewal, onLost: (loss: Loss) => void, hooks: TestHooks.TestHooks) {
@@ -109,7 +115,10 @@ export class KeptLease {
     return Math.max(0, ttlMs * (1 - driftPercent / 100) - this.#ageMs(now))
   }
 
-  /** Returns the latest time that the leader's wall clock can show now. */
+  /**
+   * Estimates the leader's wall clock, as its time at the latest renewal plus the time since that
+   * request was sent. The result is an upper bound.
+   */
   leaderTimeMs({ bootMs }: Instant): number | undefined {
     const { sentAt, timeMs } = this.latest
     return timeMs === undefined ? undefined : Math.floor(timeMs + bootMs - sentAt.bootMs)
@@ -143,7 +152,10 @@ export class LeaseRenewals {
     this.#hooks = hooks
   }
 
-  /** Renews a lease from now on. `context` belongs to the caller. */
+  /**
+   * Adds a lease to those that are renewed. If the renewal loop isn't running yet, it starts in the
+   * caller's `context`.
+   */
   add(lease: KeptLease, context: Context.Context<never>): void {
     this.#leases.add(lease)
     const clock = this.#clock ??= Context.get(context, Clock.Clock)

@@ -135,7 +135,10 @@ export const direct = <E1, E2, E3>(target: Target<E1, E2> & StaleTarget<E3>) => 
   }
 }
 
-/** Sends commands, and takes the tags of the expected results. */
+/**
+ * Sends commands to the store. `expected` lists the tags of the results that the caller handles
+ * (see `expecting`).
+ */
 export interface Writes<E> {
   readonly write: <T extends StoreResult["_tag"]>(
     command: BasicCommand,
@@ -152,7 +155,10 @@ export const write = Effect.fnUntraced(function*<A, E>(store: Writes<E>, { opera
   return { result: resultOf(result), revision }
 })
 
-/** Returns a transaction that runs `change` if the key has the revision, and reads it otherwise. */
+/**
+ * Returns a transaction that runs `change` if the key's revision is `ifRevision`, or if none is
+ * given. Otherwise the transaction reads the key.
+ */
 export const conditional = <A>(key: string, change: Txn.Operation<A>, ifRevision: number | undefined) =>
   Txn.if(...ifRevision === undefined ? [] : [Txn.revision(key).is(ifRevision)]).then(change).else(Txn.get(key))
 

@@ -341,7 +341,7 @@ export const isMissing = (key: Key): Condition => version(key).is(0)
  * @since 0.2.0
  */
 export interface RangeOptions {
-  /** Returns at most so many keys. By default, all that fit into an answer. */
+  /** The most keys to return. By default, all that fit into an answer. */
   readonly limit?: number
   /**
    * Begins with the next key after this one, in ascending or descending order, to get the next

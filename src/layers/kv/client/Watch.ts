@@ -246,7 +246,10 @@ const toChange = (change: WatchFrames.Change, revision: number, position: string
     : { type: "delete", key: decodeKey(change.key), keyBytes: Keepable.bytes(change.key), revision, previous, position }
 }
 
-/** Passes on the items of each message one by one, and fails at a `Compacted`. */
+/**
+ * Turns a stream of messages into a stream of their items, which it emits one at a time. An item
+ * that is `Compacted` fails the stream.
+ */
 const unpacked =
   (itemsOf: (message: Uint8Array) => ReadonlyArray<Changes | Compacted>) =>
   <E>(messages: Stream.Stream<Uint8Array, E>): Stream.Stream<Changes, E | Compacted> =>

@@ -77,9 +77,9 @@ export const make = (
       const ttlMs = term.renew(lease, read.arrivedMs)
       return ttlMs === undefined ? [] : { lease, ttlMs }
     })
-    // The revocation of a lease is in flight. The lease can't be reported as ended, because it
-    // still has its keys and another leader may keep it. So answer `NotLeading`, after which every
-    // client asks again. Waiting here would hold up the other reads of the batch.
+    // A lease is missing from `renewed` if its revocation is in flight. It can't be reported as
+    // ended, because it still has its keys and another leader may keep it. So answer `NotLeading`,
+    // after which every client asks again. Waiting here would hold up the other reads of the batch.
     if (renewed.length < asked.length) return { _tag: "NotLeading" }
     // Never report a negative time, so that a wall clock set to before 1970 can't stop the server.
     const time = clock === undefined ? {} : { timeMs: Math.max(0, clock.currentTimeMillisUnsafe()) }

@@ -43,7 +43,7 @@ import { answerGet, applyPut, isPut } from "./ShortRequests.ts"
 import * as TextRequests from "./TextRequests.ts"
 import { Usage } from "./Usage.ts"
 
-/** Copies the values, which are views on the memory of the store. */
+/** Returns the answer with copies of its values. The originals point into the store's memory. */
 const toOwn = (answer: Protocol.Answer): Protocol.Answer => {
   switch (answer._tag) {
     case "Found":
@@ -69,7 +69,7 @@ const text = Protocol.encodings
 const toReply = <T>({ encode, encodeReply }: Codec<T>, value: T): Uint8Array =>
   encodeReply?.(value) ?? Reply.success(encode(value))
 
-/** Applies puts, whose revisions are the indices of their entries. */
+/** Applies puts on the fast path. The revision of each put is the index of its log entry. */
 const applyPuts = (store: LocalStore, commands: ReadonlyArray<Committed>): ReadonlyArray<Uint8Array> =>
   commands.map(({ command, index }) => {
     applyPut(store.state, command, index)

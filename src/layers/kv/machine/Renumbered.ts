@@ -36,7 +36,7 @@ function* renumberLeases({ grants, pace }: State, renumbering: Renumbering): Ste
   return ids
 }
 
-/** Returns the value with its new numbers. */
+/** Returns a copy of a stored value with renumbered revisions, and with `lease` as its lease id. */
 const renumberedValue = (
   { values }: State,
   stored: StoredValue.StoredValue,

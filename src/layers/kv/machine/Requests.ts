@@ -106,7 +106,10 @@ function* executeBasic(
   }
 }
 
-/** Returns the present timeline. */
+/**
+ * Returns the answer `Timeline`, which names the present timeline. A request for another timeline
+ * gets this answer too.
+ */
 const checkTimeline = (
   { timeline }: State
 ) => ({ _tag: "Timeline", ...(timeline === undefined ? {} : { timeline }) } as const)

@@ -20,7 +20,10 @@ import * as Reserves from "./Reserves.ts"
  */
 const asWorkerKey = { key: `${allQueues}/workers/`, before: 0, after: grantBytes }
 
-/** The share of a large store that the keys of workers may always use. */
+/**
+ * The share of the store's limit that the keys of queue workers may always use. In a small store,
+ * they get `Reserves.workerBytesMax` instead.
+ */
 const workerShare = 1 / 64
 
 export class Usage {

@@ -78,7 +78,10 @@ const union = (a: Changes, b: Changes): Changes => {
   return { puts: new Set([...a.puts, ...b.puts]), deletes: [...a.deletes, ...b.deletes] }
 }
 
-/** Returns the changes of two operations that both run, or the key that both would change. */
+/**
+ * Combines the changes of two operations that both run. If one puts a key that the other puts or
+ * deletes, returns that key instead.
+ */
 const both = (a: Changes, b: Changes): Changes | ByteKey => {
   for (const key of b.puts) {
     if (a.puts.has(key) || a.deletes.some((range) => contains(range, key))) return key
@@ -98,7 +101,10 @@ const changesOfAll = (operations: ReadonlyArray<Operation>): Changes | ByteKey =
   return all
 }
 
-/** Returns the keys that an operation may change, or one that it may change twice. */
+/**
+ * Returns the keys that an operation may change. If it could change a key twice, returns that key
+ * instead.
+ */
 const listChanges = (operation: Operation): Changes | ByteKey => {
   switch (operation._tag) {
     case "Get":

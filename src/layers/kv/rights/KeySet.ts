@@ -37,7 +37,10 @@ export class KeySet {
     return this.ranges.some(({ from, to }) => key >= from && key < to)
   }
 
-  /** Returns true if the set has every key of a range. An empty range counts as its first key. */
+  /**
+   * Returns true if the set has every key of a range. For an empty range, it checks only the key at
+   * which the range starts.
+   */
   covers(range: Range): boolean {
     return this.ranges.some(({ from, to }) => range.from >= from && range.from < to && range.to <= to)
   }

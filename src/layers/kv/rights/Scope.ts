@@ -44,7 +44,10 @@ export class Scope {
   }
 }
 
-/** Snapshots write an owner with one byte for each character, and one for its length. */
+/**
+ * The valid names of a lease's owner: 1 to 255 printable ASCII characters. Snapshots store each
+ * character, and the length, in one byte.
+ */
 const validOwner = /^[ -~]{1,255}$/
 
 /**

@@ -29,7 +29,7 @@ export const ofBytes = (bytes: Uint8Array): ByteKey => {
   if (bytes.length > shortBytesMax) {
     return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString("latin1")
   }
-  // A spread would iterate, which is several times slower.
+  // Use `apply`, because spreading `bytes` would use an iterator, which is several times slower.
   return Reflect.apply(String.fromCharCode, undefined, bytes)
 }
 

@@ -296,7 +296,7 @@ class Reader {
     return false
   }
 
-  /** Returns the section that is not complete yet. */
+  /** Returns the first section that still has records to read, or `undefined` if all are read. */
   #current(): Section | undefined {
     for (;;) {
       const section = this.#sections[this.#section]

@@ -181,7 +181,7 @@ export class History implements View {
   #clear(from: number, to: number): void {
     const chunk = this.#chunks[0]
     if (chunk === undefined || from >= to) return
-    // A copy, because a view may still read the old chunk.
+    // Clear a copy of the chunk, because a view may still read the original.
     const kept = new Chunk(chunk)
     for (let i = from; i < to; i++) {
       kept.bytes -= changeBytes(kept.keys[i] ?? "", kept.previous[i])

@@ -56,7 +56,10 @@ export type Found = readonly [key: ByteKey, stored: StoredValue.StoredValue]
  */
 export type Items = Iterable<Found | undefined>
 
-/** Returns the keys of a range, and perhaps later ones. A single key needs no walk of the tree. */
+/**
+ * Returns the entries from the start of a range on. They may go past its end, so the caller must
+ * stop there. A range of one key is looked up directly, without walking the tree.
+ */
 const entriesFrom = (keys: Readable["keys"], { from, to }: Range): Iterable<Found> => {
   if (to !== `${from}\0`) return keys.entries(from)
   const stored = keys.get(from)
@@ -248,7 +251,10 @@ const revisionProblem = (state: Readable, revision: LogIndex | undefined): Failu
   return undefined
 }
 
-/** Returns `undefined` if the read covers too many keys. */
+/**
+ * Selects the first `limit` items that `get` asks for. Returns `undefined` if that would cover more
+ * keys than `visits` allows.
+ */
 function* selectionOf(state: Readable, get: Get, limit: number, visits: Visits): Steps<Selection | undefined> {
   const { history, keys } = state
   const range = toRange(get.keys)

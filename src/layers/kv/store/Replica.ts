@@ -47,7 +47,10 @@ export interface Replica {
 export interface LeaseClock {
   /** Returns the id of the cluster in which this server is or was the leader. */
   readonly clusterId: () => string | undefined
-  /** Restarts the time of leases. `read` is the value of `CurrentRead`. */
+  /**
+   * Restarts the time to live of leases. `read` is the value of `CurrentRead`. It says when the
+   * request arrived, and whether a quorum has confirmed this server's leadership.
+   */
   readonly keepAlive: (
     leases: ReadonlyArray<number>,
     read: ReadContext | undefined

@@ -25,7 +25,10 @@ export interface Page {
   usedBytes: number
 }
 
-/** The bytes never change, but `ValueMemory` may move them to another page. */
+/**
+ * The location of a stored value. Its bytes never change, but `ValueMemory` may move them to
+ * another page.
+ */
 export interface StoredValue {
   page: Page
   /** The position of the first byte in the page. */
@@ -79,7 +82,7 @@ export const write = (bytes: Buffer, start: number, value: Uint8Array, meta: Met
   bytes[bytes.writeUIntBE(revision, at, 6)] = present
 }
 
-/** Returns the number that begins so many bytes before the end. */
+/** Reads the 48-bit number that begins `beforeEnd` bytes before the end of the stored value. */
 const numberAt = ({ at, length, page }: StoredValue, beforeEnd: number): number =>
   readU48(page.bytes, at + length - beforeEnd)
 
@@ -114,7 +117,7 @@ export const value = (stored: StoredValue): Uint8Array => {
   return new Uint8Array(buffer, byteOffset + stored.at, valueBytes(stored))
 }
 
-/** Compares two values byte by byte, without what follows them. */
+/** Compares two values byte by byte, ignoring their revisions, versions and leases. */
 export const compare = (a: StoredValue, b: StoredValue): number =>
   a.page.bytes.compare(b.page.bytes, b.at, b.at + valueBytes(b), a.at, a.at + valueBytes(a))
 

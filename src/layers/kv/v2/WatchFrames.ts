@@ -53,9 +53,9 @@ export type WatchEvent =
 
 export const kinds = { Started: 1, Progress: 2, Compacted: 3, Put: 4, Delete: 5 } as const
 
-/** Set in the kind of the last change of a revision. */
+/** The flag in a frame's kind byte that marks the last change of a revision. */
 export const isLastFlag = 0x10
-/** Set in the kind of a change that contains the previous item. */
+/** The flag in a frame's kind byte that says that the change contains the previous item. */
 export const hasPreviousFlag = 0x20
 
 /** The size of a frame's length, kind and revision. */

@@ -110,11 +110,17 @@ class Hub {
    * Watchers whose position in the change log still has to be found again after the last restore.
    */
   #restored = new Set<Watcher>()
-  /** The scans before the last restore. */
+  /**
+   * The scans from before the last restore. `#resume` uses them to learn which revision each
+   * watcher had reached.
+   */
   #former: ReadonlyArray<WatchScan> = []
   /** Watchers whose readers are to be woken, because there may be a message for them. */
   readonly #ready = new LinkedSet<Watcher>()
-  /** The timeline that the watchers know, or are about to learn. */
+  /**
+   * The id of the timeline at the last change. When it differs, all watchers are woken, so that
+   * they send the new id to their clients.
+   */
   #timelineId: string | undefined
   readonly #context: Context.Context<never>
   #isRunning = false
@@ -355,7 +361,7 @@ class Hub {
     const scan = this.#former.find((former) => former.has(watcher))
     if (scan !== undefined && watcher.found.first === undefined && watcher.revision < scan.revision) {
       watcher.revision = scan.revision
-      // The client does not know this revision yet.
+      // Only the scan had reached this revision, so send the client a progress event.
       watcher.isProgressDue = true
     }
     watcher.onRestored()
@@ -451,7 +457,7 @@ class Hub {
     this.#live = larger
   }
 
-  /** Tells idle clients the latest revision, if that is due. */
+  /** Sends a progress event with the latest revision to idle watchers, if one is due. */
   #announce(): void {
     const due = this.#progress.takeDue()
     if (due === undefined) return

@@ -7,7 +7,7 @@ import { type Block, ChangeBlocks, writeHeader } from "./ChangeBlocks.ts"
 import type { SliceBudget } from "./SliceBudget.ts"
 import type { Watcher } from "./Watcher.ts"
 
-/** Returns an event without changes. */
+/** Encodes an event that carries no changes. `text` is the content of its frame. */
 export const event = (kind: "Started" | "Progress" | "Compacted", revision: LogIndex, text = ""): Uint8Array => {
   const content = Buffer.from(text, "utf8")
   const frame = Buffer.allocUnsafe(headerBytes + content.length)

@@ -62,7 +62,10 @@ const damaged = (fault: unknown): Refusal =>
 const unusable = (problem: string): Refusal =>
   new Refusal("Refused", `${problem} (change or drop it, or add what it needs to every server)`)
 
-/** Runs `work`, and names the definition if it fails. Errors of the host pass through unchanged. */
+/**
+ * Runs `work`. If it fails, throws an error that names the table, view, index or trigger. Errors of
+ * the host, such as a full disk, pass through unchanged.
+ */
 const naming = <A>({ name, type }: Definition, work: () => A): A => {
   try {
     return work()
@@ -120,7 +123,7 @@ class Importer {
     return this.#definitions.filter((one) => one.type === type)
   }
 
-  /** Runs a statement under the authorizer, like one of a program. */
+  /** Runs a statement under the authorizer, so that the rules for a program's statements apply. */
   #run(sql: string): void {
     const [{ compiled, usesTemporary }] = this.#connection.prepareFirst(sql)
     if (usesTemporary) throw new Refusal("Refused", "it is temporary")
@@ -238,7 +241,10 @@ class Importer {
     for (const one of [...this.#ofType("view"), ...this.#ofType("trigger")]) naming(one, () => this.#run(one.sql))
   }
 
-  /** Replaces the rows about the imported tables in one of SQLite's own tables. */
+  /**
+   * Copies the rows that describe the imported tables from the file's `sqlite_sequence` or
+   * `sqlite_stat1`, replacing the present ones. `key` is the column that holds a table's name.
+   */
   #copyFacts(table: string, key: string): void {
     if (!hasTable(this.#source, table) || !hasTable(this.#database, table)) return
     const select = this.#source.prepare(`select * from ${table}`)
@@ -277,7 +283,9 @@ class Importer {
     return triggers
   }
 
-  /** Finds the violations of foreign keys that lead from a table that stays to an imported one. */
+  /**
+   * Finds the violated foreign keys whose parent table is imported, but whose child table is not.
+   */
   #keptViolations(): Violations {
     return findViolations(this.#connection, (table, parent) => !this.#names.has(table) && this.#names.has(parent))
   }

@@ -7,7 +7,10 @@ import { columnsOf } from "../FileSchema.ts"
 /** The name under which the writer attaches the file. */
 export const attached = "upload"
 
-/** Returns the name of the rowid, unless the table has none or a column holds it. */
+/**
+ * Returns a name by which a statement can refer to the table's rowid. Returns `undefined` if the
+ * table has no rowid, if its primary key is the rowid, or if columns have taken all three names.
+ */
 const hiddenRowid = (database: DatabaseSync, table: string): string | undefined => {
   const has = (sql: string): boolean => database.prepare(sql).get(table) !== undefined
   const columns = database.prepare("select name, pk from pragma_table_xinfo(?, 'main')").all(table)

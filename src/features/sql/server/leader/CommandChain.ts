@@ -54,7 +54,10 @@ export class CommandChain {
     this.#report({ _tag: "Applied", serial })
   }
 
-  /** The serial of the latest command whose rows the writer has. */
+  /**
+   * The serial of the latest command that this chain has made. The writer already has that
+   * command's rows, even if the log has not committed it yet.
+   */
   get appended(): number {
     return this.#appended
   }

@@ -1,7 +1,7 @@
 /**
- * Lets transactions that queue for the write lock share a round of the log. They end one by one, so
- * each would otherwise cost every server its own messages and sync. Their answers still wait for
- * the log.
+ * Batches the commits of transactions that queue for the write lock, so that they share one round
+ * of replication. These transactions end one by one, so each would otherwise cost every server
+ * separate messages and a sync. A client still gets its answer only once its commit is in the log.
  */
 import * as Timer from "../../../../services/time/Timer.ts"
 import type { State } from "./LeaderState.ts"

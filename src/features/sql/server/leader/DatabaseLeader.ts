@@ -51,7 +51,7 @@ const handOverMs = 2000
 
 /** The pause after one of the leader's own transactions (`#sendOwn`) has failed. */
 const retryMs = 100
-/** The pause after repeated errors. */
+/** The pause before the leader tries its writer again after repeated errors (`Troubled`). */
 const troubleMs = 10_000
 
 /**
@@ -66,7 +66,10 @@ type Committed = Extract<Answer, { readonly _tag: "Committed" }>
 
 const withoutPages = (reply: Uint8Array): Uint8Array => parts.encode({ ...emptyPart, end: { reply } })
 
-/** Changes nothing, and fails only in a writer that can run no statement at all. */
+/**
+ * A task that tests the writer. It changes nothing, and fails only if the writer can't run any
+ * statement.
+ */
 const probe: Task = {
   work: encodeWork({ statements: [{ sql: "select 1", values: [] }], timeMs: 0, seed: new Uint8Array(16) }),
   isRehearsal: true
@@ -375,8 +378,8 @@ export class DatabaseLeader {
     const waited = Effect.timeoutOption(present.await, pages.rebuildCause === undefined ? handOverMs : 0)
     return Effect.andThen(waited, () => {
       if (present.isOpen()) return Effect.void
-      // If the file is only being checked, don't hand over, because that would delay writes of keys
-      // too.
+      // If the file exists and is only being checked, refuse requests but keep the leadership. A
+      // transfer would also delay the writes to the key-value store.
       return pages.copy === undefined ? this.#giveWay(present.await) : Effect.asVoid(this.#refuseAll)
     })
   }

@@ -101,7 +101,8 @@ export class LeaderEvents {
   until(isReached: (state: State) => boolean): Effect.Effect<void> {
     return Effect.callback((resume) => {
       const observer = (): void => {
-        // Let the caller yield before it goes on, because the leader is in the middle of its work.
+        // Make the caller yield first. It would otherwise run at once, while the leader is still
+        // handling the event.
         if (isReached(this.#state) && this.#observers.delete(observer)) resume(Effect.yieldNow)
       }
       this.#observers.add(observer)

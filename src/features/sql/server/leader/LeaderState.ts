@@ -15,9 +15,15 @@ export type Upkeep = Exclude<Phase, "Serving"> | "Troubled"
 export interface Reply {
   readonly request: Request
   readonly bytes: Uint8Array
-  /** The serial of the latest command whose rows the reply may show. */
+  /**
+   * The serial of the latest command whose rows the reply may show. A final reply is held back
+   * until the log has that command.
+   */
   readonly serial: number
-  /** False until it is certain that no other leader has newer rows. */
+  /**
+   * False while the reply must wait for a quorum to confirm that this server still leads. Another
+   * leader could otherwise have newer rows.
+   */
   readonly isCurrent: boolean
   /** Present if the transaction stays open. The client sends `turn` with its next request. */
   readonly open?: { readonly turn: Version; readonly isHeld: boolean } | undefined

@@ -23,7 +23,10 @@ const unlock = (state: State): State => {
   return putBack({ ...state, lock: free }, lock._tag === "Held" && lock.next !== undefined ? [lock.next] : [])
 }
 
-/** Frees an expired lock. Its transaction can go on unless another request runs first. */
+/**
+ * Frees the lock if it has expired. The owner's transaction stays open, and can still continue
+ * unless another request runs first.
+ */
 const expire = (state: State, nowMs: number): State => {
   const { idleMs, lock } = state
   if (lock._tag === "Free" || nowMs < deadlineOf(lock, idleMs)) return state
@@ -123,7 +126,7 @@ const onIdle = (given: State, facts: FileFacts, nowMs: number): Step => {
   return phase === "Serving" ? serve(state, facts) : begin(state, phase)
 }
 
-/** Sends replies. The owner's idle time begins with its reply. */
+/** Sends replies. If one of them goes to the lock's owner, the owner's idle time starts now. */
 const answer = (given: State, replies: ReadonlyArray<Reply>, nowMs: number): Step => {
   const { lock } = given
   const actions = replies.map(({ bytes, request }): Action => ({ _tag: "Answer", request, bytes }))

@@ -8,13 +8,16 @@ import type { Request } from "./WriteQueue.ts"
 
 export interface Free {
   readonly _tag: "Free"
-  /** The turn of a transaction that stays open until another request runs. */
+  /**
+   * The turn of a transaction that is open without holding the lock. It can continue only until
+   * another request runs.
+   */
   readonly turn?: Version | undefined
 }
 
 export interface Held {
   readonly _tag: "Held"
-  /** The owner's first turn. All later ones are the owner's too. */
+  /** The owner's first turn. Any later turn of the same term belongs to the owner too. */
   readonly owner: Version
   /** Absent while the writer runs a request of the owner. */
   readonly turn: Version | undefined
@@ -31,7 +34,10 @@ export interface Held {
   readonly answered?: { readonly turn: Version; readonly reply: Uint8Array } | undefined
   /** The number of the owner's open `Lock` subscriptions. Absent until it has opened one. */
   readonly connections?: number
-  /** True if the owner has given up while its request runs. */
+  /**
+   * True if the owner has sent a rollback while the writer was running its request. The lock is
+   * freed when that request ends.
+   */
   readonly isReleased?: boolean
 }
 

@@ -33,7 +33,10 @@ interface Link {
   readonly earlier: Link | undefined
 }
 
-/** Arrivals form a linked list, so that each takes constant time. */
+/**
+ * The oldest requests are in `front`. Later ones form a linked list that begins at `latest`, so
+ * that adding a request takes constant time.
+ */
 export interface WriteQueue {
   readonly front: ReadonlyArray<Request>
   readonly latest?: Link | undefined

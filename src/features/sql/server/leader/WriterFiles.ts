@@ -35,7 +35,7 @@ export class WriterFiles {
    * long to load as its migration took.
    */
   #openingMs = briefCallMsMax
-  /** Absent in simulations. */
+  /** The writer's WAL, opened so that `#syncSteadily` can sync it. Absent in simulations. */
   #wal: FileHandle | undefined
   #state: WriterState = "Closed"
 
@@ -62,7 +62,7 @@ export class WriterFiles {
       const copied = () => file.flush() ? files.fork(path, file.walBytes) : Effect.die(new Error(file.problem))
       yield* Effect.acquireUseRelease(copy.hold, copied, Effect.sync)
       this.#checkedAtMs = this.#now()
-      // Each MB of WAL gets a further second.
+      // Add one second to the time limit for each MB of WAL.
       const limitMs = Math.min(this.#openingMs, migrationMsMax) + file.walBytes / 1000
       const difference = yield* Effect.tapError(
         this.#host.call("open", [{ ...options, path }, stamp], { limitMs }),

@@ -23,8 +23,9 @@ const pauseMs = 10
 const pausesMax = 50
 
 /**
- * The retries of a request that didn't fit on the disk. One may not be enough, because other writes
- * can take the room that was made for it. A quick request gets more, unless the disk is full.
+ * The most retries of a request that didn't fit on the disk. One may not be enough, because other
+ * writes can take the room that was freed for it. The higher limit in `quickRetries` applies
+ * shortly after the request's first failure, unless the disk is full.
  */
 const retriesMax = 2
 const quickRetries = { max: 10, withinMs: 3000 } as const

@@ -39,7 +39,10 @@ export const removeCopy = (path: string): void => {
   for (const end of ["", "-journal"]) rmSync(copyOf(path) + end, { force: true })
 }
 
-/** Sends a copy without Titan's own tables, as one large transaction. */
+/**
+ * Copies the database without Titan's own tables, and appends the pages of that copy to the log as
+ * one large transaction.
+ */
 export const convert = Effect.fnUntraced(function*(files: Files, makeHost: MakeHost, chain: Chain) {
   const name = copyOf(files.path)
   yield* Effect.acquireRelease(files.unlink(name, [""]), () => files.unlink(name, [""]))

@@ -45,7 +45,7 @@ export class StatementReplica implements ReplicaKind {
   /** Closed while commands are applied, because a checkpoint must not run between their calls. */
   readonly #idle = Latch.makeUnsafe(true)
   readonly #files: Files
-  /** Reads the history. */
+  /** The connection that reads the history of changes for watches. It is opened on first use. */
   #connection: Connection | undefined
   /** Holds the files that a snapshot is reading. */
   #copying: Scope.Closeable | undefined
@@ -70,7 +70,10 @@ export class StatementReplica implements ReplicaKind {
     )
   }
 
-  /** The files of the servers have the same rows, but share no pages. */
+  /**
+   * The figures that a `PageLedger` would provide. `isShared` is false, because the servers' files
+   * have the same rows but different pages.
+   */
   get ledger(): ReplicaKind["ledger"] {
     return { revision: this.state.revision, usedBytes: this.state.bytes, isShared: false }
   }
@@ -191,7 +194,7 @@ export class StatementReplica implements ReplicaKind {
     return Effect.map(this.#persist(this.writer.call("state", [])), (state) => void (this.state = state))
   }
 
-  /** Asks the writer about a file that may be damaged. */
+  /** Runs `question`, a call to the writer. Returns `ifDamaged` if the file is damaged. */
   #inspect<A>(question: Effect.Effect<A, HostError>, ifDamaged: A): Effect.Effect<A> {
     return this.#persist(
       Effect.catchIf(question, ({ isDamaged }) => isDamaged === true, () => Effect.succeed(ifDamaged))
@@ -229,7 +232,10 @@ export class StatementReplica implements ReplicaKind {
   }
 
   isOpen = false
-  /** A subscription may open the file at the same time as the apply loop. */
+  /**
+   * Lets one fiber at a time open or restore the file. A subscription and the apply loop may both
+   * try to open it.
+   */
   readonly #replacing = Semaphore.makeUnsafe(1)
 
   readonly open: Effect.Effect<void> = Effect.suspend(() =>

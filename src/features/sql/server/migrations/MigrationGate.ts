@@ -10,7 +10,10 @@ import { DatabaseError } from "../../client/DatabaseError.ts"
 import { migrationWaitMs } from "../../model/Limits.ts"
 import { type Failure, kindOf, orUndefined, replies, stoppedKind } from "../../model/Messages.ts"
 
-/** Failures have a fixed size below this, so longer replies need not be decoded. */
+/**
+ * A `Failed` reply has a fixed size below this. So a longer reply can't be one, and need not be
+ * decoded to find that out.
+ */
 const failureBytesMax = 512
 
 /**

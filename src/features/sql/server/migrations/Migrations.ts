@@ -82,7 +82,10 @@ const pauseMsMax = 1000
 const firstWarningMs = 20_000
 const nextWarningMs = 60_000
 
-/** Repeats a request until it succeeds, or fails for good. `failure` describes the latter. */
+/**
+ * Repeats a request until it succeeds, or fails in a way that no retry can fix. In that case,
+ * `failure` turns the reason into the message of `MigrationFailed`.
+ */
 const persist = Effect.fnUntraced(function*<A>(
   { onDelay }: Parts,
   request: Effect.Effect<A, SqlFailure>,
@@ -112,7 +115,8 @@ const applyOne = (parts: Parts, { checksum, name, script, source }: Migration, a
     : Effect.logWarning(`applied a migration after ${later}, although a new database would run it before that one`)
   const attempt = parts.cluster.migrate(script, [{ sql: createTable }, row]).pipe(
     Effect.andThen(Effect.annotateLogs(line, { migration: source })),
-    // Another server was faster, or an attempt with an unknown outcome has succeeded.
+    // Count a duplicate row in `titan_migrations` as success. Either another server has applied the
+    // migration first, or an earlier attempt with an unknown outcome has.
     Effect.catchIf(
       (error) => error._tag === "DatabaseError" && error.reason === "Constraint" && error.position === rowPosition,
       () => Effect.void

@@ -7,10 +7,16 @@ import type { SizeLimit } from "../SizeLimit.ts"
 /** Returns `undefined` if this server has not applied `minIndex`, or has no file at the moment. */
 export type Read = (statement: Statement, minIndex: number) => Effect.Effect<Outcome | Uint8Array> | undefined
 
-/** A program that reads in a loop lets the event loop run after so many milliseconds. */
+/**
+ * Reads yield to the event loop after this many milliseconds, so that a program that reads in a
+ * loop doesn't block the server.
+ */
 const sliceMs = 2
 
-/** `answer` runs a statement that may take long, and returns its reply. */
+/**
+ * Makes the function for local reads. A statement that can't be answered at once in this thread
+ * goes to `answer`, which may take long.
+ */
 export const make = (
   replica: Replica,
   usage: SizeLimit,

@@ -27,7 +27,10 @@ export interface Parts {
   readonly statementMsMax: number
   readonly bytesMax: number
   readonly fork: (work: Effect.Effect<unknown>) => Fiber.Fiber<unknown>
-  /** Returns the wait for the end of a planned transfer of the leadership, if there is one. */
+  /**
+   * Returns an effect that waits for the end of a planned transfer of leadership, or `undefined` if
+   * none is under way.
+   */
   readonly transferEnd: () => Effect.Effect<void> | undefined
 }
 

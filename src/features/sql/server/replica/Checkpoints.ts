@@ -22,7 +22,7 @@ export class Checkpoints {
   readonly #open = Latch.makeUnsafe(true)
   readonly #drained = Latch.makeUnsafe(true)
   #running = 0
-  /** The size of the log at the last pause, or 0 if it has begun anew since. */
+  /** The size of the WAL at the last pause, or 0 if the WAL has been emptied since. */
   #pausedAt = 0
 
   constructor(logBytes: () => number, checkpoint: Effect.Effect<void>, stepBytes: number = pauseBytes) {

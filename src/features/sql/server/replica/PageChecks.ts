@@ -18,7 +18,10 @@ import type { ReplicaFile } from "./ReplicaFile.ts"
 export const checkMs = 600_000
 const slicePauseMs = 20
 
-/** For this time after a check, no other check runs for the same purpose. */
+/**
+ * The time for which the result of a check is reused, so that repeated reports of damage, or a
+ * transfer of leadership after its announcement, cause no second check.
+ */
 const trustMs = 60_000
 
 /** A database up to this size is checked whenever its writer opens, which takes about 25 ms. */
@@ -39,7 +42,7 @@ export interface Parts {
   readonly onDamage: (copy: ReplicaFile, error: unknown) => void
 }
 
-/** A check for the leader of `term`. */
+/** A check of the pages in `copy`, made so that this server can write as the leader of `term`. */
 interface CheckForTerm {
   readonly term: number
   readonly copy: ReplicaFile
@@ -154,7 +157,11 @@ export class PageChecks {
     this.#leading = { term, copy, ended: Fiber.await(fork(waited)) }
   }
 
-  /** Runs between the opening of a writer and its first statement. */
+  /**
+   * Checks the pages after a writer has opened, before its first statement. A small database is
+   * checked completely each time. A large one is checked completely only once in a term; after
+   * that, only the pages that checkpoints have moved are checked.
+   */
   beforeWriting(term: number): Effect.Effect<unknown> {
     return this.#run((copy) => {
       if (this.isSmall) return Effect.map(this.#checkAll(), () => this.#leading = { term, copy, ended: Effect.void })

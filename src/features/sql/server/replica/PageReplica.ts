@@ -44,7 +44,7 @@ const conflict = replies.encode({ _tag: "Conflict" })
 
 const received = Reply.success(new Uint8Array())
 
-/** Other programs, such as `sqlite3`, see a commit after at most so many milliseconds. */
+/** Other programs, such as `sqlite3`, see a commit after at most this many milliseconds. */
 const flushMs = 200
 
 /**
@@ -64,7 +64,9 @@ export class PageReplica implements ReplicaKind {
   ledger = new PageLedger()
   /** Absent while the file is rebuilt. After a restart, it can be ahead of the ledger. */
   copy: ReplicaFile | undefined
-  /** The reason why the file is rebuilt, if that is an error. */
+  /**
+   * The error that has caused or is delaying the rebuild of the file. A routine rebuild has none.
+   */
   rebuildCause: string | undefined
   isOpen = false
   /** True if, at startup, the log contained the last command that the file had applied. */
@@ -146,7 +148,10 @@ export class PageReplica implements ReplicaKind {
     return Effect.flatMap(Deferred.await(this.#parts.node), ({ disk }) => disk?.shrinkPages() ?? Effect.void)
   }
 
-  /** Replaces the file in the background, after `first`. `problem` is logged as its cause. */
+  /**
+   * Rebuilds the file in the background, once the effect `first` has ended. `problem` is logged as
+   * the cause of the rebuild.
+   */
   rebuild(problem?: string, first: Effect.Effect<void> = Effect.void): void {
     const { fork, halted, node, path } = this.#parts
     const log = (text: string, cause: string): Effect.Effect<void> => {
@@ -195,7 +200,9 @@ export class PageReplica implements ReplicaKind {
     return Effect.asVoid(Effect.timeoutOption(Deferred.await(removed), pauseMs))
   }
 
-  /** Rebuilds the file if an operation on the present one has failed. */
+  /**
+   * Rebuilds the file after an operation on `copy` has failed, unless `copy` is no longer in use.
+   */
   #lose(copy: ReplicaFile, error: unknown): void {
     if (copy === this.copy) this.rebuild(messageOf(error))
   }

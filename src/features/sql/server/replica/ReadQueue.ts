@@ -33,7 +33,10 @@ const smallRows = 1000
 /** The time limit of an estimate, in milliseconds. */
 const estimateMs = 1000
 
-/** A statement may be the reason why its process ends, so its attempts are limited. */
+/**
+ * The most attempts of a read whose process ends while it runs. Without a limit, a statement that
+ * crashes its process would be retried forever.
+ */
 const attemptsMax = 3
 
 type Use<H, A> = (host: H, timed: Timed) => Effect.Effect<A, HostError>
@@ -49,7 +52,7 @@ export interface Read<H, A> {
 interface Waiter<H> {
   readonly sql: string
   readonly mayShare: boolean
-  /** Opens when `host` is set. */
+  /** Opens when the read has been assigned a process, which is then in `host`. */
   readonly turn: Latch.Latch
   host?: H | undefined
   /** The estimated number of rows that the read visits. Reads with fewer get their trial first. */
@@ -145,7 +148,10 @@ export class ReadQueue<H> {
     this.#assign()
   }
 
-  /** Must not be interrupted, because other reads of the text wait for the same estimate. */
+  /**
+   * Estimates the rows that a read visits, and then queues it for a trial. It must not be
+   * interrupted, because other reads with the same SQL text wait for the same estimate.
+   */
   #requestTrial(waiter: Waiter<H>, { estimate, sql }: Read<H, unknown>): Effect.Effect<void> {
     const waiters = this.#estimating.get(sql) ?? []
     if (waiters.push(waiter) > 1) return Effect.void

@@ -63,7 +63,10 @@ export class ReadSnapshots {
     return Effect.forEach(this.#processes, ({ host }) => host.stop, { concurrency: "unbounded", discard: true })
   })
 
-  /** Makes no call for a snapshot that has ended, because its file may be gone. */
+  /**
+   * Runs `call` for the snapshot `id`. If that snapshot has ended, returns `undefined` without
+   * running it, because the file may be gone.
+   */
   #call<A>(process: Process, id: number, call: Effect.Effect<A, HostError>): Effect.Effect<A | undefined, HostError> {
     const counted = Effect.suspend(() => {
       if (!process.snapshots.has(id) || !this.#parts.hasFile()) return Effect.undefined

@@ -1,6 +1,7 @@
 /**
- * Answers reads. A brief statement runs in the server's own thread, once a process has found out
- * that it is brief. All others run in processes, under the time limit.
+ * Answers reads. A statement is *brief* if it can't take long, such as a lookup by key. It runs in
+ * the server's own thread, once a first run in a process has shown that it is brief. All other
+ * statements run in processes, under the time limit.
  */
 import * as Effect from "effect/Effect"
 import type * as Latch from "effect/Latch"

@@ -111,7 +111,7 @@ const fromSnapshot = Effect.fnUntraced(function*({ files, node, open }: Parts, l
   return copy as ReplicaFile
 })
 
-/** So many pages are patched between two yields. */
+/** The rebuild yields to other work each time it has patched this many pages. */
 const slicePages = 256
 
 /**
@@ -131,7 +131,7 @@ export const rebuild = Effect.fnUntraced(function*(
     if (index === undefined) return onDone(ledger)
     const entry = given.node.commandAt(index)
     const step = entry && toStep({ index, term: entry.term }, entry.command)
-    // The snapshot has the first parts of an unfinished transaction already.
+    // If the snapshot was taken during a large transaction, skip the parts that it already has.
     if (step === undefined || (ledger.staged !== undefined && index <= ledger.staged.index)) continue
     if (ledger.misfit(step.command.base, step.part, step.patches) !== undefined) {
       throw new Error("a newer snapshot has replaced the log")

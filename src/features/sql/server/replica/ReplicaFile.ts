@@ -14,7 +14,7 @@ import { slicePages } from "../../pages/PageVersions.ts"
 import type { Files } from "../Files.ts"
 import { type Host, type HostError, inProcess, inThread } from "../SqliteProcess.ts"
 
-/** The WAL is copied into the main file each time it has grown by so much. */
+/** The WAL is copied into the main file each time it has grown by this many bytes. */
 const checkpointBytes = 8 << 20
 
 const syncPauseMs = 10
@@ -42,7 +42,7 @@ const pageIn = (slice: Buffer, i: number): Buffer => slice.subarray(i * pageByte
 /** Some consecutive pages. The result of `read` is valid until the next slice is read. */
 export interface Slice {
   readonly isStaged: boolean
-  /** The position among the committed slices, or the staged ones. */
+  /** The index of this slice. Committed slices and staged slices are each counted from 0. */
   readonly position: number
   readonly read: Effect.Effect<Uint8Array>
   /** Returns a copy of the committed pages at these positions. */
@@ -60,7 +60,10 @@ export class ReplicaFile {
   /** The number of users that read the files directly. No checkpoint begins while there are any. */
   #holds = 0
   #isClosed = false
-  /** True from the end of the connections until the descriptors are closed. */
+  /**
+   * True once the SQLite connections are closed. The descriptors are then closed too, as soon as no
+   * `hold` needs them.
+   */
   #mayCloseDescriptors = false
   /**
    * The size of the WAL after the last checkpoint, or 0 if a `hold` has prevented that checkpoint.

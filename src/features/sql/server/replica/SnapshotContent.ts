@@ -55,7 +55,10 @@ const piece = union({
     stamp: struct({ index: count, term: count, sum: count }),
     isShared: flag
   }, { staged: struct({ version, index: count }) }),
-  /** The next numbers of a list of the ledger, each with four bytes in little-endian order. */
+  /**
+   * A part of one of the ledger's lists of numbers, such as the checksums. `list` is its index in
+   * `listsOf`. Each number takes four bytes, in little-endian order.
+   */
   Numbers: struct({ list: count, bytes }),
   StagedChanges: struct({ bytes }),
   Changes: struct({ key, previous: key, bytes }),
@@ -122,7 +125,8 @@ const frameOfBlock = ({ key, plainLength, previous }: Block, stored: Uint8Array)
     framed({ _tag: "CompressedChanges", key, previous, plainLength, bytes: stored, padding: new Uint8Array(length) })
   const bare = padded(0)
   const missing = pageBytes - bare.length
-  // From 128 bytes on, the length of the padding takes a second byte.
+  // Pad one byte less if the padding is long, because from 128 bytes on its encoded length takes a
+  // second byte.
   return missing <= 0 ? bare : padded(missing > 128 ? missing - 1 : missing)
 }
 
@@ -179,7 +183,10 @@ export const write = (
   return Stream.succeed(head).pipe(Stream.concat(Stream.unwrap(state)), Stream.concat(pages))
 }
 
-/** Stands for a damaged piece of the history. No piece begins with a zero. */
+/**
+ * Returns a frame of zeros to use in place of a damaged piece of the history. The reader can
+ * recognize it, because no real piece begins with a zero.
+ */
 const lostFrame = (length: number): Uint8Array => {
   const frame = Buffer.alloc(length)
   frame.writeUInt32BE(length - 4)
@@ -279,7 +286,10 @@ export const readAll = <E>(
   onPages: (pages: Uint8Array) => Effect.Effect<void>
 ): Effect.Effect<void, E> => readInto(content, ledger, undefined, onPages)
 
-/** Passes the format, and then the whole content, to `read`. */
+/**
+ * Looks at the first byte of `content`, which is the number of its format. Then calls `read` with
+ * that number and the whole content, including that byte.
+ */
 export const byFormat = <E>(
   content: Stream.Stream<Uint8Array, E>,
   read: (format: number | undefined, content: Stream.Stream<Uint8Array, E>) => Effect.Effect<void, E>

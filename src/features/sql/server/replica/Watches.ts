@@ -90,7 +90,10 @@ export class Watches {
   /** The waiting watches have had all chunks up to this key. */
   #tail = 0n
   #quietBytes = 0
-  /** Counts the replacements of the history, whose keys mean nothing in the next one. */
+  /**
+   * Increases when the history is replaced or the database closes. A watch of an earlier generation
+   * must end, because its key means nothing in a new history.
+   */
   #generation = 0
 
   constructor(source: () => Source) {
@@ -137,7 +140,10 @@ export class Watches {
     }
   }
 
-  /** Lets a watch wait that has found no chunk after `key`. Returns the effect that cancels it. */
+  /**
+   * Registers a watch that has found no chunk after `key`, so that `notify` wakes it. Returns the
+   * effect that removes the registration.
+   */
   #wait(table: string, key: bigint, wake: Wake): Effect.Effect<void> {
     // `#tail` must be the lowest key of all waiting watches. The others may have a higher one,
     // because a watch can start at a future revision.
@@ -165,7 +171,7 @@ export class Watches {
         return resume(interrupted(`this server cannot read its database: ${String(error)}`))
       }
       return this.#wait(table, key, (passed) => {
-        // The watch goes on later, so that the commands are answered first.
+        // Yield first, so that the commands that have woken this watch are answered before it runs.
         resume(Effect.andThen(Effect.yieldNow, this.#next(table, passed > key ? passed : key, generation)))
       })
     })

@@ -15,7 +15,10 @@ import type { ByteKey } from "../ChangeLog.ts"
 const tables = 64
 const placesMin = 16
 
-/** Differs between processes, so that nobody can choose keys that have the same hash everywhere. */
+/**
+ * The seed of the hash. It is random in each process, so that a client can't choose keys whose
+ * hashes collide on every server.
+ */
 const seed = crypto.getRandomValues(new Int32Array(1))[0] ?? 0
 
 const mix = (hash: number, byte: number): number => Math.imul(hash ^ byte, 0x01000193)
