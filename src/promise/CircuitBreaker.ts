@@ -28,12 +28,12 @@ import { type Abortable, onlySignal, type Promises } from "./Runner.ts"
  * @since 0.2.0
  */
 export interface CircuitBreakerOptions {
-  /** Opens the circuit after so many failures in a row. Default: 5. */
+  /** Opens the circuit after this many failures in a row. Default: 5. */
   readonly failures?: number
   /**
    * Opens the circuit when this share of the last calls has failed, instead of counting `failures`.
-   * `{ threshold: 0.5, size: 100 }` means half of the last 100 calls. With `minimumCalls`, fewer
-   * calls are enough to decide.
+   * `{ threshold: 0.5, size: 100 }` means half of the last 100 calls. The circuit opens only after
+   * at least `minimumCalls` calls, which is `size` by default.
    */
   readonly failureRate?: { readonly threshold: number; readonly size: number; readonly minimumCalls?: number }
   /**
@@ -129,7 +129,7 @@ const problemOf = (options: CircuitBreakerOptions): string | undefined =>
       ? "give either failures or failureRate, not both"
       : undefined)
 
-/** An error of the work, which may have any type. */
+/** Wraps whatever the work has thrown, to tell it from the errors of the breaker itself. */
 class WorkFailed extends Data.TaggedError("WorkFailed")<{ readonly error: unknown }> {}
 
 const stateNames = { Closed: "closed", Open: "open", HalfOpen: "half-open" } as const

@@ -60,9 +60,9 @@ const ofProgram = new WeakSet<object>()
 
 /** Marks an error of the program, so that it reaches the caller unchanged. Returns it. */
 export const passOn = <E>(error: E): E => {
-  // Avoid `instanceof` here. A failed step's error may be a copy from the job's history. Such a
-  // copy detects `instanceof` tests by the job's handler, and would mistake a test here for one of
-  // those.
+  // Don't use `instanceof Error` here. When a job runs again, a failed step throws a copy of its
+  // stored error (`WatchedCopy.ts`). That copy can record `instanceof` tests, to learn whether the
+  // handler depends on the error's class. It would count a test here as the handler's.
   if (types.isNativeError(error)) ofProgram.add(error)
   return error
 }
@@ -122,7 +122,8 @@ export const callSite = (): CallSite => {
 const framesOf = (site: CallSite | undefined): ReadonlyArray<string> => String(site?.stack).split("\n").slice(1)
 
 /**
- * The errors that were already thrown to a caller. `forCaller` copies such an error for the next.
+ * The errors that were already thrown to a caller. If the same error object goes to another caller,
+ * `forCaller` copies it, so that the first caller's stack isn't overwritten.
  */
 const delivered = new WeakSet<Error>()
 

@@ -50,7 +50,8 @@ const quietMs = 30_000
 export class JobLocks {
   readonly #fork: (effect: Effect.Effect<void>) => unknown
   /**
-   * Maps each lock to true if it keeps the job in its worker, or false if it only causes a warning.
+   * The locks that this run holds. The value is true if the lock keeps a waiting job in its worker.
+   * It is false for a lock taken inside a step, which only causes a warning after `quietMs`.
    */
   readonly #held = new Map<Release, boolean>()
   /**
@@ -161,7 +162,8 @@ export class JobLocks {
   }
 
   /**
-   * Records that a step will never return, so that this run can't release the locks that await it.
+   * Records that a step will never return. Code that awaits this step can then never release its
+   * locks, so this starts the checks of `StrandedLocks.ts`.
    */
   abandonStep(): void {
     if (!this.#isOver) this.#watchAll()

@@ -136,8 +136,8 @@ export interface Queue<A = Json, B = Json> {
    * `PartlyAdded` or an abort, no job was added.
    *
    * Each request is atomic, and has up to 64 jobs or 256 KiB. With a longer list, the first jobs
-   * can begin before the last are added. For that limit, a job counts as one more job for every 256
-   * characters of its id and queue name.
+   * can begin before the last are added. Long names lower the limit of 64: every 256 characters of
+   * a job's id and queue name count as one more job.
    */
   readonly addMany: (
     jobs: ReadonlyArray<JobQueue.JobToAdd<A>>,
@@ -240,9 +240,9 @@ export interface Queue<A = Json, B = Json> {
   /**
    * Runs an ended job again, or runs a delayed job now. Refuses a completed workflow.
    *
-   * An ended job gets all attempts anew, and a delayed one keeps its count. A wait in a step is not
-   * shortened. A completed job loses its log and messages. It can add a child with an `id` again
-   * only after you remove the earlier one.
+   * An ended job gets all of its attempts anew, and a delayed job keeps its count of attempts. A
+   * wait in a step is not shortened. A completed job loses its log and messages. If the job has
+   * added a child with an `id`, remove that child first, or the job can't add it again.
    */
   readonly retry: (id: string, options?: Abortable) => Promise<void>
   /**

@@ -304,7 +304,10 @@ export const make = (runtime: Runtime, runOutside: RunOutside = Effect.runPromis
     work,
     workUntilClosed,
     untilSettled: untilSettled(workload.abandoned),
-    /** Ends background work with the client, so that it does not keep the process alive. */
+    /**
+     * Runs a background effect, and interrupts it when the client has closed, so that it does not
+     * keep the process alive.
+     */
     untilDisposed: (effect: Effect.Effect<void>): Effect.Effect<void> => Effect.raceFirst(workload.abandoned, effect),
     ...iterating(runtime, closed.signal),
     hold,

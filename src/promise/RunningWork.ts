@@ -11,9 +11,9 @@ import { Trigger } from "../features/coordination/Trigger.ts"
 import { Closed, forCaller } from "./Errors.ts"
 import * as JobLocks from "./JobLocks.ts"
 
-/** Describes work for the log of `close`. */
+/** Describes running work, so that `close` can end it and name it in its warnings. */
 export interface Work {
-  /** Such as "lock". */
+  /** The kind of work, such as "lock". Warnings print it before `name`. */
   readonly kind: string
   readonly name: string | ReadonlyArray<string>
   /** True if the work has no end of its own, so that `close` has to ask it to stop. */
@@ -22,7 +22,7 @@ export interface Work {
   readonly isLock?: boolean
 }
 
-/** Work that ends within this time after `close` is not worth a line in the log. */
+/** `close` warns that it is waiting for work only after this many milliseconds. */
 const quietMs = 1000
 
 export class RunningWork {

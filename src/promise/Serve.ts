@@ -195,7 +195,7 @@ export const start = async (options: ServeOptions | WithDataDir): Promise<{
     hasTls: (options.tls ?? options.tlsCert) !== undefined,
     allowPlaintext: (options.allowPlaintext ?? options.allowPlaintextFromAnywhere) === true
   })
-  // The layer takes `dataDir` instead of `directory`, although its type asks for the latter.
+  // The cast is safe: the layer's type requires `directory`, but it accepts `dataDir` too.
   const layer = Server.layer({ ...others as Options, listen: listen === false ? undefined : listen }).pipe(
     Layer.provide(ProgramServers.layer(programServers)),
     Layer.provideMerge(otlpEndpoint === undefined ? Layer.empty : await tracing(options.id, otlpEndpoint)),

@@ -59,9 +59,9 @@ const withStarts = <M extends PlainMachine.PlainMachine>(
   machine: ReturnType<typeof PlainMachine.on<M, ProposeError, ReadError>>,
   starts: StartBarrier
 ) => {
-  // The machine's present position, at which a new subscription starts. `propose` waits for it too,
-  // so ignore a refusal (`Malformed`): commands must work even if the servers can't serve
-  // subscriptions.
+  // Reads the machine's present position, at which a new subscription starts. Servers that can't
+  // serve subscriptions refuse this with `Malformed`. Ignore that refusal, because `propose` waits
+  // for the position too, and commands must work on such servers.
   const present = Effect.catchTag(machine.position, "Malformed", () => Effect.undefined)
   return {
     ...machine,

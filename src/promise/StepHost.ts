@@ -89,7 +89,10 @@ export class StepHost implements Host {
    */
   #refusalsLeft = stepsMax
   #refusal: DOMException | undefined
-  /** True once a call was refused because the run has ended. No step's outcome is recorded then. */
+  /**
+   * True once a call was refused because the run has ended. From then on, the outcomes of steps are
+   * not recorded, because they may be caused by that refusal.
+   */
   hasRefused = false
   readonly signal: AbortSignal
   readonly settle: Effect.Effect<void> = settle

@@ -26,7 +26,10 @@ export interface Hold extends Activity {
   readonly ended: Latch.Latch
   readonly abort: (reason: Error) => void
   readonly release: () => void
-  /** True if it has outlasted the step or the outer lock that acquired it. */
+  /**
+   * True if the lock is still held after the code that acquired it has ended. That code is a step,
+   * or the work under another lock.
+   */
   isKept?: boolean
 }
 
@@ -114,7 +117,10 @@ export class StrandedLocks {
  * although its work has not ended.
  */
 export class Stranded {
-  /** The outcome for the caller of the lock, which comes only if the work ever ends. */
+  /**
+   * Waits for the work under the lock, and then rejects with its error or with the abort reason.
+   * The caller of the lock gets this promise, which stays pending if the work never ends.
+   */
   readonly outcome: () => Promise<never>
 
   constructor(outcome: () => Promise<never>) {

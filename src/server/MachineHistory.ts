@@ -32,8 +32,8 @@ export interface Options {
   /** A directory, `s3://BUCKET/PREFIX`, or your own `Archive`. */
   readonly archive?: string | Archive["Service"] | undefined
   /**
-   * The data directory of a stopped server. It has only the commands after its last
-   * snapshot, and may lack those of the second before a crash.
+   * The data directory of a stopped server. It has only the commands after its last snapshot. If
+   * the server crashed, the commands of its last second may be missing.
    */
   readonly directory?: string | undefined
   /** The first and the last index. By default, the replay covers all that the source has. */

@@ -127,7 +127,10 @@ export interface Options extends Omit<OptionNames.FlagOptions, WithOtherTypes | 
   readonly waitingBytesMax?: number | string | undefined
   /** The most watches and other subscriptions. Default: 50,000, or less with little memory. */
   readonly subscriptionsMax?: number | undefined
-  /** The most bytes of events that a consumer of a machine may be behind. Default 64 MiB. */
+  /**
+   * The most bytes of events that a consumer of a machine may be behind. Beyond that, the leader
+   * refuses the machine's commands. Default 64 MiB.
+   */
   readonly backlogBytesMax?: number | string | undefined
   /**
    * Lets Effect's exporters send Titan's metrics, which name all queues and locks, and adds your
@@ -184,7 +187,10 @@ const otherNames = {
   ...OwnLayers.names
 } as const
 
-/** The options as a program passes them. Any may be missing, because variables can supply it. */
+/**
+ * The options as a program passes them. All are optional, because environment variables can supply
+ * them.
+ */
 export type Given = Partial<Options> & StoreLimits & {
   readonly machines?: NamedLayers.Machines | undefined
   readonly databases?: Databases | undefined

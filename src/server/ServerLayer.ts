@@ -57,7 +57,7 @@ import type { Values } from "./settings/ServerSettings.ts"
 import { SettingNames } from "./settings/SettingNames.ts"
 import * as SqlDatabases from "./SqlDatabases.ts"
 
-/** A protocol for calling other servers. Every server accepts all. */
+/** The protocol with which a server calls its peers. Every server accepts calls in all of them. */
 export type PeerProtocol = NonNullable<Values["peerProtocol"]>
 
 const transports = { rpc: TransportHttp.layer, frames: TransportSocket.layer }

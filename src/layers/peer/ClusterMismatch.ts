@@ -16,8 +16,8 @@ const advice =
   + "in a program, start them with empty storage and add them with reconfigure"
 
 /**
- * The message for two clusters with the same id. `voters`: the voters of `peer`'s cluster, if
- * `peer` reported them.
+ * Returns the error message for two separate clusters that have the same id. `voters` are the
+ * voters of `peer`'s cluster, and empty if `peer` did not report them.
  */
 export const sameId = (
   peer: NodeId,

@@ -18,7 +18,7 @@ interface Known {
   reason: string | undefined
   /** When a connection was last open. */
   lastMs: number | undefined
-  /** The latest round trips, oldest first. */
+  /** The durations of the latest round trips to the peer, oldest first. */
   latestMs: ReadonlyArray<number>
   /** How far the peer's wall clock was ahead of this server's at the latest reading. */
   clockAheadMs?: number
@@ -29,8 +29,8 @@ interface Known {
 }
 
 /**
- * The number of round trips that are needed for a steady value. With fewer, all of them may have
- * been delayed by a slow start or a pause.
+ * The number of round trips that are kept for each peer. `steadyRoundTripMs` needs all of them,
+ * because a smaller sample may consist only of answers that a slow start or a pause has delayed.
  */
 const answersMin = 8
 
@@ -59,7 +59,7 @@ export class ContactStatus {
   readonly #now: () => number
   readonly #known = new Map<NodeId, Known>()
 
-  /** `now`: monotonic milliseconds. */
+  /** `now` returns the time of a monotonic clock, in milliseconds. */
   constructor(now: () => number) {
     this.#now = now
   }

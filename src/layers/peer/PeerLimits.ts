@@ -23,7 +23,10 @@ export interface PeerLimits extends WindowLimits {
    */
   readonly pingIntervalMs: number
   readonly pingTimeoutMs: number
-  /** The longest time to open a connection. Twice as much is allowed until `Hello` is answered. */
+  /**
+   * The time limit for opening a connection. The whole handshake, up to the peer's answer to
+   * `Hello`, may take twice as long.
+   */
   readonly connectTimeoutMs: number
   /**
    * The backoff between attempts to connect. It doubles each time, from the minimum to the maximum,
@@ -31,12 +34,15 @@ export interface PeerLimits extends WindowLimits {
    */
   readonly retryMsMin: number
   readonly retryMsMax: number
-  /** The wait after a refusal. It is longer, because time alone seldom resolves a refusal. */
+  /**
+   * The wait before calling a peer again that has refused this server. It is longer than the usual
+   * backoff, because a refusal seldom goes away by itself.
+   */
   readonly refusedRetryMs: number
   /** The messages and bytes that may wait for one peer. */
   readonly outboxMessagesMax: number
   readonly outboxBytesMax: number
-  /** The size of a batch. A single larger message is sent alone. */
+  /** The most bytes of messages in one batch. A single larger message is sent alone. */
   readonly batchBytesMax: number
   /**
    * The size limit for one message. A larger `AppendEntries` is sent in fragments, and any other
@@ -97,10 +103,10 @@ export const roundTripMsMax = ({ electionTimeoutMsMin }: Settings): number => el
 /** The maximum number of incoming connections whose callers have not yet identified themselves. */
 export const unintroducedMax = 32
 
-/** The time that a caller has to introduce itself, in milliseconds. */
+/** An incoming connection is closed unless its `Hello` is accepted within this many ms. */
 export const introductionMsMax = 5000
 
-/** The time that a known caller may stay silent, in milliseconds. */
+/** The connection of an identified caller is closed if it sends nothing for this many ms. */
 export const silentMsMax = 30_000
 
 /**

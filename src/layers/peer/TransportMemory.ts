@@ -122,7 +122,7 @@ export interface Network {
   readonly setFaults: (faults: Partial<Faults>) => void
   /** Cuts one direction of one link. */
   readonly cut: (from: NodeId, to: NodeId) => void
-  /** Delays one direction of one link by this much more than the others. */
+  /** Adds `byMs` milliseconds to the delay of messages from `from` to `to`. */
   readonly slow: (from: NodeId, to: NodeId, byMs: number) => void
   /**
    * Breaks the connection between two nodes and restores it immediately. Messages in flight are
@@ -150,7 +150,7 @@ export interface Network {
   readonly problem: (from: NodeId, to: NodeId) => ContactProblem | undefined
   /** The highest feature level that each node supports. A node's entry is set when it starts. */
   readonly supportedLevels?: Map<NodeId, number>
-  /** The named state machines of each node. */
+  /** For each node, the feature level of each of its named state machines. */
   readonly machines?: Map<NodeId, Readonly<Record<string, number>>>
 }
 

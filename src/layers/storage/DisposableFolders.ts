@@ -33,7 +33,10 @@ const toolNames: ReadonlySet<string> = new Set([
   "node_modules"
 ])
 
-/** Some builds empty these folders of a package, and others leave them alone. */
+/**
+ * Common names of a package's output folder. Only some builds empty these folders, so data in them
+ * causes a warning instead of an error.
+ */
 const outputNames: ReadonlySet<string> = new Set(["build", "dist", "out"])
 
 type Risk = "Certain" | "Possible"
@@ -67,7 +70,7 @@ const deviceOf = (path: string): number => statSync(existingPart(path)).dev
 interface Found {
   readonly folder: string
   readonly risk: Risk
-  /** The directory without symbolic links. */
+  /** The path of the data's directory, with symbolic links resolved. */
   readonly path: string
 }
 

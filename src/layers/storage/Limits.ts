@@ -26,7 +26,7 @@ export const smallSegmentBytes = 1 << 20
 /** By default, a write to the log is reported as slow after this time. */
 export const slowWriteMsDefault = 1000
 
-/** The pause before another attempt on a full disk. */
+/** The pause before an operation that failed on a full disk is tried again. */
 export const fullPauseMs = 1000
 
 /**
@@ -46,6 +46,7 @@ export const unsyncedBytesMax = 4 << 20
 export const checkedBytesPerSecond = 32 << 20
 
 /**
- * The free space that a backup leaves for the log to grow, or a tenth of the disk if that is less.
+ * A backup on the same disk as the data directory must leave this much space free for the log to
+ * grow. On a small disk, a tenth of the disk is enough.
  */
 export const logRoomBytes = 1 << 30

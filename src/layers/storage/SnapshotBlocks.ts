@@ -136,7 +136,10 @@ export class Blocks {
     )
   }
 
-  /** Returns a function that reads verified bytes. It keeps one block for the next small read. */
+  /**
+   * Returns a function that reads bytes, and verifies each block that they come from. It caches the
+   * last block, so that small consecutive reads don't load it again.
+   */
   reading(): Read {
     let kept: { readonly block: number; readonly bytes: Uint8Array } | undefined
     return Effect.fnUntraced({ self: this }, function*(this: Blocks, offset, length) {

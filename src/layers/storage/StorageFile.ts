@@ -181,8 +181,9 @@ interface Directory {
 }
 
 /**
- * Decides for which snapshots recovery may skip the check of the whole file. It never skips a
- * snapshot that would replace the log, because that one must be known to be intact.
+ * Decides which snapshots recovery may use without verifying the whole file. A snapshot whose last
+ * entry is not in the log is always verified completely, because recovery would discard the log in
+ * its favour.
  */
 const inBlocks = (verifying: Verifying, { entries, prev }: Recovery.Log): SnapshotRecovery.InBlocks | undefined =>
   verifying === "Whole"

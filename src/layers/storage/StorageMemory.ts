@@ -90,7 +90,10 @@ class Session {
   readonly #sync = (makeDurable: () => void): Effect.Effect<void, StorageError> =>
     Effect.catch(sync(this.#disk, this.#holder, makeDurable), this.#fail)
 
-  /** Syncs a file other than the log. If there is no room for it, the layer stays usable. */
+  /**
+   * Syncs a file other than the log. A full disk fails only this call, whereas any other error
+   * makes all later calls fail too.
+   */
   readonly #syncBeside = (makeDurable: () => void): Effect.Effect<void, StorageError> =>
     Effect.catchIf(sync(this.#disk, this.#holder, makeDurable), (error) => error.reason !== "DiskFull", this.#fail)
 

@@ -33,7 +33,10 @@ export const fairness: Fairness = {
   reads: (now) => new FairReads(now)
 }
 
-/** The permissions of a token. Without `rights`, the role counts for all data. */
+/**
+ * The permissions of a token. A token with `rights` is *limited*: it may use only the parts of the
+ * data that they name. Without `rights`, the role counts for all data.
+ */
 export interface Holder {
   readonly name: string
   readonly role: Role
@@ -54,12 +57,15 @@ export const lacksRole = (holder: Holder | undefined, needed: Role): Forbidden =
     ? new Forbidden({ needed })
     : new Forbidden({ needed, part: `the data of this request, but this token has no right with this role` })
 
-/** Returns the refusal of a request that needs a role for the whole cluster, if it is refused. */
+/**
+ * Checks that a token has the role `needed` for all data. Returns the refusal, or `undefined` if it
+ * has the role.
+ */
 export const refusalOfAll = (holder: Holder | undefined, needed: Role): Forbidden | undefined => {
   if (holder === undefined) return new Forbidden({ needed })
   const hasRole = Rights.includes(holder.role, needed)
   if (!isLimited(holder)) return hasRole ? undefined : new Forbidden({ needed })
-  // Only a token without limits administers the cluster.
+  // A limited token never has the role `admin`, even if its rights cover all data.
   return hasRole && needed !== "admin" && Rights.coverEverything(holder.rights, needed)
     ? undefined
     : Rights.needsEverything(needed)

@@ -14,7 +14,7 @@ const blockBytesMax = 64 << 10
 export class ChunkBuffer {
   #chunks: Array<Uint8Array> = []
   #length = 0
-  /** The last chunk, if others can be appended to it, and the number of its bytes in use. */
+  /** The block into which small chunks are being copied, and how many of its bytes are filled. */
   #block: Uint8Array | undefined
   #used = 0
 
@@ -40,7 +40,10 @@ export class ChunkBuffer {
     }
   }
 
-  /** Blocks grow with the content, so that they are never much larger than it. */
+  /**
+   * Allocates the next block. Its size follows the number of bytes collected so far, so that a
+   * short content doesn't occupy a large block.
+   */
   #beginBlock(needed: number): Uint8Array {
     const size = Math.max(blockBytesMin, needed, Math.min(this.#length, blockBytesMax))
     this.#block = new Uint8Array(size)

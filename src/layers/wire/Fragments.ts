@@ -16,7 +16,10 @@ const mark = 255
 
 const headBytes = 9
 
-/** The longest frame. No record of the write-ahead log is longer. */
+/**
+ * The longest frame that `Joiner` accepts. It is enough for any entry, because no record of the
+ * write-ahead log is longer.
+ */
 export const frameBytesMax: number = 1 << 30
 
 export const isFragment = (bytes: Uint8Array): boolean => bytes[0] === mark && bytes.length > headBytes
@@ -46,7 +49,7 @@ export const split = (frame: ReadonlyArray<Uint8Array>, bytesMax: number): Array
 export class Joiner {
   #open: { readonly sender: string; readonly length: number; readonly bytes: ChunkBuffer } | undefined
 
-  /** Returns the frame that `fragment` completes. */
+  /** Adds a fragment. Returns the whole frame if this fragment completes it, else `undefined`. */
   add(sender: string, fragment: Uint8Array): Uint8Array | undefined {
     const length = readU32(fragment, 1)
     const offset = readU32(fragment, 5)

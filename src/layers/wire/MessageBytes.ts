@@ -106,7 +106,7 @@ export class Output {
 /** The maximum depth of nested lists in a message. */
 const depthMax = 200
 
-/** The maximum number of items that the short lists of a message have together. */
+/** The maximum total number of items in all `shortList`s (`Encoding.ts`) of one message. */
 const shortItemsMax = 100_000
 
 /** Reads one message. Throws a `RangeError` if it is damaged. */

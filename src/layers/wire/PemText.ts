@@ -2,8 +2,8 @@
 import * as TextFile from "./TextFile.ts"
 
 /**
- * Returns the text if an option is PEM text, and `undefined` if it is the path of a file.
- * JavaScript programs also pass the bytes of a file.
+ * Returns the text if an option is PEM text, and `undefined` if it is the path of a file. Bytes
+ * count as PEM text, because JavaScript programs may pass a file's content despite the types.
  */
 export const textIn = (given: string | Uint8Array): string | undefined => {
   if (typeof given !== "string") return TextFile.decode(given)

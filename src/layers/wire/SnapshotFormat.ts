@@ -126,11 +126,11 @@ export const trailerOf = (contentBytes: number, crc: number): Uint8Array => {
 
 /** Creates the head and the trailer around the content of one snapshot. */
 export interface Encoder {
-  /** Precedes the content. */
+  /** The encoded head, which the caller writes before the content. */
   readonly head: Uint8Array
   /** Adds the next bytes of the content to the checksum. */
   readonly add: (content: Uint8Array) => void
-  /** Adds the next bytes by their length and their CRC, without reading them. */
+  /** Like `add`, for content of which only the length and the CRC are known. */
   readonly skip: (length: number, crc: number) => void
   /** Returns the bytes that follow the content, once all of it was added. */
   readonly trailer: () => Uint8Array
@@ -204,7 +204,7 @@ export const decodeHead = (bytes: Buffer, versionMax: number = version): Opening
 /** Checks the bytes of a snapshot, piece by piece in order. */
 export interface Checker {
   readonly add: (bytes: Uint8Array) => void
-  /** Adds bytes of the content by their length and their CRC, without reading them. */
+  /** Like `add`, for content of which only the length and the CRC are known. */
   readonly skip: (length: number, crc: number) => void
   /** Returns the result for all bytes that were added. */
   readonly end: () => Checked

@@ -267,7 +267,8 @@ export const make =
         entered?.add(tx)
         const [transaction, settled] = transactionOf(run, tx)
         const rollback = (): Promise<void> => run(() => tx.rollback, undefined).finally(entered?.leave)
-        // Programs expect a failed commit to free the lock.
+        // If one of the transaction's calls has failed, roll back before `commit` rejects, because
+        // programs expect a failed commit to free the write lock.
         const abandon = (error: unknown): Promise<never> => rollback().then(() => Promise.reject(error))
         const commit = (): Promise<void> => settled().then(() => run(() => tx.commit, undefined), abandon)
         return {

@@ -64,9 +64,14 @@ export interface TitanDatabase<S extends Schema = Record<string, never>>
   transaction<A>(
     body: (tx: TitanTransaction<S>) => Promise<A>,
     config?: {
-      /** With "read only", it reads a snapshot without the lock, and delays no write. */
+      /**
+       * With "read only", the transaction reads a snapshot without the lock, and delays no write.
+       */
       readonly accessMode?: "read only" | "read write"
-      /** With "deferred", it frees the lock after a second, unless it has written by then. */
+      /**
+       * With "deferred", the transaction frees the write lock after a second, unless it has written
+       * by then.
+       */
       readonly behavior?: "deferred" | "immediate" | "exclusive"
     }
   ): Promise<A>
@@ -299,7 +304,8 @@ export const migrate = async (db: { readonly $client: Database }, config: Migrat
   checkDatabase(database, "migrate(drizzle(titan.database(\"shop\")), { migrationsFolder })")
   const migrations = readMigrationFiles(config)
   const table = quoted(config.migrationsTable ?? "__drizzle_migrations")
-  // Drizzle's own drivers have the same table, so a database keeps its history when it is moved.
+  // Record applied migrations in the same table as Drizzle's own drivers do. A database that is
+  // moved to or from Titan then doesn't apply them again.
   await database.run(
     `create table if not exists ${table} (id serial primary key, hash text not null, created_at numeric)`
   )

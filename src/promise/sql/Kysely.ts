@@ -126,7 +126,7 @@ class Adapter extends Kysely.SqliteAdapter {
     return true
   }
 
-  /** Kysely 0.29 would otherwise run one statement at a time. */
+  /** Lets Kysely run statements concurrently. Version 0.29 would otherwise run one at a time. */
   get supportsMultipleConnections(): boolean {
     return true
   }

@@ -8,7 +8,7 @@ import { changesRows } from "../../features/sql/model/SqlText.ts"
 import { malformed } from "../../layers/kv/client/StoreAccess.ts"
 import { forCaller } from "../Errors.ts"
 
-/** The names of the databases to which the function has written in this attempt. */
+/** The names of the databases that the callback has written to outside of `tx` in this attempt. */
 const written = new AsyncLocalStorage<Set<string>>()
 
 /**

@@ -64,8 +64,8 @@ const routes: ReadonlyArray<Route> = [
   [["POST"], /^\/v1\/sql\//, "read", "all"],
   [["POST"], /^\/v1\/compaction$/, "write", "all"],
   [reading, /^\/v1\/(?:status|members)$/, "read", "status"],
-  // A backup has all keys, and the results stored for sessions. Other spellings of the path are
-  // refused (`UrlCheck.ts`).
+  // A backup needs `admin`, because it has all keys and the results stored for sessions.
+  // `UrlCheck.ts` refuses other spellings of this path, which would match the next row instead.
   [reading, /^\/v1\/snapshot$/, "admin", "all"],
   [reading, /^/, "read", "all"]
 ]

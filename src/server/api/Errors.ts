@@ -53,7 +53,10 @@ export class PreconditionFailed extends Schema.TaggedError<PreconditionFailed>()
   revision: Revision,
   ...notApplied
 }, status("PreconditionFailed")) {}
-/** The request does not declare the length of its body, so the body may have been lost. */
+/**
+ * The request has neither `Content-Length` nor chunked encoding. If it had a body, that body was
+ * lost on the way.
+ */
 export class LengthRequired
   extends Schema.TaggedError<LengthRequired>()("LengthRequired", explained, status("LengthRequired"))
 {}

@@ -46,8 +46,8 @@ const leaderlessMsMax = RaftNode.defaults.requestTimeoutMs
 const retryMs = 50
 
 /**
- * The time that a former leader has to answer after its successor is known, in milliseconds. It
- * answers later than that only if it hangs.
+ * After a forwarded request's leader has been replaced, the gateway waits this many more
+ * milliseconds for its answer. A former leader that takes longer is assumed to hang.
  */
 const replacedMs = 2000
 
@@ -240,8 +240,9 @@ export interface ApiOptions extends Pick<Options, "node" | "urlOf"> {
 }
 
 /**
- * Returns true if the request may be forwarded instead of redirected. Calls of procedures always
- * may, so that any server answers them. A request is forwarded at most once.
+ * Returns true if the request may be forwarded to the leader instead of redirected. That holds for
+ * requests with a token, or for all with `forwardAll`. It also holds for `/v1/machines/`, so that
+ * procedures can be called at any server. A request is forwarded at most once.
  */
 const mayForward = ({ headers, url }: Request, forwardAll: boolean): boolean =>
   (forwardAll || headers["authorization"] !== undefined || url.startsWith("/v1/machines/")) && url.startsWith("/v1/") &&

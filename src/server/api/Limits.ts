@@ -9,10 +9,10 @@
  */
 export const maxHeaderSize = 64 << 10
 
-/** The most values in a JSON body. No valid transaction has so many. */
+/** A JSON body with more values than this is refused. No valid transaction reaches the limit. */
 export const jsonValuesMax = 20_000
 
-/** The deepest nesting of a JSON body. No valid transaction reaches it. */
+/** A JSON body that is nested deeper than this is refused. No valid transaction reaches it. */
 export const jsonDepthMax = 64
 
 /** A response that lists leases stops adding their keys once these take this many bytes. */
@@ -30,7 +30,7 @@ export const successorMs = 1000
  */
 export const watchHeartbeat = "15 seconds"
 
-/** The longest body with the payload of a procedure. */
+/** The longest request body for a call of a machine's procedure. */
 export const payloadBytesMax = 4 << 20
 
 /**

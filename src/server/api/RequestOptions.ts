@@ -12,7 +12,10 @@ import * as Errors from "./Errors.ts"
 /** The node, restricted to the rights of a request's token (`AccessControl.nodes`). */
 export type Node = GuardedNode & { readonly roleFor?: RaftNode.Service["roleFor"] }
 
-/** A node whose `propose` may send the command with the request's session and sequence number. */
+/**
+ * The node to which a route sends its commands. If the request has a session, `propose` attaches
+ * the session and the sequence number to the command (see `write`).
+ */
 export type Target = Omit<Node, "propose"> & {
   readonly propose: (
     command: Uint8Array

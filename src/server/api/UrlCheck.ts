@@ -11,9 +11,9 @@ const ofKeys = ["prefix", "limit", "after", "if-revision", "consistency", "min-i
 const ofRanges = ["key", "prefix", "start", "end"].flatMap((name) => [name, `${name}Base64`])
 
 /**
- * The allowed parameters, by method. With one list for all methods, `DELETE /v1/kv/a?revision=7`
- * would delete the key at any revision, and `DELETE /v1/kv?prefix=a&limit=1` all keys with this
- * prefix.
+ * The allowed query parameters for a single key (`ofKey`) and for ranges (`ofList`), by method. A
+ * parameter that the method ignores can do harm: `DELETE /v1/kv/a?revision=7` would delete the key
+ * at any revision, and `DELETE /v1/kv?prefix=a&limit=1` would delete all keys with this prefix.
  */
 const ofKey: Readonly<Record<string, ReadonlySet<string>>> = {
   GET: new Set([...ofKeys, "revision"]),

@@ -52,8 +52,9 @@ export const placeProblem = (key: "backupDir" | "archive", values: Complete, nam
 export const parse = (values: Complete, name: Name): Effect.Effect<Options | undefined, SettingsError> => {
   const { backupDir: directory, backupEvery, backupKeep: keep, directory: dataDirectory } = values
   if (directory === undefined) {
-    // Refuse only values that differ from the defaults. The output of --print-config lists the
-    // defaults, and must work as a settings file.
+    // Without a directory, the other backup settings have no effect, so refuse them. Accept their
+    // default values, because the output of --print-config lists the defaults, and must work as a
+    // settings file.
     const idle = (["backupEvery", "backupKeep"] as const).find((key) => values[key] !== complete({})[key])
     return idle === undefined
       ? Effect.undefined
@@ -67,7 +68,7 @@ export const parse = (values: Complete, name: Name): Effect.Effect<Options | und
     : refuse(`${name("backupEvery")} ${backupEvery}: expected a duration of at least 1s, such as 15min, 6h or 1d`)
 }
 
-/** The pauses after failures grow, because each attempt may take a snapshot. */
+/** The backoff after failed backups. It grows because each attempt may take a snapshot. */
 const pauses: Backoff.Growth = { firstMs: 10_000, longestMs: 600_000 }
 
 type Node = Pick<RaftNode["Service"], "read" | "takeSnapshot" | "openSnapshot">

@@ -16,7 +16,10 @@ import { type Name, SettingNames } from "../settings/SettingNames.ts"
 
 const checkEveryMs = 1000
 
-/** The earliest time for a warning. Servers that start together elect a leader within it. */
+/**
+ * A server warns only after at least this long without a leader. Servers that start together need
+ * up to this time to elect one.
+ */
 const quietMs = 5000
 
 /**
@@ -49,8 +52,9 @@ const describe = (status: Status, urlOf: UrlOf, name: Name): string => {
 }
 
 /**
- * Warns when this server has had no leader for a few seconds, and again each time that this has
- * lasted twice as long. Servers that have stopped or are no members have messages of their own.
+ * Warns when this server has had no leader for a few seconds, and again each time the outage has
+ * doubled in length. Doesn't warn if the server has stopped or is not a member, because other log
+ * messages report that.
  */
 export const watch = Effect.fnUntraced(function*(
   node: Outlined,

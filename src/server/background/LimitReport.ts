@@ -103,7 +103,8 @@ export const makeReport = (node: string) => {
         ? "near"
         : undefined
       const { advice, warnFrom } = Limits.findKind(limit)
-      // Report a limit only once if its usage goes up and down around the threshold.
+      // Avoid repeated messages while usage hovers around a threshold. A drop from "reached" to
+      // "near" is not logged, and recovery is logged only at 90 % of the warning threshold or less.
       if (now === before || (now === "near" && before === "reached")) return Effect.void
       if (now === undefined && usedShare(limit) > 0.9 * warnFrom) return Effect.void
       if (now === undefined) said.delete(name)

@@ -70,8 +70,8 @@ export const parse = Effect.fnUntraced(function*(
     ? archive === undefined ? undefined : yield* locate(archive, values, name)
     : { layer: checked(own) }
   if (place === undefined) {
-    // Refuse only a value that differs from the default. The output of --print-config lists the
-    // default, and must work as a settings file.
+    // Without an archive, `archiveKeep` has no effect, so refuse it. Accept its default value,
+    // because the output of --print-config lists the default, and must work as a settings file.
     if (archiveKeep === complete({}).archiveKeep) return undefined
     return yield* invalid(`${name("archiveKeep")} needs ${name("archive")}, a directory or s3://BUCKET/PREFIX`)
   }

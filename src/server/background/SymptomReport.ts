@@ -1,6 +1,6 @@
 /**
- * Counts the recent events by which `health/Judge.ts` judges a server, and logs clocks that differ
- * from this server's.
+ * Counts recent events, such as leader changes and slow writes, from which `health/Judge.ts` rates
+ * a server's health. Also warns of peers whose clocks differ from this server's.
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
@@ -51,13 +51,17 @@ const countRecent = (now: Totals, samples: ReadonlyArray<Totals>): Readonly<Reco
     return [name, now[name] - before[name]]
   }))
 
-/** Returns a function that logs when a clock begins to differ, and when it agrees again. */
+/**
+ * Returns a function that logs when a peer's clock begins to differ from this server's, and when
+ * the two agree again.
+ */
 const makeClockReport = () => {
   const differing = new Set<string>()
   return ({ id: node, peers }: Outline): Effect.Effect<void> =>
     Effect.forEach(peers, ({ clockAheadMs, id: peer }) => {
       if (clockAheadMs === undefined) return Effect.void
-      // A difference that goes up and down around the threshold is reported once.
+      // Once reported, a difference counts until it is below half the threshold. So a value that
+      // hovers around the threshold is reported only once.
       const differs = Math.abs(clockAheadMs) >= problems.clocksDiffer.threshold / (differing.has(peer) ? 2 : 1)
       if (differs === differing.has(peer)) return Effect.void
       if (differs) differing.add(peer)

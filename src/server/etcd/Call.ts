@@ -88,9 +88,12 @@ export interface Call extends Omit<Here, "node"> {
 
 const hashId = (text: string): bigint => createHash("sha256").update(text).digest().readBigUInt64BE() || 1n
 
-/** Returns the number that stands for a server. */
+/** Returns the member id that etcd clients see for a server: a 64-bit hash of its id. */
 export const memberId = (id: NodeId): bigint => hashId(`member ${id}`)
 
-/** Returns the number that stands for a cluster, whose id usually has 16 hexadecimal digits. */
+/**
+ * Returns the 64-bit cluster id that etcd clients see. Titan's id usually has 16 hexadecimal
+ * digits, and is then read as that number. Any other id is hashed.
+ */
 export const clusterNumber = (clusterId: string): bigint =>
   /^[0-9a-f]{16}$/.test(clusterId) ? BigInt(`0x${clusterId}`) : hashId(`cluster ${clusterId}`)

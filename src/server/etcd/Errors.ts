@@ -113,8 +113,7 @@ export const isTooNew = (error: object): boolean =>
 /** Returns etcd's error for one of Titan's. An error without a counterpart keeps its text. */
 export const from = (error: { readonly _tag: string; readonly message: string }): EtcdError => {
   if (error instanceof EtcdError) return error
-  // Titan's client reports `Unauthorized` with `part` if a request exceeds a limited token's
-  // rights.
+  // `Unauthorized` with `part` means that the token is valid, but lacks the right for this data.
   if (error._tag === "Unauthorized" && "part" in error && error.part !== undefined) return permissionDenied()
   // For a full quota, keep Titan's text. etcd's text would make the operator look for an alarm, and
   // none is raised.

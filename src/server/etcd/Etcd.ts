@@ -80,7 +80,7 @@ export const methods: ReadonlyArray<Method> = [
   ...Auth.methods
 ]
 
-/** The term in a header may be this old, in milliseconds. */
+/** The Raft term that response headers report is cached for this many milliseconds. */
 const termMs = 100
 
 /**

@@ -1,6 +1,6 @@
 /** The limits and timeouts of the etcd port. */
 
-/** The longest message, in bytes. A transaction may have many values. */
+/** The longest message, in bytes. It is large because one transaction may carry many values. */
 export const messageBytesMax = 32 << 20
 
 /** A call stops reading requests while its queue has more than this many bytes. */
@@ -12,7 +12,10 @@ export const queuedBytesMax = 1 << 20
  */
 export const heldBytesMax = 512 << 20
 
-/** The most conditions, or operations in one branch, as in etcd's default settings. */
+/**
+ * The most conditions in a transaction, and the most operations in each of its branches. etcd has
+ * the same default.
+ */
 export const operationsMax = 128
 
 /** The shortest time to live that etcd grants with its default settings, in seconds. */
@@ -30,18 +33,21 @@ export const lockLeaseMs = 60_000
  */
 export const progressInterval = "10 minutes"
 
-/** Clients that ask for fragments expect responses below this size, in bytes. */
+/**
+ * If a watch asks for fragments, its events are split into responses of at most this many bytes. A
+ * single larger event is sent alone.
+ */
 export const fragmentBytes = 1 << 20
 
 /**
- * Streams end once the server has had no leader for this many of the longest election timeouts, as
- * in etcd. The time by which the server has extended its timeout because of observed delays comes
- * on top. Ordinary elections are shorter, so they don't force all clients to open their streams
- * again.
+ * Streams end once the server has had no leader for this many times the longest election timeout,
+ * as in etcd. If the server has extended its election timeout because of observed delays, that
+ * extension is added. An ordinary election is over sooner, so it doesn't force all clients to open
+ * their streams again.
  */
 export const leaderlessElectionsMax = 3
 
-/** The time limit for the first bytes of a connection, in milliseconds. */
+/** A new connection is closed unless its first bytes arrive within this many milliseconds. */
 export const silentMs = 10_000
 
 /** The time limit for a TLS handshake, in milliseconds. */

@@ -131,7 +131,7 @@ const describeField = (
 ) => ({
   ...choice,
   name,
-  // Requests in JSON may also use this name.
+  // Requests in JSON may name the field in camel case too, such as `rangeEnd` for `range_end`.
   jsonName: name.replaceAll(/_(.)/g, (_, letter: string) => letter.toUpperCase()),
   number,
   type,
@@ -305,7 +305,10 @@ const checkBytes = (field: DescField, value: JsonValue): JsonValue => {
   throw new Error(`${field.name} is not in Base64, as JSON requests need it: send "Zm9v" for the text foo`)
 }
 
-/** Earlier versions have another name for the alarm type `NONE`, which clients may still send. */
+/**
+ * Replaces the alarm type `NO_ALARM` with `NONE`. Earlier versions of Titan use the first name, and
+ * clients may still send it.
+ */
 const withCurrentName = (field: DescField, value: JsonValue): JsonValue =>
   value === "NO_ALARM" && field.enum?.name === "AlarmType" ? "NONE" : value
 

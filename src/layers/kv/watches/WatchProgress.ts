@@ -6,14 +6,15 @@ import type { LogIndex } from "../../../domain/Entry.ts"
 import type { ChangeLog } from "../store/ChangeLog.ts"
 
 /**
- * How many times an idle watch is told the latest revision in the time that new changes take to
- * replace the whole history.
+ * Idle watches are told the latest revision this many times in the period that new changes take to
+ * replace the whole history. So the revision that a client knows is renewed well before it is
+ * compacted.
  */
 const perHistory = 3
 
 /**
- * The fewest new changes between two notifications until the first compaction. Until then the
- * history loses nothing, so few notifications are enough.
+ * Until the first compaction, at least this many new changes must arrive between two notifications.
+ * No revision has been dropped from the history yet, so rare notifications are enough.
  */
 const changesMin = 4096
 

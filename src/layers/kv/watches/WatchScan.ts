@@ -100,8 +100,9 @@ export class WatchScan {
 
   /**
    * Looks at changes up to position `end`, or until `steps` are used up. A change costs one step,
-   * plus one for each watcher of its key. A watcher that has found `runsMax` groups of neighbouring
-   * changes leaves the scan until its client has read them.
+   * plus one for each watcher of its key. A watcher stores the positions that it finds as runs of
+   * consecutive positions. Once it has `runsMax` runs, it leaves the scan until its client has read
+   * them, which bounds its memory.
    */
   advance(end: number, steps: number, runsMax: number): void {
     let left = steps
@@ -130,7 +131,10 @@ export class WatchScan {
     if (this.next === this.#changes.endPosition) this.#seen = this.revision
   }
 
-  /** Ends watches that wait for a revision of a cluster that no longer exists. */
+  /**
+   * Ends the watches whose revision lies in the gap between `previous` and `next`. A restore or a
+   * recovery has lost those revisions (see `isSkipped`).
+   */
   #endSkipped(previous: LogIndex, next: LogIndex): void {
     for (const watcher of this.#watchers) {
       if (watcher.origin === "here" || !isSkipped(watcher.revision, previous, next)) continue

@@ -11,7 +11,10 @@ import type { Timeline, WatchRequest } from "../v2/Messages.ts"
 import { type WatchedKeys, watchedKeys } from "./WatchIndex.ts"
 import { WatchPositions } from "./WatchPositions.ts"
 
-/** The cluster of this server, and its timeline, if it has begun. */
+/**
+ * The id of this server's cluster, and the cluster's timeline if it has one yet. A cluster gets a
+ * new timeline whenever it is created, restored or recovered.
+ */
 export interface Place {
   readonly clusterId: string
   readonly timeline?: Timeline | undefined
@@ -60,10 +63,10 @@ export interface Delivered {
   readonly ahead: number
 }
 
-/** The parts of a change that a watch receives. */
+/** Says which values a watch receives with each change. */
 export interface Form {
   readonly hasPrevious: boolean
-  /** The prefixes of the keys whose values it receives, or `undefined` for all keys. */
+  /** The watch receives values only for keys with these prefixes, or for all if `undefined`. */
   readonly valuesOf: ReadonlyArray<ByteKey> | undefined
 }
 
@@ -99,8 +102,8 @@ export class Watcher implements Form {
    */
   #deliveredAhead = 0
   /**
-   * After a restore, the scan finds the changes in `#deliveredAhead` again. This counts how many of
-   * them remain to be skipped.
+   * After the store has loaded a snapshot (`onRestored`), the scan finds the changes that
+   * `#deliveredAhead` counts a second time. This is the number of them that remain to be skipped.
    */
   #repeated = 0
   isProgressDue = false
@@ -131,8 +134,8 @@ export class Watcher implements Form {
   }
 
   /**
-   * Returns true if the next change must be skipped, because the client already got it before a
-   * restore. Call it only once for each change, because it counts `#repeated` down.
+   * Returns true if the next change must be skipped, because the client already got it before the
+   * store loaded a snapshot. Call it only once for each change, because it counts `#repeated` down.
    */
   isRepeated(): boolean {
     if (this.#repeated === 0) return false
@@ -146,7 +149,7 @@ export class Watcher implements Form {
     if (revision > 0) this.revision = revision
   }
 
-  /** Called after a restore, which changes all positions. */
+  /** Called after the store has loaded a snapshot, which renumbers the change log's positions. */
   onRestored(): void {
     this.found.clear()
     this.#repeated = this.#deliveredAhead

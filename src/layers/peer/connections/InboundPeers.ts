@@ -175,8 +175,8 @@ const warning = (inbox: PeerInbox["Service"]) => {
 
 export const make = (inbox: PeerInbox["Service"]): InboundPeers => {
   const warn = warning(inbox)
-  // Each peer has at most one token. So both maps are bounded by the number of members plus the
-  // limit on callers that are not members. The oldest token comes first.
+  // Neither map can grow without bound: each peer has at most one token, and only the latest
+  // `strangersMax` callers that are not members keep theirs. `tokenOf` has the oldest token first.
   const tokenOf = new Map<NodeId, string>()
   const callers = new Map<string, Caller>()
   const fragments = new Fragments.Joiner()

@@ -50,14 +50,17 @@ export interface ConnectOptions {
   readonly hello: PeerRpc.Greeting
   readonly pingIntervalMs: number
   readonly pingTimeoutMs: number
-  /** Returns the time that is added to `pingTimeoutMs` at present. */
+  /**
+   * Returns the extra time that is currently added to `pingTimeoutMs`, because the node has seen
+   * delays (`DelayMonitor.ts`).
+   */
   readonly graceMs?: () => number
   /** Interval at which the peer acknowledges messages while they flow. */
   readonly answerIntervalMs: number
   readonly connectTimeoutMs: number
   /**
-   * Called at least every few seconds, unless the peer runs a version that doesn't report its
-   * clock.
+   * Receives a reading of the peer's wall clock at least every few seconds. It is never called if
+   * the peer runs a version that doesn't report its clock.
    */
   readonly onClock?: (reading: ClockReading) => void
   /** If present, peers are called only over TLS. */

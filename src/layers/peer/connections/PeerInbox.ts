@@ -108,11 +108,13 @@ export class PeerInbox extends Context.Service<PeerInbox, {
    */
   readonly deliver: (event: Inbound) => void
   /**
-   * Never succeeds. Fails if a server knows another disk under this server's name, and this
-   * server's disk was new when the process began. The process must then stop. If the disk has taken
-   * part in the cluster before, this is only a warning, which is repeated every minute. Also fails
-   * if this server is a copy of one that runs, has forgotten entries, or is new and listens at the
-   * address of another server of its list.
+   * Never succeeds, and fails when this process must stop. That is the case if:
+   *
+   * - another server knows a different disk under this server's id, and this server's disk was new
+   *   when the process began. If the disk has taken part in the cluster before, the server only
+   *   logs a warning every minute;
+   * - this server's data directory is a copy of one that is in use, or has forgotten entries;
+   * - this server is new, and listens at the address that its list gives for another server.
    */
   readonly diskRefused: Effect.Effect<never, DiskRefused>
   /**

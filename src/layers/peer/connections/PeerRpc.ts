@@ -66,11 +66,12 @@ export class Refused extends Schema.TaggedError<Refused>()("Refused", {
   clusterId: Schema.optionalKey(Schema.String),
   standing: Schema.optionalKey(MemberState),
   isMember: Schema.optionalKey(Schema.Boolean),
-  /** The members of the called server, as `ID=URL`, if the ids differ. */
+  /** Present if the cluster ids differ: the members of the called server's cluster, as `ID=URL`. */
   servers: Schema.optionalKey(Schema.Array(Schema.String)),
   /**
-   * Present if another process has the caller's disk, or if that disk has forgotten entries. True
-   * if the caller is the copy.
+   * Present if another process runs with the same disk id as the caller, or if the caller's disk
+   * lacks entries that it once acknowledged. True if the caller's data directory is the copy, and
+   * false if it is the original.
    */
   isCopy: Schema.optionalKey(Schema.Boolean),
   /**
@@ -85,8 +86,8 @@ export class Refused extends Schema.TaggedError<Refused>()("Refused", {
 const Disks = Schema.Array(Schema.Tuple([Schema.String, Schema.String]))
 
 /**
- * For each id, the sender's too, the log index from which the server with that id has had its
- * present disk (`DiskReports.ts`).
+ * Pairs of a server id and the log index since which that server has had its present disk
+ * (`DiskReports.ts`). The list may include the sender itself.
  */
 const Since = Schema.Array(Schema.Tuple([Schema.String, Schema.Int]))
 
@@ -143,7 +144,7 @@ export class Hello extends Rpc.make("Hello", {
     since: Schema.optionalKey(Since),
     /** True if the caller leads. */
     isLeader: Schema.optionalKey(Schema.Boolean),
-    /** The standing of the caller. */
+    /** Says whether the caller is new, waits to be added, or is a member. */
     standing: Schema.optionalKey(MemberState),
     /** The feature level that the caller supports; absent for 0. */
     level: Schema.optionalKey(Schema.Int),

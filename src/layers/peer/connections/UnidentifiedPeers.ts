@@ -55,7 +55,10 @@ export class UnidentifiedPeers {
     stream.destroy()
   }
 
-  /** Marks the caller on `stream` as known. */
+  /**
+   * Lifts the limits for unidentified callers from `stream`. Called when its `Hello` is accepted,
+   * and when the connection ends.
+   */
   done(stream: Socket): void {
     this.#all.delete(stream)
   }

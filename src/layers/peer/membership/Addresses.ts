@@ -28,7 +28,7 @@ interface Learned {
   /** The address that the server reports. */
   readonly reported?: string | undefined
   readonly reached?: string | undefined
-  /** Tried before all others. */
+  /** The address that was learned or has worked most recently. It is tried first. */
   readonly latest?: string | undefined
 }
 

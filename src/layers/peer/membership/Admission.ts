@@ -38,8 +38,9 @@ export class Admission {
   }
 
   /**
-   * Takes the configuration that this process begins with, and decides whether the others must be
-   * asked. A server with an empty log asks them even if its disk was admitted before.
+   * Takes the configuration that this process begins with, and decides whether this server must ask
+   * the others for admission. `isEmpty` says that its log is empty. It then asks even if its disk
+   * was admitted before.
    */
   begin(configuration: Configuration.Configuration, isEmpty = false): void {
     this.#configuration = configuration
@@ -63,7 +64,10 @@ export class Admission {
     )
   }
 
-  /** Returns true if enough answers have arrived to take part. */
+  /**
+   * Returns true if this server may now take part: it has called every member that it can call, and
+   * a majority has admitted it.
+   */
   isDue(canBeCalled: (id: NodeId) => boolean): boolean {
     return this.#gate === "asking" && tally(this.#configuration, this.#admittedBy) === "won" &&
       this.hasCalledAll(canBeCalled)

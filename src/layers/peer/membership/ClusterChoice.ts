@@ -47,8 +47,12 @@ type Answer =
   | "Differs"
 
 /**
- * `Asking`: undecided. `Waits`: a member has to add this server. `Joins`: a member has added it,
- * and it waits for the leader's snapshot.
+ * The conclusion from the answers so far.
+ *
+ * - `Asking`: more answers are needed.
+ * - `Begins`: this server takes part in the cluster of exactly the listed voters.
+ * - `Waits`: another cluster exists, and one of its members has to add this server.
+ * - `Joins`: a member has added this server, which waits for the leader's snapshot.
  */
 export type Verdict = "Asking" | "Begins" | "Waits" | "Joins"
 

@@ -23,8 +23,8 @@ import type { NodeView } from "../../../services/Transport.ts"
 import type * as PeerRpc from "../connections/PeerRpc.ts"
 
 /**
- * The disks that a server knows. `since` has the log index from which each id has had its disk, or
- * no entry for 0.
+ * The disks that a server knows. `since` has the log index from which each id has had its disk. A
+ * missing entry means index 0.
  */
 export interface Report {
   readonly disks: ReadonlyMap<NodeId, DiskId>
@@ -33,7 +33,7 @@ export interface Report {
 
 export const sinceOf = ({ since }: Report, id: NodeId): LogIndex => since.get(id) ?? 0
 
-/** An upper bound on the servers of a cluster. */
+/** Entries of a report beyond this number are ignored. No real cluster has that many servers. */
 const reportedDisksMax = 1024
 
 /** Returns the valid entries of another server's report about disks. */
@@ -66,8 +66,9 @@ export const isJoining = (id: NodeId, { configurations, lastIndex }: NodeView): 
   lastIndex === 0 && !Configuration.isMember(configurations.latest, id)
 
 /**
- * Returns true if `id` was waiting to be added, and has now installed its first snapshot. If it
- * votes in that snapshot, it has not joined anew, because an added server begins as a learner.
+ * Returns true if `id` was waiting to be added, and has now installed its first snapshot. Returns
+ * false if that snapshot lists `id` as a voter. A newly added server always begins as a learner, so
+ * such a snapshot can't be from its addition.
  */
 export const hasJoined = (id: NodeId, before: NodeView, after: NodeView): boolean =>
   isJoining(id, before) && after.snapshotIndex > 0 &&

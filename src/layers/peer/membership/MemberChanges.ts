@@ -16,7 +16,7 @@ interface Changed {
   readonly before: Configuration.Configuration
   readonly next: Configuration.Configuration
   readonly committed: Configuration.Configuration
-  /** Members that were not removed in between, according to the log. */
+  /** The members that the log shows were not removed between `before` and `next`. */
   readonly stayed: ReadonlyArray<NodeId>
 }
 
@@ -49,7 +49,10 @@ export class MemberChanges {
     this.#onGap = onGap
   }
 
-  /** Notes the node's state after a change that adds or removes none of the transport's peers. */
+  /**
+   * Remembers the node's state after a change of configuration that the transport ignores, so that
+   * the next `record` compares with this state.
+   */
   skip(view: NodeView | undefined): void {
     this.#seen = view
   }

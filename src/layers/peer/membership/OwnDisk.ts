@@ -96,7 +96,7 @@ export class OwnDisk {
     else this.stop(new DiskRefused({ message }))
   }
 
-  /** Judges a waiting objection again, because another server has answered. */
+  /** Judges the postponed objection (`#pending`) again, because another server has answered. */
   reconsider(): void {
     const pending = this.#pending
     this.#pending = undefined

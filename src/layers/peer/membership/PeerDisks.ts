@@ -126,7 +126,10 @@ export class PeerDisks {
     return this.since.get(id) ?? 0
   }
 
-  /** Returns true if another disk may still replace the known one of `id`. */
+  /**
+   * Returns true if the known disk of `id` is only tentative (see the header), so that another disk
+   * may still replace it.
+   */
   isTentative(id: NodeId): boolean {
     return this.#isNew() && this.#tentative.has(id)
   }
@@ -146,7 +149,11 @@ export class PeerDisks {
       [...others].some(([one, its]) => this.known.get(one) === its)
   }
 
-  /** Records that a snapshot hides the changes of members after the configuration at `index`. */
+  /**
+   * Records that a snapshot has replaced the log after the configuration at `index`. This server
+   * may have missed changes of members since then, so a peer's report of a later change may replace
+   * a disk that is known now (see `update`).
+   */
   doubt(index: LogIndex): void {
     for (const diskId of this.known.values()) if (!this.#shownUntil.has(diskId)) this.#shownUntil.set(diskId, index)
   }
@@ -221,8 +228,9 @@ export class PeerDisks {
   }
 
   /**
-   * Refuses the disk that `id` has at the time of this call, even if the effect is retried later.
-   * Returns once this is durable.
+   * Replaces the known disk of `id` with its tombstone, so that this disk is refused from then on.
+   * Returns once this is durable. The disk is looked up when this method is called, so a later
+   * retry of the effect can't refuse a new disk of the same server.
    */
   refuse(id: NodeId): Effect.Effect<void, StorageError> {
     const diskId = this.known.get(id)
@@ -269,7 +277,7 @@ export class PeerDisks {
     })
   }
 
-  /** Updates the memory at once, and then writes. */
+  /** Puts `next` into force at once, and then writes it. It stays in force if the write fails. */
   #assume(next: KnownDisks): Effect.Effect<void, StorageError> {
     this.#known = next
     return this.#remember(next)

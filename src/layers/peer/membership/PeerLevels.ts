@@ -13,7 +13,7 @@ import * as PeerRpc from "../connections/PeerRpc.ts"
 export class PeerLevels {
   #supported = 0
   #inForce = 0
-  /** The named state machines of this server. */
+  /** The feature level of each named state machine of this server. */
   #machines: Readonly<Record<string, number>> = {}
 
   use({ inForce, machines = {}, supported }: Parameters<NonNullable<Transport["Service"]["useLevels"]>>[0]): void {
@@ -30,7 +30,7 @@ export class PeerLevels {
     return this.#supported === 0 ? {} : { level: this.#supported }
   }
 
-  /** The fields of a `Welcome`. */
+  /** The fields of a `Welcome` that announce the levels of this server and of its machines. */
   get welcome(): Pick<PeerRpc.Welcome, "level" | "machines"> {
     return Object.keys(this.#machines).length === 0 ? this.announced : { ...this.announced, machines: this.#machines }
   }
@@ -39,14 +39,18 @@ export class PeerLevels {
     return (level ?? 0) < this.#inForce
   }
 
-  /** Returns the reason not to call `peer`, which supports `level`, if there is one. */
+  /**
+   * Returns a refusal if `peer` supports only a `level` below the cluster's. This server then must
+   * not talk to it.
+   */
   problemWith(peer: NodeId, level: number | undefined): PeerRpc.Refused | undefined {
     return this.isTooLow(level) ? new PeerRpc.Refused({ reason: "Level", message: this.#text(peer, level) }) : undefined
   }
 
   /**
-   * Returns the refusal for a member that calls and supports `level`, if there is a reason. Its
-   * reason is `ProtocolVersion`, because earlier versions don't know the reason `Level`.
+   * Returns a refusal for a calling member that supports only a `level` below the cluster's. The
+   * refusal has the reason `ProtocolVersion`, because earlier versions don't know the reason
+   * `Level`.
    */
   refusalOf(peer: NodeId, level: number | undefined): PeerRpc.Refused | undefined {
     return this.isTooLow(level)

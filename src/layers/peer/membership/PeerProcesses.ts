@@ -27,7 +27,10 @@ export interface Reached {
   readonly closed: Deferred.Deferred<void>
 }
 
-/** The longest wait for this server's first call to a peer that says it has moved. */
+/**
+ * If a caller reports a new address, `findOther` waits at most this long for this server's own
+ * first call to that member. That call shows whether the original process still runs.
+ */
 const firstCallMsMax = 500
 
 /**
@@ -54,7 +57,7 @@ export class PeerProcesses {
   readonly own: string = randomUUID()
   readonly #addresses: Addresses
   readonly #reached = new Map<NodeId, Reached>()
-  /** Done once the first call to a member has succeeded or failed. */
+  /** For each member, completes once this server's first call to it has succeeded or failed. */
   readonly #called = new Map<NodeId, Deferred.Deferred<void>>()
   readonly #copies = new Map<NodeId, { readonly copy: Copy; readonly atMs: number }>()
   readonly #clock: Clock.Clock
@@ -70,7 +73,7 @@ export class PeerProcesses {
     return called
   }
 
-  /** Records that a call to `peer` has an outcome. */
+  /** Records that a call to `peer` has succeeded or failed, which `findOther` may wait for. */
   called(peer: NodeId): void {
     Deferred.doneUnsafe(this.#firstCall(peer), Exit.void)
   }

@@ -62,7 +62,10 @@ export interface PeerRegistry {
     stayed?: ReadonlyArray<NodeId>,
     empty?: EmptyLog
   ) => Effect.Effect<void>
-  /** Refuses the disk of `peer`. Returns once this is durable, however long that takes. */
+  /**
+   * Refuses the present disk of `peer` from then on, because it has forgotten entries. Returns once
+   * this is durable, however long that takes.
+   */
   readonly refuseDisk: (peer: NodeId) => Effect.Effect<void>
   readonly diskRefused: PeerInbox["Service"]["diskRefused"]
   readonly standing: () => PeerRpc.MemberState
@@ -209,7 +212,7 @@ const remember = (
   )
 }
 
-/** Returns "Member" if this server knows its cluster and can answer for it. */
+/** Returns whether this server is new, waits to be added to a cluster, or is a member. */
 const findMemberState = ({ addresses, discovery }: Pick<Known, "addresses" | "discovery">): PeerRpc.MemberState =>
   discovery.standing ?? (Configuration.isUnknown(addresses.configuration) ? "Waiting" : "Member")
 
@@ -306,8 +309,8 @@ const onFailure = (known: Known): PeerRegistry["onFailure"] => (peer, refusal) =
     known.processes.called(peer)
     if (refusal?.reason === "CallerDisk") onOwnDiskRefused(known, peer, refusal)
     if (refusal?.reason === "ClusterId") known.discovery.recordOtherCluster(peer, refusal)
-    // If the peer says that another disk has had this server's id since a later index, this server
-    // must have been removed.
+    // The refusal may say from which index another disk has had this server's id. If that index is
+    // beyond this server's latest configuration, the cluster has removed this server.
     return Effect.andThen(known.removal.record(peer, refusal?.since), onCalled(known, peer, false))
   })
 

@@ -34,8 +34,9 @@ export class Removal {
   }
 
   /**
-   * Returns the server that has proved the removal. The proof lapses when a leader takes this
-   * server back. A server with an empty log has never been a member.
+   * Returns the peer whose report proves that this server was removed, if there is one. Returns
+   * `undefined` while this server has a leader, which means that it was taken back. Also returns
+   * `undefined` if its log is empty, because it has then never been a member.
    */
   provedBy(): NodeId | undefined {
     const view = this.#view()
@@ -45,7 +46,10 @@ export class Removal {
     return index > latestIndex && Configuration.isMember(latest, this.#id) ? by : undefined
   }
 
-  /** Records that this server's disk was no member at `index`, according to `by`. */
+  /**
+   * Records a report of the peer `by` that this server was not a member at `index`. Logs a warning
+   * when a report first proves the removal.
+   */
   record(by: NodeId, index: LogIndex = 0): Effect.Effect<void> {
     return Effect.suspend(() => {
       if (index <= (this.#latest?.index ?? 0)) return Effect.void

@@ -35,7 +35,10 @@ export interface Outbox {
   machines: Readonly<Record<string, number>>
   waiting: Array<Waiting>
   waitingBytes: number
-  /** True if messages are queued: a connection is open, or the first attempt is running. */
+  /**
+   * True while new messages are accepted into the queue: a connection is open, or the first attempt
+   * to connect is running. Otherwise they are dropped.
+   */
   isOpen: boolean
   /** True if messages were dropped and the node does not know it yet. */
   hasUnreportedLoss: boolean

@@ -3,7 +3,10 @@ import type { NodeId } from "../../../domain/NodeId.ts"
 import type { Traffic } from "../../../services/observation/Measures.ts"
 import { LinkedMap } from "../../../support/LinkedMap.ts"
 
-/** More than the members of any cluster. Beyond this number, the oldest peers are forgotten. */
+/**
+ * Counts are kept for at most this many peers, which is more than any cluster has members. Beyond
+ * that, the oldest peers are forgotten.
+ */
 const peersMax = 256
 
 export class PeerTraffic {

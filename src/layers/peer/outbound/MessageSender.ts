@@ -91,7 +91,8 @@ export const sendAll = Effect.fnUntraced(
         ? logNews(state, outbox, Effect.logWarning, tooOld, `entry ${message.prev.index + 1}`)
         : send(frame, frames.length === 0 ? 1 : 0, countBytes(frame))
     }
-    // This loop is eager: it writes a message at once, still within the node's call of `send`.
+    // `Outbox.put` wakes this loop synchronously. So a message can be written while the node's call
+    // of `send` is still running, without waiting for another fiber.
     const sendBatches = outbox.sender.run((): Effect.Effect<unknown, unknown> | undefined => {
       if (outbox.waiting.length === 0 || !window.hasRoom || !state.isAdmitted(outbox.peer)) return undefined
       const oversized = outbox.waiting[0]?.oversized

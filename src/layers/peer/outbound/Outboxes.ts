@@ -44,7 +44,8 @@ const offer = (
     const reason = `${message._tag} takes up to ${sizeBytes} bytes, and ${messageBytesMax} are allowed`
     return logNews(state, outbox, Effect.logWarning, "dropped a message that is too large", reason)
   }
-  // Reports from another fiber, because `send` must never call the node's receiver.
+  // Report the loss from another fiber. The node is calling `send` right now, and `send` must never
+  // call back into the node's receiver.
   return Outbox.put(outbox, waiting, state.limits)
     ? Effect.asVoid(Effect.forkIn(reportLoss(state, outbox), scope))
     : Effect.void

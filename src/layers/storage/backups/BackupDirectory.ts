@@ -69,7 +69,10 @@ const remove = (path: string): Effect.Effect<void, StorageError> =>
 const verify = ({ path, timeMs }: Omit<Verified, "sizeBytes">): Effect.Effect<Verified, StorageError> =>
   Effect.scoped(Effect.map(BackupFile.open(path), ({ snapshot: { sizeBytes } }) => ({ path, timeMs, sizeBytes })))
 
-/** The time that a server which stops waits for the directory, in milliseconds. */
+/**
+ * A stopping server waits at most this many milliseconds for a file operation in the backup
+ * directory to end.
+ */
 const stopMsMax = 2000
 
 /**

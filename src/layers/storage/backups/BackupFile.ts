@@ -225,7 +225,10 @@ const readPieces = ({ file, length, offset, path }: Part, checker: Pick<Snapshot
 const ofEtcd = (path: string): string =>
   `${path} is a backup of etcd, which Titan can't read. Restore it with etcd, and copy the keys with etcdctl make-mirror`
 
-/** Finds the backup in a file, which a client of etcd may have saved. */
+/**
+ * Returns the offset and length of the backup in a file. That is the whole file, unless a client of
+ * etcd has saved it, which wraps the backup in a database (`EtcdFile.ts`).
+ */
 const find = Effect.fnUntraced(function*(whole: Part, fileBytes: number) {
   if (!EtcdFile.mayBe(fileBytes)) return { offset: 0, length: fileBytes }
   const finder = EtcdFile.finder(fileBytes)

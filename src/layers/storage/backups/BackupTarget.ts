@@ -12,8 +12,9 @@ import { promisify } from "node:util"
 const readerPauseMs = 100
 
 /**
- * Names of standard output. If it is redirected to a file, opening that file again would overwrite
- * it from the beginning, or replace it.
+ * Paths that mean standard output. They are never opened; the bytes go to `process.stdout`. If
+ * standard output is redirected to a file, opening the path would overwrite that file from the
+ * beginning, or replace it.
  */
 const standardOutput: ReadonlySet<string> = new Set(["-", "/dev/stdout", "/dev/fd/1", "/proc/self/fd/1"])
 

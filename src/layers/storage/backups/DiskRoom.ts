@@ -30,7 +30,7 @@ export const check = Effect.fnUntraced(function*(need: Need): Effect.fn.Return<v
     isShared: dataDirectory !== undefined && (await stat(directory)).dev === (await stat(dataDirectory)).dev
   }))
   const reserved = isShared ? (yield* need.snapshotRoomBytes) + Math.min(logRoomBytes, blocks * bsize / 10) : 0
-  // Some network file systems report no size.
+  // Skip the check if `blocks` is 0, because some network file systems report no size.
   if (blocks === 0 || sizeBytes + reserved <= bavail * bsize) return
   const forData = reserved === 0 ? "" : `, and the data directory on the same disk needs ${byteSize(reserved)}`
   const sizes = `${byteSize(bavail * bsize)} free, but ${need.subject} has ${byteSize(sizeBytes)}${forData}`

@@ -271,9 +271,7 @@ interface Beginning {
   readonly movesTo: LogIndex
 }
 
-/**
- * Fails if `index`, at which the new cluster's log would begin, exceeds the largest possible index.
- */
+/** Fails if `index`, at which the new cluster's log would begin, exceeds `Succession.indexMax`. */
 export const checkRoom = (directory: string, index: LogIndex): Effect.Effect<void, StorageError> =>
   index <= Succession.indexMax ? Effect.void : Effect.fail(refused(
     directory,
@@ -311,7 +309,8 @@ const write = Effect.fnUntraced(function*(
   options: Pick<Options, "segmentBytes">
 ) {
   const { entries, identity: { nodeId }, snapshot } = held
-  // Clients recognize the recovered cluster by this part of the old disk id (`OwnCluster.ts`).
+  // The new cluster id begins with the last 8 characters of the old disk id. By these, clients
+  // recognize that the cluster was recovered from a member of theirs (`OwnCluster.ts`).
   const clusterId = held.identity.diskId.slice(-8) + randomBytes(4).toString("hex")
   const layer = StorageFile.layer({ ...options, directory: to, clusterId, nodeId })
   const written = Effect.gen(function*() {

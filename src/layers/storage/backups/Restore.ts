@@ -103,9 +103,9 @@ export interface Options extends Pick<StorageFile.Options, "segmentBytes"> {
 export const skippedIndicesDefault = lostIndicesMax
 
 /**
- * Returns how many indices a restore at this time must skip, or `undefined` if the time is wrong.
- * Versions up to 0.6.0 don't compute this, but begin at the same index if the operator passes the
- * number as `--skip-revisions`.
+ * Returns the value of `skippedIndices` for a restore at this time. Returns `undefined` if the time
+ * is implausible (see `Succession.indexAfter`). Versions up to 0.6.0 don't compute this, but begin
+ * at the same index if the operator passes the number as `--skip-revisions`.
  */
 export const toSkip = (source: Succession.Source, restoredAtMs: number): number | undefined => {
   const index = Succession.indexAfter(source, restoredAtMs)
@@ -211,7 +211,10 @@ export const deriveClusterId = (
   return restoredAtMs === undefined ? hash : RestoredId.make(restoredAtMs, hash)
 }
 
-/** Checks and encodes the entries. The blocks are small, because a replay keeps one in memory. */
+/**
+ * Checks that the entries lead from `base` to `last` without a gap, and encodes them in blocks. The
+ * blocks are small, because the server keeps a whole block in memory while it replays it.
+ */
 const toBlocks = (
   { entries, last }: NonNullable<Source["log"]>,
   base: LogIndex

@@ -32,7 +32,10 @@ import type { EntryId, LogIndex } from "../../../domain/Entry.ts"
 import { firstIndexAt, indicesPerMs, indicesPerTerm, lostIndicesMax, termAt } from "../../../domain/Numbering.ts"
 import * as RestoredId from "../../wire/RestoredId.ts"
 
-/** The largest index that fits into the six bytes of the disk and wire formats. */
+/**
+ * The highest index at which a restored or recovered cluster may begin. Indices are stored in six
+ * bytes, so half of their range is left for the cluster's own entries.
+ */
 export const indexMax = 2 ** 47
 
 /**
@@ -55,7 +58,10 @@ export const indexAt = (timeMs: number): LogIndex => firstIndexAt(timeMs) + abov
  */
 export const gap = 3 * lostIndicesMax
 
-/** The smallest gap that a recovery can use. It has room for 250,000,000 entries in the log. */
+/**
+ * The smallest gap after the source's last index that `indexAfter` accepts. It has `lostIndicesMax`
+ * at each end, and between them room for 250,000,000 entries that a recovery renumbers (see `gap`).
+ */
 const gapMin = 2.25 * lostIndicesMax
 
 /**

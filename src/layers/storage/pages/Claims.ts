@@ -18,7 +18,7 @@ import { KeptFile } from "./KeptFile.ts"
 import { type PageStore, slicePages } from "./PageStore.ts"
 import { pageBytes } from "./Slots.ts"
 
-/** The number of slots that are checked between two yields. */
+/** A pass over all slots yields to other fibers after this many slots. */
 const sliceSlots = 16 << 10
 
 /**
@@ -42,8 +42,8 @@ export class Claims {
   #received: Array<number> = []
   #syncedCount = 0
   /**
-   * "None" if no page is kept, "Fresh" if one was kept since the last `dropIfIdle`, and otherwise
-   * "Old".
+   * Says whether any page is kept: "None" if not, "Fresh" if a page was added since the last
+   * `dropIfIdle`, and otherwise "Old". `dropIfIdle` frees the pages only when they are "Old".
    */
   #pins: "None" | "Fresh" | "Old" = "None"
   /** The number of open scopes of `protect`, and the time at which the last one closed. */
@@ -55,7 +55,10 @@ export class Claims {
     this.#file = new KeptFile(Path.dirname(store.path))
   }
 
-  /** Keeps the pages that an earlier process has listed. Run it before any page is written. */
+  /**
+   * After a restart, keeps the pages that `KeptFile` lists, so that an interrupted transfer need
+   * not send them again. Run it before any page is written, or their slots could be reused.
+   */
   readonly recover: Effect.Effect<void, StorageError> = Effect.scoped(Effect.gen({ self: this }, function*() {
     const store = this.#store
     const entries = yield* this.#file.read
@@ -93,7 +96,9 @@ export class Claims {
     )
   }
 
-  /** Syncs the received pages, and then lists them for a restart. */
+  /**
+   * Syncs the received pages, and then lists them in `KeptFile`, so that they survive a restart.
+   */
   record(fd: number): Effect.Effect<void, StorageError> {
     return this.#listing.withPermit(Effect.uninterruptible(Effect.gen({ self: this }, function*() {
       const fresh = this.#received.slice(this.#syncedCount)
@@ -158,7 +163,10 @@ export class Claims {
     return this.#listing.withPermit(Effect.uninterruptible(Effect.ignore(dropping)))
   }
 
-  /** Frees the pages that the latest transfer has not asked for. Run it when that one begins. */
+  /**
+   * Frees the kept pages that the leader has not asked about for the latest transfer. Run it when
+   * that transfer begins to send its data.
+   */
   readonly dropEarlier: Effect.Effect<void> = Effect.suspend(() => this.#dropBefore(this.#transfer.number))
 
   /** Frees all kept pages, because their snapshot is installed, or the disk is full. */

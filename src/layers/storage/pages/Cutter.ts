@@ -9,7 +9,7 @@ const nothing = Buffer.alloc(0)
 
 export class Cutter<Kind> {
   readonly #plan: Plan<Kind>
-  /** The part that takes all bytes that follow the end of the plan. */
+  /** Once the plan has ended, all remaining bytes belong to this part, which has no end. */
   readonly #rest: Part<Kind>
   #part: Part<Kind>
   #doneBytes = 0

@@ -18,7 +18,10 @@ import { pageBytes, Slots } from "./Slots.ts"
 
 export const fileName = "pages"
 
-/** The number of pages that are handled between two system calls. They take about a millisecond. */
+/**
+ * The number of pages that are read, verified or written as one batch. Processing a batch takes
+ * about a millisecond, so it doesn't block the event loop for long.
+ */
 export const slicePages = 64
 
 /**
@@ -27,8 +30,9 @@ export const slicePages = 64
 const gapMax = 4
 
 /**
- * Runs several system calls at once, because on a busy server each one waits for a turn of the
- * event loop. More than this would delay the writes of the log.
+ * Options for running reads or writes of pages concurrently. One at a time would be slow on a busy
+ * server, where each call waits for a turn of the event loop. A higher concurrency would delay the
+ * writes of the log.
  */
 const together = { concurrency: 8, discard: true } as const
 
@@ -84,7 +88,10 @@ export class PageStore {
     return fd
   })
 
-  /** Returns the content of each slot. It is short if the file ends, or the disk can't read it. */
+  /**
+   * Returns the content of each slot, without verifying it. A slot's buffer is shorter than a page
+   * if the file ends before it does, and empty if the read fails.
+   */
   readonly #readUnverified = Effect.fnUntraced(function*(this: PageStore, fd: number, slots: Iterable<number>) {
     const pages = new Map<number, Buffer>()
     const readGroup = (group: ReadonlyArray<number>): Effect.Effect<void> => {

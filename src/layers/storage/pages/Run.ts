@@ -14,7 +14,10 @@ import { keyOf, pageBytes, type Slots } from "./Slots.ts"
 
 export const pagesFor = (bytes: number): number => Math.ceil(bytes / pageBytes)
 
-/** A longer piece stays in the snapshot's own file, so that no run takes much memory. */
+/**
+ * The maximum size of a run, which bounds its memory. A longer piece is not stored as pages, and
+ * stays in the snapshot's own file.
+ */
 export const runBytesMax = 16 << 20
 
 const joinPage = joining(pageBytes)
@@ -36,7 +39,7 @@ export class Run {
     this.bytes = bytes
   }
 
-  /** The number of zeros before the first byte. */
+  /** The number of zeros that pad the run's first page at the front. */
   get padding(): number {
     return pagesFor(this.bytes) * pageBytes - this.bytes
   }
@@ -71,8 +74,8 @@ export interface Filling {
   readonly store: PageStore
   readonly fd: number
   /**
-   * The run may not reuse this slot or a higher one. A page that is only stored there is written
-   * again, to a lower slot.
+   * The run may reuse only slots below this one. A page that is stored only at or above `limit` is
+   * written again to a lower slot, so that the file can be shortened.
    */
   readonly limit: number
   /**
@@ -116,8 +119,8 @@ export const fill = Effect.fnUntraced(function*(run: Run, bytes: Uint8Array, fil
     { length: pagesFor(run.bytes) },
     (_, i) => i > 0 ? pageIn(whole, i - 1) : Buffer.concat([new Uint8Array(run.padding), bytes.subarray(0, leading)])
   )
-  // A batch has one page more than `slicePages`, so that the usual piece of a database fits into
-  // one batch.
+  // A database's piece usually has `slicePages` pages, and a few leading bytes that take one more
+  // page. The batch has room for that page too, so that such a piece needs only one batch.
   for (let first = 0; first < pages.length; first += slicePages + 1) {
     yield* fillSlice(run, pages.slice(first, first + slicePages + 1), filling)
   }

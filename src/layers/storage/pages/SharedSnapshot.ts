@@ -51,7 +51,7 @@ export const sizeOf = ({ plainBytes, runs }: Shared): number =>
 
 export const hold = ({ runs }: Pick<Shared, "runs">): void => runs.forEach(({ run }) => run.hold())
 
-/** The number of runs that are handled between two yields. */
+/** A pass over all runs yields to other fibers after this many runs. */
 const sliceRuns = 128
 
 export const release = ({ runs }: Pick<Shared, "runs">): Effect.Effect<void> =>
@@ -111,9 +111,9 @@ export const load = Effect.fnUntraced(function*(read: Read, fileBytes: number, s
 export type Bytes = Encoded<StorageError>
 
 export interface Joined extends Bytes {
-  /** Returns the end of the part that has this byte. */
+  /** Returns the offset at which the part that contains the byte at `offset` ends. */
   readonly endOfPart: (offset: number) => number
-  /** Returns the number of the part that has this byte, from 0. */
+  /** Returns the index of the part that contains the byte at `offset`. */
   readonly partAt: (offset: number) => number
 }
 
@@ -206,7 +206,9 @@ export const plainBefore = ({ readFile, shared }: Source, i: number): Bytes => {
 export const beginsRun = ({ endOfPart, partAt }: Joined, offset: number): boolean =>
   partAt(offset) % 2 === 1 && endOfPart(offset - 1) === offset
 
-/** Returns the snapshot as it was saved. */
+/**
+ * Returns the bytes of the original snapshot: plain bytes and runs in turn, as even and odd parts.
+ */
 export const whole = (source: Source): Joined => {
   const { runs } = source.shared
   const sizes: Array<number> = []

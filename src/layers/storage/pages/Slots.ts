@@ -128,7 +128,10 @@ export class Slots {
     first[this.#bucketOf(slot)] = slot + 1
   }
 
-  /** Returns true if `page` belongs in the slot. */
+  /**
+   * Returns true if `page` matches the slot's key. The CRC is enough, except for a `Listed` slot,
+   * whose key may be outdated and is therefore compared in full.
+   */
   matches(slot: number, page: Uint8Array): boolean {
     if (page.length !== pageBytes) return false
     return this.stateOf(slot) === "Listed" ? keyOf(page).equals(this.keyOf(slot)) : crc32(page) === this.crcOf(slot)

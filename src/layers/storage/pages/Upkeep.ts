@@ -1,6 +1,7 @@
 /**
- * Finds damaged pages and gaps of free slots in the file `pages`. New snapshots reuse stored pages,
- * so writing one removes neither by itself.
+ * Finds damaged pages, and gaps of free slots, in the file `pages`. Both need their own upkeep. A
+ * new snapshot reuses stored pages without writing them again, so it neither repairs unnoticed
+ * damage nor closes the gaps.
  */
 import * as Effect from "effect/Effect"
 import type { PageStorage } from "../../../services/snapshot-content/SharedPages.ts"
@@ -17,7 +18,7 @@ type Members = Omit<PageStorage, "isDifference">
  */
 const largeGapsBytes = 128 << 20
 
-/** Smaller gaps are not worth closing, even on a full disk. */
+/** Gaps whose total size is below this are not worth closing, even on a full disk. */
 const smallGapsBytes = 256 << 10
 
 /**

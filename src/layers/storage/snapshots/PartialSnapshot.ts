@@ -23,7 +23,10 @@ import { Checksums } from "../SnapshotBlocks.ts"
 import * as File from "../wal/File.ts"
 import { type Layout, remove } from "./SnapshotRecovery.ts"
 
-/** The size of one write. Each one wakes a thread, which takes longer than copying 64 KiB. */
+/**
+ * Bytes are collected into writes of this size. Small writes would be slow, because each write
+ * wakes a thread, which takes longer than copying 64 KiB.
+ */
 const writeBytes = 1 << 18
 
 /**

@@ -73,7 +73,9 @@ const begin = (
 
 /** The snapshots of a directory, after recovery. */
 export interface Snapshots {
-  /** See `Claims.recover`. */
+  /**
+   * Keeps the pages that an interrupted transfer received before the restart (`Claims.recover`).
+   */
   readonly recoverTransfer: Effect.Effect<void, StorageError>
   readonly latest: () => Snapshot | undefined
   readonly save: Storage["Service"]["saveSnapshot"]
@@ -187,8 +189,9 @@ const keepReceived = Effect.fnUntraced(function*(state: State, from: string, com
 })
 
 /**
- * Renames a complete file. After an error other than a full disk, the file may have either name, so
- * it is not deleted and its pages are not freed.
+ * Gives a complete `.partial` file its final name by calling `name`. If that fails because the disk
+ * is full, the file is cleaned up as usual. After any other error, the rename may have happened, so
+ * the file is not deleted and its pages are not freed.
  */
 const rename = (state: State, name: typeof publish, file: PartialSnapshot.PartialSnapshot, complete: Complete) =>
   Effect.suspend(() => {
@@ -302,8 +305,8 @@ const openLatest = (state: State): Snapshots["open"] =>
   )
 
 /**
- * Builds `Snapshots.check`. If recovery did not verify the whole snapshot, the check does. It stops
- * early once that snapshot is no longer the latest one.
+ * Builds `Snapshots.check`, which verifies the snapshot found at the start if recovery has verified
+ * only parts of it. The check stops early once a later snapshot has replaced that one.
  */
 const checkFound = (state: State): Snapshots["check"] => {
   const found = state.latest

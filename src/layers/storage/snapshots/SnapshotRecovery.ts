@@ -69,14 +69,15 @@ export interface Layout {
 }
 
 /**
- * Verifies the first and the last block against the stored checksums. The last one holds the CRC of
- * the whole file, so the checksums of another file don't pass. Returns `undefined` in any doubt.
+ * Verifies only the first and the last block against the stored checksums. The last block holds the
+ * CRC of the whole file, so this also detects checksums that belong to another snapshot. Returns
+ * `undefined` if the checksums are missing or anything doesn't match.
  */
 const checkEnds = Effect.fnUntraced(function*(path: string, read: SnapshotBlocks.Read, sizeBytes: number) {
   const checksums = yield* SnapshotBlocks.load(path, sizeBytes)
   if (checksums === undefined) return undefined
   const blocks = new SnapshotBlocks.Blocks(path, read, checksums)
-  // The CRC may begin in the block before the last one.
+  // Start at the block in which the trailer with the CRC begins, because it may span two blocks.
   const crcBlock = Math.floor(Math.max(0, sizeBytes - SnapshotFormat.trailerBytes) / SnapshotBlocks.blockBytes)
   for (let block = crcBlock; block < blocks.count; block++) if (!(yield* blocks.intact(block))) return undefined
   const first = yield* blocks.intact(0)

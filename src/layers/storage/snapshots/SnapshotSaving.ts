@@ -11,8 +11,8 @@ import { pagesIn, plainBefore, type Source } from "../pages/SharedSnapshot.ts"
 import type { PartialSnapshot } from "./PartialSnapshot.ts"
 
 /**
- * The runs of earlier snapshots. The key is the object with which the state machine named the
- * piece.
+ * The runs of earlier snapshots, by name. A name is an object under which the state machine has
+ * registered a piece (`SharedPages.Reuse.named`), and it always stands for the same bytes.
  */
 export type KnownRuns = WeakMap<object, Run>
 
@@ -119,7 +119,10 @@ export const save = Effect.fnUntraced(function*(
 /** The size of one read of plain bytes. */
 const pieceBytes = 1 << 18
 
-/** Writes a snapshot again, and moves the pages at the end of their file into its gaps. */
+/**
+ * Writes a copy of the snapshot `source` to `file`. Pages in high slots are moved into free slots
+ * further down, so that the file `pages` can be truncated afterwards.
+ */
 export const compact = Effect.fnUntraced(function*(file: PartialSnapshot, source: Source, contentAt: number) {
   const { runs, slots: { length: limit } } = source.shared
   for (let i = 0; i <= runs.length; i++) {

@@ -46,7 +46,7 @@ const locked = (directory: string, holder: string): StorageError =>
       + `server a directory of its own`
   })
 
-/** A wait that is longer than this, in milliseconds, is reported. */
+/** A warning is logged once the wait for the lock's holder has taken this many milliseconds. */
 const reportedMs = 1000
 
 const reportWait = (directory: string): Effect.Effect<void> =>
@@ -66,8 +66,8 @@ const silent = (directory: string): StorageError =>
 const shared: Record<symbol, Set<string> | undefined> = globalThis as never
 
 /**
- * The lock sockets of this thread. The set is global, because `titan-raft/promise` has another copy
- * of this module.
+ * The addresses of the lock sockets that this thread holds. The set is stored on `globalThis`,
+ * because a program may also load the copy of this module in `titan-raft/promise`.
  */
 const own = shared[Symbol.for("titan-raft/lockedDirectories")] ??= new Set()
 
@@ -75,8 +75,8 @@ const own = shared[Symbol.for("titan-raft/lockedDirectories")] ??= new Set()
 const stopping = shared[Symbol.for("titan-raft/stoppingDirectories")] ??= new Set()
 
 /**
- * A server that is stopping appends this to the pid in its answer. Earlier versions show it as part
- * of the pid.
+ * A stopping server appends this text to the pid that it sends on its lock socket. Earlier versions
+ * of Titan don't know the mark, and just print it with the pid.
  */
 const stoppingMark = " (stopping)"
 

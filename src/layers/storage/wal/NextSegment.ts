@@ -22,7 +22,10 @@ import * as Segment from "./Segment.ts"
 interface Making {
   readonly sizeBytes: number
   readonly fiber: Fiber.Fiber<Segment.Blank, StorageError>
-  /** Completes with the result of the first attempt. */
+  /**
+   * Completes with the result of the first attempt to create the file. `madeAtOnce` waits for it,
+   * so that it can fail on a full disk while `fiber` goes on retrying.
+   */
   readonly first: Deferred.Deferred<void, StorageError>
 }
 

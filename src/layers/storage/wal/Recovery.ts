@@ -36,7 +36,7 @@ export interface Log {
   readonly configuration: Configuration | undefined
   /** The entry before the first one of the log. */
   readonly prev: EntryId
-  /** Contiguous, after `prev`. */
+  /** The entries after `prev`, in order and without gaps. */
   readonly entries: ReadonlyArray<Entry>
   /** All segments but the last one, oldest first. */
   readonly older: ReadonlyArray<Older>

@@ -113,7 +113,10 @@ interface State {
   last: EntryId
   hardState: Record.Parts["hardState"]
   configuration: Record.Parts["configuration"]
-  /** Segments that are needed only for their entries, oldest first. */
+  /**
+   * The earlier segments, oldest first. Later segments repeat their vote and configuration, so they
+   * can be deleted once a snapshot covers their entries.
+   */
   older: Array<Older>
   /**
    * The segment before the current one. It joins `older` once the first record of the current

@@ -76,7 +76,10 @@ const mapCheck = (key: SchemaAST.AST): SchemaAST.Check<ReadonlyArray<readonly [u
   return Schema.makeFilter((entries) => repetitionIn(entries.flatMap(([one]) => Option.toArray(decode(one)))))
 }
 
-/** Does the same for a record, whose number keys `"1"` and `"01"` would merge too. */
+/**
+ * Refuses a record in which two keys decode to the same key, as the number keys `"1"` and `"01"`
+ * do. Also refuses a number key that parsing would round.
+ */
 const recordCheck = (key: SchemaAST.AST): SchemaAST.Check<object> => {
   const record = Schema.make<Schema.Codec<object>>(
     new SchemaAST.Objects([], [new SchemaAST.IndexSignature(key, Schema.Null.ast)])
@@ -145,7 +148,10 @@ const withRule = (ast: SchemaAST.AST, rule: Rule | undefined): SchemaAST.AST =>
     annotations: { ...rule.annotations, ...ast.annotations }
   })
 
-/** Returns the fields of `ast` that hold its parts, with each part replaced. */
+/**
+ * Applies `replace` to each schema that is nested directly in `ast`. Returns the fields of `ast`
+ * that hold the results.
+ */
 const mappedParts = (ast: SchemaAST.AST, replace: (part: SchemaAST.AST) => SchemaAST.AST): object => {
   switch (ast._tag) {
     case "Objects":

@@ -61,7 +61,8 @@ const make = (hosted: Hosted, { all }: ServedSchemas, running: VersionSchema): R
       ...catalog.commands.map(callable("command", "write")),
       ...catalog.queries.map(callable("query", "read"))
     ],
-    // Include the earlier versions, which decode the stored replies to old idempotency keys.
+    // Include the earlier versions. A retry with an old idempotency key gets the stored reply,
+    // which may need an earlier version's schema to be decoded.
     on: accessTo([...earlier, running] as unknown as Versions)
   }
 }

@@ -163,7 +163,8 @@ const run = Effect.fnUntraced(function*(caller: Caller, node: Node, asked: Asked
 
 /**
  * Answers a reused idempotency key or a failed handler with the error's reason and message. The
- * default error response hides both, because a program's own routes also send it to their clients.
+ * default error response hides those details, because a program's own routes use it too, and their
+ * clients must not see them.
  */
 const explain = (error: Malformed): Effect.Effect<Answer, Malformed> => {
   const { _tag, message, outcome, reason } = error

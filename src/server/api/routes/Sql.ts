@@ -101,8 +101,8 @@ const onlyReading = (node: Node, message: string): Target => {
 }
 
 /**
- * Lets the target send only one command. The request has a single sequence number, so a retry after
- * a conflict would only get the first answer again.
+ * Wraps `target` so that a second command fails with a conflict instead of being sent. The request
+ * has a single sequence number, so a retry after a conflict would only get the first answer again.
  */
 const once = (target: Target): Target & Pick<SqlAccess.Client, "hasOneCommand"> => {
   let isUsed = false

@@ -120,7 +120,8 @@ export const watch = Effect.fnUntraced(function*(
   const asked = watchRequest.encode(toRequest(query, lastEventId))
   const events = Stream.map(
     node.subscribe(asked),
-    // The message is empty if the cluster can't serve watches yet.
+    // Send an empty comment for a message without events, as the node sends while the cluster can't
+    // serve watches yet.
     (message) => WatchFrames.decode(message).map((event) => formatter.format(event)).join("") || comment
   )
   const pull = yield* Stream.toPull(Stream.merge(events, heartbeats, { haltStrategy: "left" }))

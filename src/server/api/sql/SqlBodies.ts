@@ -10,7 +10,10 @@ import * as LongJson from "./LongJson.ts"
 /** Bodies up to this size need no room in the budget. */
 export const smallBytesMax = 2 << 20
 
-/** All servers of a process share the budget. */
+/**
+ * The memory budget for large bodies, with one permit per byte. It is shared by all servers that
+ * run in this process.
+ */
 const budget = Semaphore.makeUnsafe(2 * sqlBodyBytesMax)
 
 /**

@@ -55,7 +55,10 @@ export const fromJson = <Name extends string, Json extends Partial<Record<Name, 
 
 const parsers = { number: Number, flag: Parameters.isSet, sort: String }
 
-/** Returns the options of `table` that a query has, by their names in JSON. */
+/**
+ * Parses the options of `table` from URL query parameters. The result has each option under its
+ * name in JSON, not under its parameter's name.
+ */
 export const fromQuery = (table: TableOf<typeof inQuery>, query: object): object =>
   Object.fromEntries(
     Object.entries(table).flatMap(([name, { parameter, type }]) =>

@@ -19,7 +19,7 @@ import * as Errors from "../Errors.ts"
 import type { EtcdError } from "../Errors.ts"
 import type { Admit } from "./GrpcServer.ts"
 
-/** The time after which a client without calls is closed. */
+/** Each token has its own client of the cluster, which is closed after this long without calls. */
 const idleTimeToLive = "1 minute"
 
 /** Returns the caller's token. etcd's clients send it in the header `token`, without `Bearer`. */
@@ -82,8 +82,8 @@ export const make = Effect.fnUntraced(function*(
       })
   })
   const { tokens } = here
-  // Runs a call. A watch or a lock can last for any time, and keeps its client open. Revoking the
-  // token ends the call.
+  // Runs a call with the cluster client of its token. The client stays open until the call ends,
+  // which for a watch or a lock can take any time. Revoking the token ends the call.
   const admitted = <A>(
     token: string,
     permissions: Permissions,

@@ -51,7 +51,10 @@ export const headerIn = ({ headers }: IncomingMessage) => (name: string): string
 
 const lost = (cause: unknown): EtcdError => new EtcdError({ code: codes.cancelled, message: String(cause) })
 
-/** A client has this time to end a request that is already answered, in milliseconds. */
+/**
+ * After its request has been answered, a client has this many milliseconds to send the rest of the
+ * body. Then the connection is closed.
+ */
 const lingerMs = 30_000
 
 /** Reads the rest of a request that is already answered, so that the connection can be reused. */

@@ -53,7 +53,7 @@ const none = Buffer.alloc(0)
 /** Puts messages together from the parts in which they arrive. */
 export class Reader {
   readonly #encoding: string | undefined
-  /** The beginning of a message, with room for more. */
+  /** Collects an incomplete message. Only its first `#length` bytes are in use. */
   #buffer: Buffer = none
   #length = 0
   /**
@@ -61,7 +61,7 @@ export class Reader {
    */
   #needed = headBytes
 
-  /** `encoding` is the compression of compressed messages. */
+  /** `encoding` names the algorithm for messages that are flagged as compressed, such as "gzip". */
   constructor(encoding: string | undefined) {
     this.#encoding = encoding
   }
