@@ -380,7 +380,8 @@ export class Storage extends Context.Service<Storage, {
    */
   readonly pages?: PageStorage
   /**
-   * Decodes a block of entries in the snapshot of a restore (`ReplayContent.ts`).
+   * Decodes a block of log entries. A restore from an archive puts such blocks into the snapshot
+   * that it writes (`ReplayContent.ts`).
    *
    * @internal
    */

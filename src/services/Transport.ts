@@ -140,8 +140,8 @@ export interface Contact {
   /** The URL at which the server serves clients of etcd, if it has told one. */
   readonly etcdUrl?: string | undefined
   /**
-   * Present if two processes have lately run as this server, from copies of one disk. `url` is the
-   * address of the copy, unless the copy reports the original's address.
+   * Present if two processes have lately run as this member, from copies of one disk. `url` is the
+   * address of the copy, or `undefined` if the copy reports the original's address.
    */
   readonly copy?: { readonly originalUrl: string; readonly url: string | undefined; readonly ageMs: number }
 }

@@ -29,7 +29,7 @@ const hasVote = ({ member }: Found): boolean => member === "voter" || member ===
 
 const forTime = (ms: number): string => ms >= 1000 ? ` for ${wholeDuration(ms)}` : ""
 
-/** Returns the failed connections between servers that both run. */
+/** Describes the failed connections between running servers, such as "n1 cannot reach n2". */
 const findBroken = (statuses: ReadonlyArray<ServerStatus>): ReadonlyArray<string> =>
   statuses.flatMap(({ id, peers = [] }) => {
     const lost = peers.filter((peer) => peer.problem !== null && statuses.some((status) => status.id === peer.id))

@@ -13,7 +13,7 @@ export const problems = {
   },
   backupLate: {
     ...ofBackups,
-    // In intervals between backups.
+    // A multiple of the interval between backups.
     threshold: 2,
     text: "the automatic backups of {servers} are late, and {latest}",
     advice: "a backup waits for a leader. If the server has one, check whether the file system of --backup-dir hangs",
@@ -53,7 +53,7 @@ export const problems = {
   },
   archiveForked: {
     ...ofArchive,
-    // In milliseconds.
+    // How long a new archive history is reported, in milliseconds.
     threshold: 86_400_000,
     text: "{servers} began a new archive history {time} ago, because the log doesn't continue the old one",
     advice:

@@ -9,7 +9,7 @@ import type { Member, ServerStatus } from "../../services/status/ServerStatus.ts
 import { measureLag } from "./FollowerLag.ts"
 import { findPairs, spareDespite } from "./RefusedPairs.ts"
 
-/** The answers and problems of one server. */
+/** One server of the cluster, with its status or the reason why it didn't answer. */
 export interface Found {
   /** `undefined` for an endpoint that doesn't answer and isn't the URL of a member. */
   readonly id: string | undefined
@@ -57,7 +57,10 @@ export const answeredStatuses = ({ servers }: ClusterAnswers): ReadonlyArray<Ser
  */
 export const isRemoved = (status: ServerStatus | undefined): boolean => status?.removedBy !== undefined
 
-/** Leaves out removed servers, whose ids may belong to other servers by now. */
+/**
+ * Returns the statuses of the servers that have answered. Leaves out removed servers, whose ids may
+ * belong to other servers by now.
+ */
 export const currentStatuses = (answers: ClusterAnswers): ReadonlyArray<ServerStatus> =>
   answeredStatuses(answers).filter((status) => !isRemoved(status))
 

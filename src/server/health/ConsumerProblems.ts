@@ -36,7 +36,7 @@ export const problems = {
   },
   consumerBehind: {
     ...ofConsumers,
-    // As a share of the limit.
+    // The backlog as a share of its limit.
     threshold: 0.25,
     text: "the backlog of the consumer {consumer} is at {value} of its limit{detail}",
     advice: "at the limit, the leader refuses the machine's commands. Look for a handler that fails, hangs, is slow "

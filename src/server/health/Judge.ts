@@ -94,7 +94,7 @@ const ownTrouble = (status: ServerStatus, isLed: boolean): Findings => {
   return [finding(name, [id], { reason: notReady.startsWith(id) ? notReady : `${id}: ${notReady}` }), ...stall]
 }
 
-/** Returns a finding for each limit, with the servers on which it is near. */
+/** Returns a finding for each limit that is nearly or fully reached, with the affected servers. */
 const limits = (statuses: Statuses): Findings => {
   const near = statuses.flatMap(({ id, limits = [] }) => limits.filter(Limits.isNear).map((limit) => ({ id, limit })))
   const behind = idsOf(statuses.filter(isFullAndBehind))
@@ -130,7 +130,7 @@ const missingDatabases = (statuses: Statuses): Findings =>
     return ifAny("databaseMissing", idsOf(without), { database })
   })
 
-/** Certificates by their names in `ServerStatus`. */
+/** Maps a certificate's name in `ServerStatus` to the word that messages use for it. */
 const certificateNames: Readonly<Record<string, string>> = { server: "certificate", ca: "CA" }
 
 /**
@@ -173,7 +173,10 @@ const largest = (of: ReadonlyMap<string, number>): number => Math.max(...Array.f
 
 const isFar = (of: ReadonlyMap<string, number>): boolean => largest(of) >= problems.clocksFarApart.threshold
 
-/** Names the server that differs from the most others, because its clock is probably wrong. */
+/**
+ * Finds clocks that differ. It names the server whose clock differs from the largest number of
+ * other servers, because that clock is probably the wrong one.
+ */
 const clocks = (statuses: Statuses): Findings => {
   const { threshold } = problems.clocksDiffer
   const offsets = new Map<string, Map<string, number>>()
@@ -266,7 +269,10 @@ const archives = (statuses: Statuses): Findings => {
 
 const count = (name: Counted) => ({ recent }: ServerStatus): number => recent?.[name] ?? 0
 
-/** A server has one of these problems if its value is above the threshold, or above 0. */
+/**
+ * Pairs each problem with a function that measures it in a server's status. A server has the
+ * problem if that value is above the problem's threshold, which is 0 by default.
+ */
 const measures: ReadonlyArray<readonly [Name, (status: ServerStatus) => number]> = [
   ["elections", count("leaderChanges")],
   // Ignore fewer than three slow writes. On a quiet server they would make a high percentage by

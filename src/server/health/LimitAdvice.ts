@@ -34,7 +34,7 @@ export const flags = {
 type SettingName = (setting: keyof typeof flags) => string
 
 interface Kind {
-  /** The words for messages, such as "the store". */
+  /** The name of the limited resource in messages, such as "the store". */
   readonly of: string
   /** The used share of the limit at which warnings begin, such as 0.9. */
   readonly warnFrom: number

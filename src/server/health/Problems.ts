@@ -48,7 +48,10 @@ export interface Problem {
   readonly isOfCommand?: true
 }
 
-/** The events that a server counts for its status, and for how many minutes. */
+/**
+ * Maps each kind of event that a server counts for its status to the number of recent minutes that
+ * the count covers.
+ */
 export const windowMinutes = {
   leaderChanges: 15,
   logWrites: 5,
@@ -291,7 +294,8 @@ export const problems = {
   },
   certificateExpires: {
     ...warn("certificates", "certificates"),
-    // In days, as in the log. Prometheus alerts later, to let automatic renewals happen first.
+    // The days before the expiry from which this is reported. The server's log warns from the same
+    // day. Prometheus alerts later, to let automatic renewals happen first.
     threshold: 30,
     text: "the {certificate} of {servers} expires in {time}",
     advice: "renew it: {how}",
@@ -381,7 +385,8 @@ export const problems = {
   },
   slowNetwork: {
     ...fail("round trips", "strain"),
-    // In election timeouts. `titan doctor` always shows the round trip, and warns at a lower value.
+    // The round trip as a share of the shortest election timeout. `titan doctor` always shows the
+    // round trip, and warns at a lower value.
     threshold: 0.5,
     text: "a round trip from the leader {leader} to {servers} takes {value} ms, and elections start after {timeout} ms",
     advice: "set --election-timeout-ms to at least {wanted} on all servers, or find the cause of the delay"
@@ -409,7 +414,7 @@ export const problems = {
 
 export type Name = keyof typeof problems
 
-/** A problem that these servers have. */
+/** A problem that was found on the servers `ids`, with its text and advice filled in. */
 export interface Finding extends Pick<Problem, "severity" | "check" | "text" | "advice"> {
   readonly name: Name
   readonly topic: (typeof problems)[Name]["topic"]

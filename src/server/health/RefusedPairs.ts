@@ -12,7 +12,7 @@ interface Peer {
 
 const isRefusing = ({ problem, reason }: Peer): boolean => problem === "Unwanted" && !isPassingRefusal(reason ?? "")
 
-/** The fields of a status that tell of refusals. */
+/** The fields of a server's status that report refused connections. */
 export interface Witness {
   readonly id: string
   readonly peers?: ReadonlyArray<Peer> | undefined

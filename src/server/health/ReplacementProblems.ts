@@ -1,4 +1,7 @@
-/** The problems of a cluster that keeps its number of voters, a part of `Problems.ts`. */
+/**
+ * The problems of a cluster that replaces silent voters by itself (`--keep-voters`), a part of
+ * `Problems.ts`.
+ */
 
 export const problems = {
   replacementDue: {

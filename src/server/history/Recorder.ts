@@ -107,7 +107,7 @@ export class Recorder {
   readonly service: Service
   /** The steps recorded so far. The caller removes those that it has read. */
   readonly steps: Array<AnyStep> = []
-  /** The first command of the range that the schema has refused. */
+  /** The index of the first command in the replayed range that the schema has refused. */
   firstSkipped: number | undefined
   /** Called for each entry before `from`, with the runs of its handlers. */
   observe: ((entry: Committed, runs: ReadonlyArray<Run>) => void) | undefined

@@ -32,7 +32,7 @@ export interface Options extends RecorderOptions {
   readonly isAlone: boolean
 }
 
-/** The entries whose steps are in memory at once. */
+/** The number of entries in a block. Only the steps of one block are in memory at a time. */
 const blockEntries = 32
 
 /** Creates a copy of the machine, and restores it from a snapshot's content. */

@@ -34,7 +34,7 @@ export interface Source {
   readonly omitted: number
   readonly content: Content
   readonly entries: Stream.Stream<ReadonlyArray<Entry>, StorageError>
-  /** In the order of their indices. */
+  /** The records to compare the replay with, in the order of their indices. */
   readonly checks: ReadonlyArray<Check>
 }
 

@@ -78,7 +78,7 @@ export class Steps {
     this.#eventConverters = eventConvertersOf(chain)
   }
 
-  /** Returns the bytes of a command for the newest version, or the problem. */
+  /** Converts the bytes of a command to the newest version, or returns why that is impossible. */
   converted({ version }: Run, bytes: Uint8Array): Result.Result<Uint8Array, string> {
     return Result.try({
       try: () => {
@@ -106,7 +106,10 @@ export class Steps {
     return converted
   }
 
-  /** Converts an earlier state only if it is read, because that copies all of it. */
+  /**
+   * Adds `before` and `state` to a step. A state of an earlier version is converted only when the
+   * caller reads it, because a conversion copies the whole state.
+   */
   #withStates(step: AnyStep, before: Versioned, state: Versioned): AnyStep {
     if (before.version === this.#newest.version) {
       return Object.assign(step, { before: before.state, state: state.state })

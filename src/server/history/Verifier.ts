@@ -22,7 +22,7 @@ import { areSame } from "../../support/Bytes.ts"
 import { HistoryError } from "./HistoryError.ts"
 import type { Check } from "./Sources.ts"
 
-/** A machine in a replay, or as a snapshot has it. */
+/** One copy of the machine: either the replayed one, or one restored from a snapshot. */
 export interface Copy {
   readonly running: RunningVersion
   readonly hashing: StateHashing
@@ -191,7 +191,10 @@ export class Verifier {
     return index === undefined ? undefined : `at entry ${index}, these handlers compute other events`
   }
 
-  /** Compares the replay, which has just applied the entry of `check`. */
+  /**
+   * Compares the replay with the servers' record in `check`, and fails if they differ. Call it
+   * right after applying the entry at the index of `check`.
+   */
   readonly verify = Effect.fnUntraced(function*(this: Verifier, check: Check) {
     const { hashing, sessions } = this.#replayed
     const { index } = check

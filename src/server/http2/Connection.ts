@@ -46,7 +46,7 @@ interface Frame {
   readonly payload: Buffer
 }
 
-/** The bytes of a priority, which may come before headers. */
+/** The size of the optional priority fields at the start of a HEADERS frame, in bytes. */
 const priorityBytes = 5
 
 /** An incomplete block of headers, whose rest comes in CONTINUATION frames. */
@@ -136,7 +136,10 @@ export class Connection {
     socket.on("data", (bytes: Buffer) => this.#receive(bytes)).once("close", () => this.#end()).resume()
   }
 
-  /** Lets the client send no further requests, and ends the connection after those in flight. */
+  /**
+   * Lets the client send no further requests, and ends the connection once the running requests
+   * have finished.
+   */
   leave(): void {
     if (this.#isLeaving) return
     this.#isLeaving = true

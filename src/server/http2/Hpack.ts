@@ -44,7 +44,7 @@ export const headerBytesMax = 64 << 10
 /** The most header blocks whose decoded headers are cached. */
 const rememberedMax = 64
 
-/** Headers that a client must not send. The connection can't go on after them. */
+/** The error for a header block that is invalid. It ends the whole connection. */
 export class InvalidHeaders extends Error {}
 
 const sizeOf = ([name, value]: Entry): number => name.length + value.length + entryBytes
@@ -67,7 +67,7 @@ class Reader {
     return this.#block[this.#at] ?? 0
   }
 
-  /** Reads a number whose first byte has `bits` bits for it (§5.1). */
+  /** Reads an integer that begins in the lowest `bits` bits of the next byte (§5.1). */
   number(bits: number): number {
     const max = 2 ** bits - 1
     let value = this.first & max

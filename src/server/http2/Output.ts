@@ -45,7 +45,7 @@ export class Output {
     }
   }
 
-  /** Sends a frame at the end of the next write, which saves a write of its own. */
+  /** Holds a frame back until the next write, so that it needs no write of its own. */
   defer(frame: Uint8Array): void {
     if (this.#deferred !== undefined) return this.push(frame)
     this.#deferred = { frame, timer: setTimeout(() => this.flush(), deferredMsMax).unref() }
@@ -71,7 +71,7 @@ export class Output {
     if (this.isOverfull) this.#socket.pause()
   }
 
-  /** True if the client must read before it may send more. */
+  /** True if the client has left so much unread that the server stops reading its requests. */
   get isOverfull(): boolean {
     return this.#socket.writableLength > unreadBytesMax
   }

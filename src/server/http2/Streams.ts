@@ -57,7 +57,7 @@ export class Stream {
   isComplete = false
   /** This stream's send window: the bytes that may still be sent. */
   window: number
-  /** The bytes that were received and not used yet. */
+  /** The bytes of the request that have arrived, but are not yet reported as `consumed`. */
   unused = 0
   readonly #shared: Shared
   readonly #waiting: Array<Waiting> = []

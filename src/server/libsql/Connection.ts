@@ -35,7 +35,10 @@ const afterBegin = (ran: Ran): Ran => ({ ...ran, results: [noResult, ...ran.resu
 
 const refuse = (message: string, code = "SQLITE_ERROR"): Running => Effect.fail(problem(code, message))
 
-/** Returns the statements up to the next one that changes the connection. */
+/**
+ * Returns the statements from position `from` up to the next control statement, such as `begin` or
+ * `commit`.
+ */
 const plainFrom = (pending: ReadonlyArray<Bound>, from: number): Array<Statement> => {
   const to = pending.findIndex(({ control }, i) => i >= from && control !== undefined)
   return pending.slice(from, to < 0 ? undefined : to).map(({ statement }) => statement)

@@ -1,6 +1,9 @@
 /** The limits of libSQL's protocol. Those of statements are in `sql/model/Limits.ts`. */
 
-/** A server closes a stream with a transaction or stored texts after so many idle milliseconds. */
+/**
+ * A server closes a stream that has an open transaction or stored SQL texts after it has been idle
+ * for this many milliseconds.
+ */
 export const idleMs = 30_000
 
 /**
@@ -14,7 +17,7 @@ export const goneMs = 8000
  */
 export const streamsMax = 256
 
-/** A planned stop waits so many milliseconds for the transactions of this server's streams. */
+/** A planned stop waits up to this many milliseconds for open transactions to end. */
 export const drainMs = 5000
 
 /** A forwarded request fails when its server has been silent for this many milliseconds. */
@@ -22,9 +25,9 @@ export const silenceMs = 15_000
 /** The pause between two probes of that server. */
 export const probeMs = 3000
 
-/** The most stored texts of a stream. */
+/** The most SQL texts that a client may store on one stream with `store_sql`. */
 export const textsMax = 1000
-/** The most characters of these texts together. */
+/** The most characters that the stored SQL texts of one stream may have together. */
 export const textCharactersMax = 1 << 20
 
 /**
@@ -33,8 +36,8 @@ export const textCharactersMax = 1 << 20
  */
 export const keptBytesMax = 4 << 20
 
-/** A request runs no further statement once its results have so many bytes. */
+/** A request runs no further statement once its results exceed this many bytes. */
 export const responseBytesMax = 32 << 20
 
-/** The deepest nesting of conditions. */
+/** The deepest nesting of `and`, `or` and `not` in the condition of a batch step. */
 export const conditionDepthMax = 8

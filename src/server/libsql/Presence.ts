@@ -33,7 +33,10 @@ export const linkOf = (request: Request): Link | undefined => {
 }
 
 export class Presence {
-  /** The connections of a stream's requests, each with the rest of its `keptMs`. */
+  /**
+   * Maps each HTTP connection of the stream's requests to the milliseconds for which a running
+   * client would still keep it open.
+   */
   readonly #links = new Map<Link["socket"], number>()
   #absentMs = 0
 

@@ -1,4 +1,4 @@
-/** The results of Hrana as JSON, in pieces. */
+/** Formats the results of libSQL's protocol Hrana as JSON, which is produced piece by piece. */
 import type { StatementResult } from "../../features/sql/model/Messages.ts"
 import type { Value } from "../../features/sql/model/Values.ts"
 import { encodeBase64 } from "../api/store/KeyRanges.ts"
@@ -13,7 +13,7 @@ export type Ending = StatementResult | LibsqlError | undefined
 const valueText = (value: Value, isReal: boolean): string => {
   if (value === null) return `{"type":"null"}`
   if (typeof value === "string") return `{"type":"text","value":${JSON.stringify(value)}}`
-  // The client for Go reads a blob with padding as null.
+  // Leave out the base64 padding, because the client for Go reads a padded blob as null.
   if (typeof value === "object") return `{"type":"blob","base64":"${encodeBase64(value).replaceAll("=", "")}"}`
   if (typeof value === "bigint" || (Number.isSafeInteger(value) && !isReal)) {
     return `{"type":"integer","value":"${value}"}`

@@ -58,7 +58,10 @@ export class Stream {
     return ending !== undefined && ending instanceof LibsqlError === (condition.type === "error")
   }
 
-  /** Returns true if a step rolls back whenever the one before it has not succeeded. */
+  /**
+   * Returns true if `step` is a `rollback` that runs whenever the step at position `before` has not
+   * succeeded.
+   */
   #rollsBack(step: Step | undefined, before: number): boolean {
     if (step?.condition?.type !== "not" || !follows({ ...step, condition: step.condition.cond }, before)) return false
     const sql = this.#textOf(step.stmt)
@@ -103,7 +106,7 @@ export class Stream {
     })
   }
 
-  /** Returns the `result` of the response, if it has one. */
+  /** Performs one request, and returns the `result` field of its response, if it has one. */
   readonly #perform = Effect.fnUntraced(
     function*(this: Stream, request: Exclude<Request, { readonly type: "get_autocommit" }>) {
       if (request.type === "execute") return resultText(yield* this.#single(this.#bound([request.stmt])))
@@ -133,7 +136,10 @@ export class Stream {
     }
   )
 
-  /** Answers the requests of a pipeline. `isNew` is true if it has no baton. */
+  /**
+   * Answers the requests of a pipeline, which is one HTTP request. `isNew` is true if the pipeline
+   * has no baton, and so opens a new stream.
+   */
   answerAll(requests: ReadonlyArray<Request>, isNew: boolean): Effect.Effect<Array<Text>> {
     const [first, second] = requests
     const sql = isNew && first?.type === "execute" && second?.type === "close" ? first.stmt.sql : undefined

@@ -28,7 +28,10 @@ const rowsOf = (access: Access, sql: string, values: ReadonlyArray<Value> = []) 
     (outcome) => outcome._tag === "Done" ? outcome.results[0]?.rows ?? [] : []
   )
 
-/** Fails if a row uses one of the foreign keys that meet the condition. */
+/**
+ * Selects foreign keys by the SQL `condition`, and fails if any row refers to another through one
+ * of them.
+ */
 const checkKeys = Effect.fnUntraced(function*(access: Access, condition: string, values?: ReadonlyArray<Value>) {
   for (const [name, from, table] of yield* rowsOf(access, `${foreignKeys} and ${condition}`, values)) {
     const referring = `select 1 from ${quoted(String(name))} where ${quoted(String(from))} is not null limit 1`

@@ -128,7 +128,7 @@ export class Transaction {
     }
   }
 
-  /** Notes the leader's answer to `given`. */
+  /** Updates this transaction from the leader's answer to the statements `given`. */
   #note(steps: OpenTransaction, given: Statements, outcome: Outcome): Effect.Effect<Ran> {
     this.#mayCascade ||= given.some(mayCascade)
     if (this.#isReadOnly && steps.isWrite) return this.abort(readOnly())

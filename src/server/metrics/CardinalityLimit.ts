@@ -12,7 +12,7 @@ import type { Row } from "./Workload.ts"
  */
 export const namesMax = 100
 
-/** A name that has been gone for this long gives its place to another one. */
+/** A name that has not appeared for this long no longer counts toward `namesMax`. */
 export const goneMs = 3_600_000
 
 const nameLengthMax = 200
@@ -36,8 +36,8 @@ const addTo = (sum: Record<string, number>, { values }: Row<string>): Record<str
 }
 
 /**
- * Returns a function that limits rows. `urgency` is above 0 for a row that needs attention, and the
- * highest ones are listed.
+ * Returns a function that limits the number of rows. `urgency` is above 0 for a row that needs
+ * attention. If too many rows need it, those with the highest urgency get their own series.
  */
 export const make = <Field extends string>(urgency: (values: Row<Field>["values"]) => number) => {
   const seenMs = new Map<string, number>()

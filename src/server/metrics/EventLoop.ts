@@ -30,7 +30,7 @@ const lineMs = 5000
  */
 const longPauseSeconds = 1
 
-/** In seconds. */
+/** Statistics of the event loop's delay, in seconds. */
 export interface Delay {
   readonly median: number
   readonly p99: number

@@ -18,7 +18,7 @@ const precision = 1 / 50
 const thinEvery = 256
 
 export class IndexAges {
-  /** In ascending order. */
+  /** The marks, in ascending order of index and time. */
   #marks: Array<Mark> = []
   #added = 0
 

@@ -36,7 +36,9 @@ export interface Seen extends Omit<Sources, "workload"> {
 
 export interface Metric extends Omit<Family, "samples"> {
   readonly labels: ReadonlyArray<string>
-  /** Returns `undefined` for a metric that this server does not know and leaves out. */
+  /**
+   * Reads the metric. Returns `undefined` if this server has no value for it, and leaves it out.
+   */
   readonly read: (seen: Seen) => number | Family["samples"] | undefined
 }
 

@@ -44,7 +44,10 @@ export const format = (registry: ReadonlyMap<string, Series>, taken: ReadonlyArr
   return PrometheusMetrics.formatUnsafe(Context.make(MetricRegistry, new Map(others.filter(isPrintable))))
 }
 
-/** Histograms have no `min` and `max`, which Titan doesn't record and OTLP doesn't require. */
+/**
+ * Converts a value to the state of one of Effect's metrics. Histograms get no `min` and `max`,
+ * which Titan doesn't record and OTLP doesn't require.
+ */
 const stateOf = (type: Family["type"], value: Sample["value"]): object => {
   if (typeof value === "number") return type === "counter" ? { count: value, incremental: true } : { value }
   let below = 0

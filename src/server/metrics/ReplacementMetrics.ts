@@ -1,4 +1,6 @@
-/** Metrics of a leader that keeps the number of voters. Other servers leave them out. */
+/**
+ * Metrics of a leader that replaces silent voters (`--keep-voters`). Other servers leave them out.
+ */
 import { gauge, type Metric } from "./Metric.ts"
 
 export const all: ReadonlyArray<Metric> = [

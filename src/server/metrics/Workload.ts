@@ -1,7 +1,9 @@
 /** The state of queues, scheduled jobs and locks, as the metrics show it. */
 import type { Histogram } from "../../services/observation/Histogram.ts"
 
-/** The numbers of one queue, scheduled job or lock. Those that end with `Ms` are times. */
+/**
+ * The metrics of one queue, scheduled job or lock. Fields that end with `Ms` are in milliseconds.
+ */
 export type Row<Field extends string> = {
   /**
    * The values of its labels. The row with the name "" sums up all names that have no row of their

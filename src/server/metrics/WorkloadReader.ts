@@ -22,8 +22,8 @@ import type { CronField, LockField, QueueField, Row, Workload } from "./Workload
 export type AgeOf = (revision: number) => number
 
 /**
- * A line is the waiting jobs of one priority or one group. This is the most lines whose first job
- * is read.
+ * The waiting jobs of one priority or one group form a line. To find the oldest waiting job, the
+ * first job of at most this many lines is read.
  */
 const linesMax = 16
 
@@ -130,7 +130,7 @@ const areas = { lock: "locks", election: "elections", semaphore: "semaphores" } 
 
 const pageKeys = 500
 
-/** Returns the contenders below a prefix by the names of their locks. */
+/** Reads the holders and waiters of the locks below `prefix`, grouped by the lock's name. */
 const readContenders = Effect.fnUntraced(function*(store: Service, prefix: string) {
   const byName = new Map<string, Array<Contender>>()
   for (let after: string | Uint8Array | undefined = prefix; after !== undefined;) {

@@ -22,10 +22,13 @@ import type { AgeOf } from "./WorkloadReader.ts"
 
 const markEveryMs = 1000
 
-/** After this time, a scrape gets the previous reading, so that it doesn't time out. */
+/**
+ * A scrape waits this long for a new reading, and then gets the previous one, so that the scrape
+ * doesn't time out.
+ */
 const waitMs = 1000
 
-/** The pause after a long reading, as a multiple of its duration. */
+/** The pause after a long reading, as a multiple of the time that it took beyond `shortMs`. */
 const pauseFactor = 20
 
 /**
@@ -65,7 +68,10 @@ const measureJobs = (node: RaftNode["Service"], durations: JobDurations, now: ()
     Effect.void :
     node.whileLeading(() => Effect.callback<never>(() => Effect.sync(durations.follow(node.changes as ChangeLog, now))))
 
-/** Returns the source for scrapes. It has no result on other servers, or if the reading fails. */
+/**
+ * Returns the effect `workload`, which each scrape runs. Its result is `undefined` if this server
+ * isn't the leader, or if the reading fails.
+ */
 export const make = Effect.fnUntraced(function*(
   node: RaftNode["Service"]
 ): Effect.fn.Return<{ readonly workload: Effect.Effect<Workload | undefined> }, never, Scope.Scope> {

@@ -42,7 +42,10 @@ const load = Effect.fnUntraced(function*(
   })
 })
 
-/** Answers requests below `/ui`, before the access control of the API, which refuses web pages. */
+/**
+ * Answers requests below `/ui`. It runs before the API's access control, which would refuse
+ * requests that come from a web page.
+ */
 export const layer = (options: Options, urlOf: UrlOf): Layer.Layer<never, never, HttpRouter.HttpRouter | RaftNode> =>
   Layer.effectDiscard(Effect.gen(function*() {
     const router = yield* HttpRouter.HttpRouter

@@ -10,7 +10,10 @@ import type { UrlOf } from "../../services/status/ServerStatus.ts"
 import type * as Security from "../security/Security.ts"
 import type { Cluster } from "../settings/ClusterSettings.ts"
 
-/** Returns the CAs of the cluster. They are read for each connection, because they are renewed. */
+/**
+ * Returns the CAs of the cluster. `ca` is a getter, so that each new connection uses the current
+ * CAs, even after a renewal.
+ */
 export const authorities = (tls: Security.ServerTls | undefined): { readonly ca: string } | undefined =>
   tls && {
     get ca() {

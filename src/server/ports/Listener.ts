@@ -58,8 +58,8 @@ const httpServer = (tls: Security.ServerTls | undefined, upgrades: Upgrades): Se
 }
 
 /**
- * Creates a server that answers from its first connection on. It listens before its routes are
- * attached, and a request without a listener would never get an answer.
+ * Creates an HTTP server that tells clients to retry (`answerEarly`) until its routes are attached.
+ * The server already listens before then, and those requests would otherwise never get an answer.
  */
 export const listener = (
   tls?: Security.ServerTls,
@@ -79,7 +79,7 @@ export const listener = (
 /** The address that stands for all addresses of a machine, of IPv6 and IPv4. */
 const everywhere = "::"
 
-/** Makes `listen` succeed without a port. */
+/** Replaces the server's `listen` with a stub that reports success without opening a port. */
 const withoutPort = (server: Server): Server =>
   Object.assign(server, {
     listen: (_: unknown, onListening: () => void) => {

@@ -12,8 +12,8 @@ export interface Limits {
 
 /**
  * Returns how many files and connections this process may have open, or `undefined` if the system
- * doesn't tell. Call it before there are connections, because the report looks up the host name of
- * every remote end.
+ * doesn't tell. Call it before there are connections, because it uses `process.report`, which looks
+ * up the host name of every connection's remote end.
  */
 export const openFilesMax = (): number | undefined => {
   const report: { readonly userLimits?: { readonly open_files?: { readonly soft?: unknown } } } = process.report

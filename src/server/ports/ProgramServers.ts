@@ -34,7 +34,10 @@ export interface Options {
 const forbidden = "without TLS, only programs on this machine may connect; " +
   "see the options tls and allowPlaintext of serve\n"
 
-/** The arguments of an event: a request, and where its answer goes. */
+/**
+ * The arguments of an HTTP server's event, such as `request` or `upgrade`: the request, and the
+ * response or socket for its answer.
+ */
 type Request = readonly [IncomingMessage, ServerResponse | Socket, rest?: Buffer]
 
 /** Returns true for an upgrade request that opens a connection from another server or a client. */

@@ -44,8 +44,9 @@ const parseCertificates = (name: string, pem: string) =>
 const chainMax = 8
 
 /**
- * Returns until when the CAs vouch for the first certificate of the chain, which they issued
- * directly or through the chain's other certificates. Returns `undefined` if none of them did.
+ * Returns the time until which the first certificate of `chain` is trusted: the earliest expiry
+ * among its issuers, up to a root CA in `given`. The chain's other certificates may be intermediate
+ * issuers. Returns `undefined` if the issuers lead to no such CA.
  */
 const trustedUntil = (
   chain: ReadonlyArray<X509Certificate>,

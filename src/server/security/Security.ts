@@ -92,8 +92,8 @@ const checkPlace = Effect.fnUntraced(function*(
 })
 
 /**
- * TLS options for incoming and outgoing connections. Ask for them each time, because they are
- * renewed.
+ * TLS options for incoming and outgoing connections. Call these functions for each connection,
+ * because the certificates can be renewed while the server runs.
  */
 export interface ServerTls {
   readonly context: () => SecureContext
@@ -110,7 +110,9 @@ export interface ServerTls {
 export interface Open {
   readonly tls: ServerTls | undefined
   readonly tokens: Tokens.Tokens | undefined
-  /** Reloads the files for as long as it runs. */
+  /**
+   * Keeps reloading the certificates and tokens when their files change, until it is interrupted.
+   */
   readonly follow: Effect.Effect<never>
 }
 

@@ -47,7 +47,7 @@ export const etcdUrl = ({ etcd, url }: Pick<Cluster, "etcd" | "url">): string | 
   return addressProblem(own) === undefined ? own : `${protocol}//${hostname}:${etcd.port}`
 }
 
-/** Returns the place as users write it, such as `[::]:7100`. */
+/** Formats a host and port as users write them, such as `[::]:7100`. */
 export const placeText = ({ host, port }: Place): string => `${host.includes(":") ? `[${host}]` : host}:${port}`
 
 /** Parses the address to listen on, such as `127.0.0.1:7101`. */

@@ -192,7 +192,10 @@ const loadAdditions = Effect.fnUntraced(function*(options: DatabaseOptions, sett
   })
 })
 
-/** Returns the databases with their limits and migrations. `given` has passed `problem`. */
+/**
+ * Returns the databases with their limits and migrations. The caller must already have validated
+ * `given` with the function `problem`.
+ */
 export const check = Effect.fnUntraced(function*(
   values: Values,
   given?: Databases

@@ -69,7 +69,10 @@ const parsedAs: { readonly [K in Key]?: ReadonlyArray<keyof Raft.Settings> } = {
   replaceAfter: ["replaceAfterMs"]
 }
 
-/** Returns all names of a setting. A name with a dot is inside of another option. */
+/**
+ * Returns all option names of a setting. A name with a dot is a field of another option, such as
+ * `tls` or `settings`.
+ */
 const namesOf = (key: Key): ReadonlyArray<string> => {
   const { flag, option = key, plural = flag } = describe(key)
   const inSettings = parsedAs[key] ?? [key]

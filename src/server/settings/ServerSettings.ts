@@ -11,7 +11,9 @@ import { defaultOf } from "../../services/options/MemoryLimits.ts"
 import * as BackupSettings from "./BackupSettings.ts"
 import * as TuningSettings from "./TuningSettings.ts"
 
-/** The type of a value. A list of words allows only these, and the first is the default. */
+/**
+ * The type of a setting's value. An array lists the allowed words, and its first is the default.
+ */
 export type Type =
   | "text"
   | "number"
@@ -344,7 +346,10 @@ const timing = {
   }
 } as const satisfies Group
 
-/** All settings, by their names in this program. Those of Raft have their names in `Settings`. */
+/**
+ * All settings, by their names in the code. A setting of Raft has the same name here as in
+ * `Raft.Settings`.
+ */
 export const settings = {
   ...cluster,
   ...access,

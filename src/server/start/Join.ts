@@ -103,7 +103,8 @@ const attempt = Effect.fnUntraced(function*(server: string, request: Request) {
 export const ask = Effect.fnUntraced(function*(request: Request) {
   let reported: string | undefined
   for (;;) {
-    // Report the reasons of all servers, so that one which is down can't hide the leader's.
+    // Report every server's reason for the failure, so that a server which is down can't hide the
+    // reason that the leader gave.
     const reasons: Array<string> = []
     for (const server of request.servers) {
       const attempted = yield* Effect.result(attempt(server, request))

@@ -17,7 +17,8 @@ const probe = ({ host, port }: Place): Effect.Effect<void, "InUse"> =>
     const server = createServer((socket) => socket.destroy())
     server.once("error", ({ code }: NodeJS.ErrnoException) =>
       resume(code === "EADDRINUSE" ? Effect.fail("InUse") : Effect.void))
-    // Without `exclusive`, a worker of node:cluster would ask its parent for the port.
+    // Without `exclusive`, a worker of node:cluster would share its parent's listener, instead of
+    // testing whether it can bind the port itself.
     server.listen({ host, port, exclusive: true }, () =>
       server.close(() => resume(Effect.void)))
   })

@@ -29,7 +29,10 @@ const inWords = (value: unknown): string => {
   return text === "" || /[\s"]/.test(text) ? JSON.stringify(text) : text
 }
 
-/** One line for each message: time, level, message and fields. Only a cause adds lines. */
+/**
+ * Formats a message as one line: time, level, message and fields. Only a logged `Cause` adds
+ * further lines.
+ */
 export const pretty = Logger.make<unknown, string>((options) => {
   const { annotations, cause, level, message, timestamp } = Logger.formatStructured.log(options)
   const fields = Object.entries(annotations).map(([name, value]) => `${styled("dim", `${name}=`)}${inWords(value)}`)

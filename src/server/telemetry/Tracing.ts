@@ -75,7 +75,7 @@ const reportingFailures = (id: NodeId) =>
     })
   )
 
-/** Turns spans off, including the cost of deciding whether to sample each. */
+/** Turns tracing off. That also saves the cost of a sampling decision for each span. */
 const off = Layer.succeed(References.TracerEnabled, false)
 
 const isOn = (env: Environment): boolean =>

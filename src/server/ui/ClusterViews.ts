@@ -38,7 +38,7 @@ const viewEveryMs = 500
 const storeEveryMs = 1000
 const storeTimeoutMs = 2000
 
-/** The time between two checks for another leader, in milliseconds. */
+/** The interval at which this server's status is checked for a new leader, in milliseconds. */
 const ownEveryMs = 50
 
 const roleIn = (members: ReadonlyArray<Member>, id: string): Member["role"] | null =>

@@ -41,7 +41,10 @@ export interface Options {
   readonly clientOf: (token: string | undefined) => Layer.Layer<RaftClient, SettingsError>
 }
 
-/** A collector stays this long after its last page has closed, so that a reloaded page finds it. */
+/**
+ * A collector of cluster views keeps running for this long after its last page has closed, so that
+ * a reloaded page can reuse it.
+ */
 const collectorIdle = "5 seconds"
 
 /** The scripts and styles of a page come from this server only, and no other site can frame it. */

@@ -81,7 +81,7 @@ export interface ClusterView {
    * The write rate of each machine in the leader's status field `ownMachines`, once it is known.
    */
   readonly machineRates?: ReadonlyArray<MachineRate>
-  /** Null if the servers run another state machine, or if no leader answers. */
+  /** Null if the servers run without the key-value store, or if no leader answers. */
   readonly store: StoreView | null
 }
 

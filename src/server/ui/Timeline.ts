@@ -19,7 +19,7 @@ const returnMs = 10_000
 
 interface Merged {
   readonly event: ClusterEvent
-  /** Grows with every event that is new or has changed. */
+  /** The number of this event's latest change. Each new or changed event gets a higher one. */
   readonly sequence: number
 }
 
@@ -52,7 +52,7 @@ export class Timeline {
     for (const [id, { event }] of this.#merged) if (nowMs - event.timeMs >= keptMs) this.#merged.delete(id)
   }
 
-  /** Returns what is new or has changed since `sequence`, oldest first. */
+  /** Returns the events that are new or have changed since `sequence`, oldest first. */
   since(sequence: number): ReadonlyArray<ClusterEvent> {
     return [...this.#merged.values()]
       .filter((merged) => merged.sequence > sequence)

@@ -13,9 +13,9 @@ export const uploadMs = (bytes: number): number => 150 * (bytes >> 21)
 export class AttemptTimeouts {
   readonly #attemptMs: number
   readonly #msMax: number
-  /** The limits of servers whose attempts have timed out since any server last answered. */
+  /** The doubled time limit of each server that has timed out. Any server's answer clears it. */
   readonly #afterTimeout = new Map<string, number>()
-  /** The limits of servers whose latest answer took longer than `attemptMs`. */
+  /** The raised time limit of each server whose latest answer took longer than `attemptMs`. */
   readonly #afterAnswer = new Map<string, number>()
 
   constructor({ attemptMs, deadlineMs }: { readonly attemptMs: number; readonly deadlineMs: number }) {

@@ -43,7 +43,10 @@ interface Parts {
 
 type SubscribeFailure = Extract<Failure, { readonly _tag: "SubscriptionFailed" | "Forbidden" }> | Lost
 
-/** The messages that a server sent first, and those that follow; empty if the stream has ended. */
+/**
+ * A subscription that has begun: the server's first messages, and the stream of the later ones.
+ * Both are empty if the stream ended without a message.
+ */
 interface Begun {
   readonly first: ReadonlyArray<Uint8Array>
   readonly rest: Stream.Stream<Uint8Array, SubscribeFailure>
@@ -54,7 +57,10 @@ const unsupported = new SubscriptionFailed({
   message: "this connection has no subscriptions"
 })
 
-/** Subscribes at one server and waits for its first messages, which may take days. */
+/**
+ * Subscribes at one server and waits for its first messages. That wait has no time limit, because
+ * the server may have nothing to send for days.
+ */
 const begin = Effect.fnUntraced(function*(
   { connect, limits, onAnswer }: Parts,
   url: string,
@@ -116,7 +122,7 @@ const toError = (failures: Failures, deadlineMs: number): SubscriptionFailed => 
 /** Returns whether no server can serve the subscription, even if the client keeps trying. */
 const areLasting = ({ all }: Failures): boolean => lasting.some(({ is }) => all.length > 0 && all.every(is))
 
-/** Returns whether the same request would fail everywhere. */
+/** Returns true if the state machine has refused the request, as it would on every server. */
 const isRefused = (failure: Failure): failure is SubscriptionFailed =>
   failure._tag === "SubscriptionFailed" && failure.reason === "Refused"
 

@@ -9,7 +9,10 @@ import type * as Scope from "effect/Scope"
 import type { Connect } from "./ClientCall.ts"
 import type { Endpoints, Route } from "./ClientRoute.ts"
 
-/** Wraps `route`, so that the only endpoint is asked for the members if it knows no leader. */
+/**
+ * Wraps `route`. When the client's only endpoint answers that it knows no leader, the wrapper asks
+ * that endpoint for the list of members.
+ */
 export const learning = Effect.fnUntraced(function*(
   route: Route,
   endpoints: Endpoints,

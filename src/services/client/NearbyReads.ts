@@ -31,11 +31,14 @@ export const OwnServer = Context.Reference<OwnServer | undefined>("titan/client/
 const avoidedMs = 5000
 
 interface NearbyRoute extends Route {
-  /** Returns false while the own server is behind, or has recently failed a read. */
+  /** Returns false while the server in this process is behind, or has recently failed a read. */
   readonly isOwnUsable: () => boolean
 }
 
-/** Returns the route that begins at the own server if it is usable, and then seeks the leader. */
+/**
+ * Returns a route that first tries the server in this process, if it is usable, and then follows
+ * the route to the leader.
+ */
 export const ownFirst = ({ isCurrent, url: own }: OwnServer, leader: Route, now: () => number): NearbyRoute => {
   let avoidedUntilMs = -Infinity
   const isOwnUsable = (): boolean => isCurrent() && now() >= avoidedUntilMs
@@ -45,7 +48,7 @@ export const ownFirst = ({ isCurrent, url: own }: OwnServer, leader: Route, now:
     isAnyServer: false,
     next: (tried) => !tried.has(own) && isOwnUsable() ? own : leader.next(tried),
     onAnswer: (url) => {
-      // An answer from the own server doesn't show that it leads, so don't remember it as leader.
+      // The server in this process also answers as a follower, so don't remember it as the leader.
       if (url !== own) leader.onAnswer(url)
     },
     onFailure: (url, failure) => {

@@ -117,6 +117,6 @@ export const redirecting = (urlOf: (id: string) => string | undefined) =>
 <E, R>(
   handled: Effect.Effect<HttpServerResponse.HttpServerResponse, E, R>
 ): Effect.Effect<HttpServerResponse.HttpServerResponse, E, R | HttpServerRequest.HttpServerRequest> =>
-  // A router with a prefix changes the request, so remember its URL.
+  // Read the URL before the handler runs, because a router with a prefix changes the request.
   Effect.flatMap(HttpServerRequest.HttpServerRequest, ({ headers, url }) =>
     Effect.catchIf(handled, isNotLeader<E>, (error) => responseTo({ headers, url }, urlOf, error)))

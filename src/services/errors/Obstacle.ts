@@ -34,7 +34,8 @@ export const explanation = (reason: string, obstacle: Obstacle | undefined): Exp
 
 /** Explains an error of Node, Effect or the system by its message. */
 export const fromSystem = (reason: string): Explanation => {
-  // The rest of this message is a host name, which may contain any word.
+  // A failed DNS lookup. Its message ends with the host name, which could match one of the patterns
+  // below by chance.
   if (reason.startsWith("getaddrinfo ")) return { reason }
   if (reason.includes("ECONNREFUSED")) return { reason, obstacle: "NotListening" }
   if (/TLS|certificate/.test(reason)) return { reason, obstacle: "Handshake" }

@@ -1,4 +1,7 @@
-/** Recognizes the cause of an error from its text, where released servers send no field for it. */
+/**
+ * Recognizes the cause of an error from its text. This is needed where servers of earlier releases
+ * send no separate field for the cause.
+ */
 import { fromSystem, type Obstacle } from "./Obstacle.ts"
 
 /**

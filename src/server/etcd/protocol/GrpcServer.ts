@@ -52,7 +52,10 @@ const succeeded = Hpack.encode({ "grpc-status": "0" })
 const succeededWithoutMessage = Hpack.encode({ ...headers, "grpc-status": "0" })
 const failed = { ...headers, "grpc-accept-encoding": Messages.encodings }
 
-/** The longest text of an error. Clients refuse headers of more than 8 KiB. */
+/**
+ * An error's text is cut to this many characters, because it is sent in a header, and clients
+ * refuse headers of more than 8 KiB.
+ */
 const detailsMax = 800
 
 const fail = (stream: Http2Stream, { code, details }: Status, isStarted = false): void => {
@@ -66,14 +69,17 @@ interface Serving {
   readonly run: <A, E>(effect: Effect.Effect<A, E>) => Fiber.Fiber<A, E>
 }
 
-/** The longest time that a timer of Node can wait: 24 days. Calls with more have no limit. */
+/**
+ * The longest time that a timer of Node can wait: 24 days. A call with a longer time limit gets no
+ * timer, and so never times out.
+ */
 const timerMsMax = 2 ** 31 - 1
 
 const doNothing = (): void => {}
 
 /**
- * Runs a call. Fails it when its time limit has passed, which the client sets. Returns a function
- * that cancels it.
+ * Runs a call, and fails it when the client's time limit (`grpc-timeout`) has passed. Returns a
+ * function that cancels the call.
  */
 const start = <A>(
   { run }: Serving,
@@ -228,11 +234,11 @@ const isGrpc = (type = ""): boolean => type === "application/grpc" || /^applicat
 export interface GrpcServer {
   /** Serves a connection. `cut` is called to close it if its buffers take too much memory. */
   readonly connect: (socket: Socket, cut?: () => void) => void
-  /** Takes no more calls, and ends each connection after those in flight. */
+  /** Accepts no more calls, and ends each connection once its running calls have finished. */
   readonly leave: () => void
 }
 
-/** Tells which team a connection belongs to. */
+/** Tells which team a connection belongs to. A team is the clients with the same limited token. */
 export interface Teams {
   /**
    * Counts a connection for the team whose token is in a call's headers. If the team already has
@@ -248,8 +254,8 @@ const refuseType: Http2.Accept = (_, stream) => {
 }
 
 /**
- * Makes a server for `methods`, which has no port of its own. `other` takes the requests that are
- * not gRPC.
+ * Makes a gRPC server for `methods`. It listens on no port, so the caller passes connections to it.
+ * `other` handles the requests that are not gRPC.
  */
 export const make = (
   methods: ReadonlyArray<Method>,

@@ -112,7 +112,10 @@ const answerStream = ({ kind, needs, open }: Streaming, admit: Admit, exchange: 
     Effect.match({ onSuccess: () => exchange.end(200, ""), onFailure: (error) => failStream(exchange, error) })
   )
 
-/** Titan's own API has these paths, and others below `/v1/`. */
+/**
+ * The paths of Titan's own API that are not below `/v1/`. A request for one has come to the wrong
+ * port, and its error says so.
+ */
 const ownPaths: ReadonlySet<string> = new Set(["/livez", "/readyz", "/openapi.json", "/rpc"])
 
 /** Returns a hint for the error about an unknown path, such as one of etcd's v2 API. */

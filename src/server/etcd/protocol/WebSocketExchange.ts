@@ -18,7 +18,8 @@ import * as JsonRequests from "./JsonRequests.ts"
 /** Returns the method, path and headers of the `POST` request that a WebSocket replaces. */
 export const headOf = (request: IncomingMessage): Pick<Exchange, "method" | "path" | "header"> => {
   const header = headerIn(request)
-  // The standard client can't set headers, so it offers the protocols `Bearer` and the token.
+  // The standard `WebSocket` client can't set headers. So it sends its token in the list of
+  // subprotocols, as `Bearer, TOKEN`.
   const token = /^Bearer, *(\S+)$/.exec(header("sec-websocket-protocol") ?? "")?.[1]
   return {
     method: "POST",

@@ -103,7 +103,10 @@ const toError = (error: ChangeError): Errors.EtcdError => {
   }
 }
 
-/** Returns the status of this server, and the id of the member `ID` in it. */
+/**
+ * Looks up the member with the numeric etcd id `ID`. Returns its Titan id, and the status of this
+ * server in which it was found.
+ */
 const locate = Effect.fnUntraced(function*({ catchUp, node }: Call, ID: bigint) {
   const status = yield* node.status
   const id = findMember(status.configuration, ID)

@@ -47,7 +47,7 @@ const campaign = unary({
     Effect.mapError(LockQueue.toError)
   ))
 
-/** Returns the key that a request names. */
+/** Returns the `leader` field of a request. Fails if it is missing, or if its key is empty. */
 const keyOf = (leader: Messages.LeaderKey | undefined): Effect.Effect<Messages.LeaderKey, Errors.EtcdError> => {
   if (leader === undefined) return Effect.fail(missingLeader())
   return leader.key.length === 0 ? Effect.fail(Errors.emptyKey()) : Effect.succeed(leader)

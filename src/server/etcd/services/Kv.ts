@@ -100,8 +100,8 @@ const isPlain = ({ ignoreLease, ignoreValue, key, lease, prevKv }: Messages.PutR
   !ignoreLease && !ignoreValue && !prevKv && lease === 0n && key.length > 0
 
 /**
- * Corrects the error of a put if both its key and its lease are missing. etcd then reports the
- * missing lease, except in a transaction.
+ * Corrects the error of a put if neither its key nor its lease exists. The store reports the
+ * missing key, but etcd reports the missing lease, except in a transaction.
  */
 const preferLease =
   ({ store }: Call, { lease }: Messages.PutRequest) => ({ message }: EtcdError): Effect.Effect<unknown, EtcdError> =>

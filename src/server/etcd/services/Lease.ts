@@ -25,7 +25,9 @@ const invalidId = (): Errors.EtcdError =>
     message: `etcdserver: the lease ID must be from 1 to ${idMax}, or 0 to let the server choose it`
   })
 
-/** Rounds up, because clients take 0 for the end of the lease. */
+/**
+ * Converts a time to live to seconds. It rounds up, because clients treat 0 as an expired lease.
+ */
 const toSeconds = (ms: number): bigint => BigInt(Math.ceil(ms / 1000))
 
 const grant = unary({
@@ -64,8 +66,8 @@ const revoke = unary({
     : Effect.fail(Errors.leaseNotFound()))
 
 /**
- * Renews leases with one request, and returns their times to live. The answer `NotLeading` means
- * that the leader has just changed, or is ending one of them.
+ * Renews leases with one request, and returns their times to live. It retries after the answer
+ * `NotLeading`, which means that the leader has just changed, or is ending one of these leases.
  */
 const renew = ({ store }: Call, leases: ReadonlyArray<number>) =>
   store.read({ _tag: "KeepAlive", leases }, ["KeptAlive", "NotLeading"]).pipe(

@@ -52,7 +52,10 @@ interface Request {
 
 const noValue = new Uint8Array(0)
 
-/** The condition that a key still belongs to the same caller. */
+/**
+ * Returns the transaction condition that a key has not been deleted or created anew, and so still
+ * belongs to the same caller.
+ */
 export const isStill = ({ createRevision: revision, key }: Owned): Compare => ({
   keys: { from: key },
   is: "=",
@@ -152,7 +155,10 @@ export const nextOwner = Effect.fnUntraced(function*(call: Call, name: Uint8Arra
   }
 })
 
-/** Waits until there is no older key, and returns the revision. */
+/**
+ * Waits until no older key is ahead in the queue, which makes the caller the owner. Returns a
+ * revision at which it is the owner.
+ */
 const becomeOwner = Effect.fnUntraced(function*(call: Call, { name }: Request, { place, touched }: Entered) {
   const { createRevision, key, lease } = place
   const getOlder: Operation = {

@@ -37,8 +37,8 @@ interface Full {
 const isFull = ({ disk, limits }: Full): boolean => disk === "full" || isStoreFull(limits)
 
 /**
- * Requires the role for all data. A limited token gets the special error that etcd uses for methods
- * that cover the whole store.
+ * Requires a token that has `role` for all data. A token that is limited to some keys is refused
+ * with the special error that etcd uses for methods that cover the whole store.
  */
 const everywhere = (role: Role): Need => ({
   role,
@@ -78,7 +78,7 @@ const status = unary({
     }
   }))
 
-/** Returns the members that have no room, as far as they answer. */
+/** Returns the ids of the members whose disk or store is full, among those that answer. */
 const findFull = (call: Call): Effect.Effect<ReadonlyArray<bigint>> =>
   Effect.gen(function*() {
     const own = yield* call.node.status

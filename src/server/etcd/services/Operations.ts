@@ -69,7 +69,7 @@ const positive = <Name extends string>(name: Name, value: bigint): { readonly [K
  */
 export const emptyRevision = 1n
 
-/** In the order of `SortTarget`. */
+/** The store's property to sort by, for each value of etcd's enum `SortTarget`. */
 const sorts: ReadonlyArray<(typeof sortProperties)[number]> = ["key", "version", "createRevision", "revision", "value"]
 const descending = 2
 
@@ -117,7 +117,7 @@ export const toDelete = (request: DeleteRangeRequest): Operation => ({
   ...(request.prevKv ? { previous: true } : {})
 })
 
-/** In the order of `CompareResult`. */
+/** The store's comparison operator for each value of etcd's enum `CompareResult`. */
 const relations: ReadonlyArray<StoreCompare["is"]> = ["=", ">", "<", "!="]
 
 /**
@@ -126,7 +126,10 @@ const relations: ReadonlyArray<StoreCompare["is"]> = ["=", ">", "<", "!="]
  */
 const relationsToNegative: ReadonlyArray<StoreCompare["is"]> = ["=", "<", ">", "!="]
 
-/** Returns the expected value. Without one, etcd compares with 0 or with an empty value. */
+/**
+ * Returns the value that a comparison tests a key against. If the request has none, that is 0 or an
+ * empty value, as in etcd.
+ */
 const expected = (target: number, value: Compare["targetUnion"]["value"]): StoreCompare["to"] => {
   const given = typeof value === "bigint" ? value : 0n
   const number = toNumber(given < 0n ? numberMax : given)

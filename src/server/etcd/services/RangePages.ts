@@ -51,7 +51,10 @@ const orderBy = (property: Exclude<Get["sortBy"], "key" | undefined>, descending
     sign * (property === "value" ? Buffer.compare(a.value, b.value) : a[property] - b[property])
 }
 
-/** Returns a function that reads the other pages of a range. */
+/**
+ * Returns a function that reads the pages after the first one. It reads only in the cluster's
+ * present timeline, so a page fails with `Compacted` if the cluster is restored in between.
+ */
 const makeNext = ({ store }: Call): Effect.Effect<(operation: Get) => Effect.Effect<Page, EtcdError>, EtcdError> =>
   Effect.map(Effect.mapError(store.timeline, Errors.from), (timeline) => {
     const later = timeline === undefined ? store : store.within(timeline.id)

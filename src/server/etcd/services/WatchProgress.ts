@@ -36,7 +36,7 @@ export class WatchProgress {
   #behind = new Set<Reached>()
   #target = 0
   readonly #isReached = Latch.makeUnsafe()
-  /** The revision of the latest event of all watches. */
+  /** The highest revision of an event that any of the watches has delivered. */
   #latest = 0
 
   /** `group` is the id of the subscription group that the stream's watches belong to. */

@@ -43,7 +43,11 @@ const watchedKeys = ({ key, rangeEnd }: Messages.WatchCreateRequest): Subscribed
 const isEmpty = ({ from, to }: Subscribed["keys"]): boolean =>
   to !== undefined && to.length > 0 && Buffer.compare(from, to) >= 0
 
-/** A watch from the revision after `emptyRevision` starts at 1, which delivers the same changes. */
+/**
+ * Converts etcd's start revision to the store's. Clients of an empty store watch from the revision
+ * after `emptyRevision`, which the store would treat as compacted. Starting at 1 instead delivers
+ * the same changes.
+ */
 const toFirstRevision = (startRevision: bigint): number =>
   startRevision === emptyRevision + 1n ? 1 : toNumber(startRevision)
 
@@ -96,7 +100,7 @@ export const endOnFailure =
  */
 const notCaughtUp = unavailable({ message: "this server has heard no leader since its start; ask another one" })
 
-/** Go's client compares the reason with this text. */
+/** The cancel reason of a watch that lacks permission. Go's client expects exactly this text. */
 const deniedReason = `rpc error: code = PermissionDenied desc = ${permissionDenied().message}`
 
 const atOnce = { startImmediately: true }

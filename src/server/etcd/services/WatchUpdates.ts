@@ -30,13 +30,16 @@ export const toEvent = (change: WatchFrames.Change, revision: number): EtcdEvent
     : { type: deletion, kv: { key: change.key, modRevision: BigInt(revision) }, ...previous }
 }
 
-/** The most bytes of an event besides its keys and values. */
+/** An upper bound on the encoded size of an event without its keys and values, in bytes. */
 const numberBytes = 128
 
 const sizeOf = ({ kv, prevKv }: EtcdEvent): number =>
   [kv?.key, kv?.value, prevKv?.key, prevKv?.value].reduce((sum, bytes) => sum + (bytes?.length ?? 0), numberBytes)
 
-/** Splits events into parts that are short, or have only one event. */
+/**
+ * Splits events into fragments of at most `fragmentBytes`. An event that is larger than that gets a
+ * fragment of its own.
+ */
 export const inFragments = (events: ReadonlyArray<EtcdEvent>): ReadonlyArray<ReadonlyArray<EtcdEvent>> => {
   const parts: Array<Array<EtcdEvent>> = []
   let bytes = Infinity

@@ -1,4 +1,6 @@
-/** The route for the steps, the flow, the errors and the log of a job. */
+/**
+ * The route for the details of a job: its steps, its parent and children, its errors and its log.
+ */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
@@ -33,7 +35,9 @@ const toStep = ({ at, error, result, ...step }: JobStep): StepView => ({
   result: result === undefined ? null : preview(JSON.stringify(result))
 })
 
-/** Returns the page of a history that begins at `from`, or else the last one. */
+/**
+ * Returns one page of a job's steps: the page that begins at `from`, or by default the last one.
+ */
 export const pageOf = (steps: ReadonlyArray<JobStep>, from: number = Infinity) => {
   const stepsFrom = Math.max(0, Math.min(from, steps.length - stepsMax))
   return {

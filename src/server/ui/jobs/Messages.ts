@@ -54,7 +54,7 @@ export interface ScheduledJobs extends Live {
 /** The answer for one job. `job` is null if somebody has deleted it. */
 export interface ScheduledJobRuns extends Live {
   readonly job: ScheduledJobView | null
-  /** The latest first. */
+  /** The job's runs, the latest first. */
   readonly runs: ReadonlyArray<RunView>
   readonly planned: ReadonlyArray<number>
 }
@@ -65,7 +65,7 @@ export interface QueueView extends Counts {
 
 export interface Queues extends Live {
   readonly queues: ReadonlyArray<QueueView>
-  /** The parameter `after` of the next page, or null at the end. */
+  /** The cursor to send as `after` to get the next page, or null on the last page. */
   readonly next: string | null
 }
 
@@ -88,7 +88,7 @@ export interface QueuedJobView extends WithNulls<Omit<StoredJob, "at" | "payload
 export interface QueuedJobs extends Live {
   readonly queue: QueueView
   readonly jobs: ReadonlyArray<QueuedJobView>
-  /** The parameter `after` of the next page, or null at the end. */
+  /** The cursor to send as `after` to get the next page, or null on the last page. */
   readonly next: string | null
 }
 
@@ -104,7 +104,7 @@ export interface QueueScheduleView {
 
 export interface QueueSchedules extends Live {
   readonly schedules: ReadonlyArray<QueueScheduleView>
-  /** The parameter `after` of the next page, or null at the end. */
+  /** The cursor to send as `after` to get the next page, or null on the last page. */
   readonly next: string | null
 }
 
@@ -114,7 +114,7 @@ export interface StepView extends Omit<JobStep, "at" | "result"> {
   readonly result: string | null
 }
 
-/** The steps, the flow, the errors and the log of a job. */
+/** The details of a job: its steps, its parent and children, its errors and its log. */
 export interface JobActivity extends Live {
   /** One page of the history, the oldest first. */
   readonly steps: ReadonlyArray<StepView>
@@ -124,7 +124,7 @@ export interface JobActivity extends Live {
   /** Describes what the job waits for, from its whole history and not only this page. */
   readonly waitsFor: string | null
   readonly parent: NonNullable<Relatives["parent"]> | null
-  /** Some of the children, those that have not completed first. */
+  /** A limited number of the child jobs. Those that have not completed come first. */
   readonly children: NonNullable<Relatives["children"]>
   readonly childCount: number
   /** The number of child jobs that have completed. */
@@ -141,7 +141,7 @@ export interface NewJob {
   readonly queue: string
   /** JSON, as text, so that no digits of large numbers are lost. */
   readonly payload: string
-  /** The options of `add`, and `groupLimit`. */
+  /** The options of a queue's `add`, plus the queue's option `groupLimit`. */
   readonly options: Readonly<Record<string, unknown>>
 }
 

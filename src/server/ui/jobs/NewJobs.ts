@@ -5,7 +5,10 @@ import * as Jobs from "../../../features/queue/client/QueueApi.ts"
 import { BadRequest } from "../../api/Errors.ts"
 import { answer, body } from "./JobAnswers.ts"
 
-/** The longest body. The store's own limit for a payload applies too, and is lower by default. */
+/**
+ * The size limit of the request body. The store's own limit for a payload applies too, and is lower
+ * by default.
+ */
 const bodyBytesMax = 16 << 20
 
 const NewJob = Schema.Struct({

@@ -77,7 +77,7 @@ const callerOf = (called: Function): string | undefined => {
 }
 
 export class AmbientValues {
-  /** The first reading of each source. */
+  /** The first call of each clock or random function, by the function's name. */
   readonly readings = new Map<string, Reading>()
   readonly #undo: Array<() => void> = []
   #elsewhere: Elsewhere | undefined

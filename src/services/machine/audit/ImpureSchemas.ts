@@ -15,7 +15,10 @@ export const cure = "Schemas must be pure, because each server decodes a value a
 export const hasOwnCode = (schema: Schema.Constraint | undefined): boolean =>
   schema !== undefined && describe(schema).checks.some((check) => !check.startsWith("is"))
 
-/** Moves the clock beyond the year 9999, which tests use for a date that never comes. */
+/**
+ * An offset that moves the clock beyond the year 9999, because programs may use that year for a
+ * date that never comes.
+ */
 const farMs = Date.UTC(12_000, 4, 2, 8, 20, 20, 333)
 
 const extremes: ReadonlyArray<Elsewhere> = [

@@ -29,7 +29,9 @@ export class KnownOutcomes {
     return ofCluster(cluster)(origins.get(apply) ?? apply)
   }
 
-  /** Returns false if the same call has had another outcome. */
+  /**
+   * Records the outcome of a call. Returns false if the same call has had a different one before.
+   */
   agree(call: string, outcome: string): boolean {
     const known = this.#byCall.get(call)
     if (known !== undefined) return known === outcome

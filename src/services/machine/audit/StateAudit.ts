@@ -16,7 +16,7 @@ import * as ImpureSchemas from "./ImpureSchemas.ts"
 import { digest, type KnownOutcomes } from "./KnownOutcomes.ts"
 import { isNarrowed } from "./NarrowedResults.ts"
 
-/** Returns `undefined` if a value is too deep for a recursive function. */
+/** Runs a recursive function, and returns `undefined` if it runs out of stack or memory. */
 const withinStack = <A>(recursive: () => A): A | undefined => {
   try {
     return recursive()
@@ -66,7 +66,7 @@ export const encodingProblem = <T>(
 export const resultProblem = <T>(value: T, codec: Codec<T>): string | undefined =>
   encodingProblem(value, codec, isNarrowed)
 
-/** The name of the property that these checks guard. */
+/** The name of the invariant that a test reports as broken when one of these checks fails. */
 export const purity = "the functions of a state machine are pure and match its schemas"
 
 /**

@@ -51,7 +51,7 @@ export type Verdict =
   | { readonly _tag: "Declare"; readonly part?: string; readonly layout: SchemaLayout }
   | undefined
 
-/** Another layout, compared with the leader's. */
+/** A member's layout or the declared one, with the results of comparing it with the leader's. */
 interface Other {
   readonly layout: SchemaLayout
   readonly knowsAll: boolean

@@ -128,7 +128,10 @@ export const of = (machine: Service): Announcement => {
   return announcement
 }
 
-/** Returns `undefined` if the server has not announced its checks. */
+/**
+ * Returns the schema checks that a server has announced for a version of a machine, or `undefined`
+ * if it has announced none.
+ */
 export const findChecks = (
   announcement: Announcement,
   name: string,
@@ -139,7 +142,10 @@ export const findChecks = (
   return text === undefined ? undefined : Result.getOrUndefined(Result.try(() => checksJson.decode(unpack(text))))
 }
 
-/** Returns `undefined` if the server's layout is unknown. */
+/**
+ * Returns the command layout that a server has announced for a version of a machine, or `undefined`
+ * if that layout is unknown.
+ */
 export const find = (
   announcement: Announcement,
   name: string,

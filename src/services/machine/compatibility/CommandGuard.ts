@@ -78,8 +78,8 @@ export class Reader implements CommandReader {
   }
 
   /**
-   * Returns this program's schemas for the machine version of `Writers`, which are the schemas that
-   * a command may have been written with.
+   * Returns this program's schemas for the version of the machine that wrote a command. That is the
+   * version of the first of its possible writers or, without any, the running version.
    */
   #formatFor([writer]: Writers): Format {
     return this.formatOf(writer === undefined ? this.running : writer.version ?? 1) ?? this.#format
@@ -259,7 +259,7 @@ export class CommandGuard {
     }
   }
 
-  /** The machine with these checks. */
+  /** The machine, wrapped so that its `apply` checks the commands first. */
   get machine(): StateMachine["Service"] {
     const { machine } = this.#options
     return {

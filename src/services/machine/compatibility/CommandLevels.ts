@@ -36,7 +36,8 @@ const marked = (content: Uint8Array, level: number): Uint8Array => {
 }
 
 /**
- * Returns a codec that marks the commands that `levels` names, and refuses those of higher levels.
+ * Returns a codec that marks each command with the feature level that `levels` gives it. Decoding
+ * throws for a command of a higher level than this program supports.
  */
 export const marking = <C>(codec: Codec<C>, { levels = [] }: AddedCommands<C>): Codec<C> =>
   levels.length === 0 ? codec : {

@@ -28,7 +28,10 @@ const problemOf = ({ commandIn, machine, name, versions }: Versioned, log: Recov
   return loss && refused(`this program's state machine${name && ` "${name}"`} ${loss.harm}`, loss.cure)
 }
 
-/** Call this after the machine has restored its snapshot, which holds the record of the keys. */
+/**
+ * Fails if this program would not recognize the stored idempotency keys. Call it after the machine
+ * has restored its snapshot, which records how those keys were computed.
+ */
 export const check = (machine: Service, log: Recovered): Effect.Effect<void, StorageError> =>
   Effect.forEach(versionedIn(machine), (one) => {
     const problem = problemOf(one, log)

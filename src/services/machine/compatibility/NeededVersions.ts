@@ -32,7 +32,10 @@ const problemOf = ({ commandIn, name, versions }: Versioned, log: Recovered): St
   return undefined
 }
 
-/** Checks the entries after the snapshot, which the machine must have restored. */
+/**
+ * Fails if an entry after the snapshot needs a version that this program lacks. Call it after the
+ * machine has restored that snapshot.
+ */
 export const check = (machine: Service, log: Recovered): Effect.Effect<void, StorageError> =>
   Effect.forEach(versionedIn(machine), (one) => {
     const problem = problemOf(one, log)

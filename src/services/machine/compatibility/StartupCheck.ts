@@ -190,7 +190,7 @@ export interface Schemas {
 
 const supportedLevel = ({ levels }: StateMachine["Service"]): number => levels?.supported ?? 0
 
-/** Returns `Schemas.refusalOf`. */
+/** Returns the function for `Schemas.refusalOf`, which refuses unreadable commands. */
 const refusalsOf = ({ isReadable }: Format, levelMax: number) => (command: Uint8Array): Uint8Array | undefined =>
   isReadable(command) || CommandLevels.read(command).level > levelMax ? undefined : Reply.unreadable
 

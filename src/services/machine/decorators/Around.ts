@@ -22,7 +22,7 @@ export interface Around {
     commands: ReadonlyArray<Committed>
   ) => Effect.Effect<ReadonlyArray<Uint8Array>>
   readonly query?: (next: Effect.Effect<Uint8Array>, query: Uint8Array) => Effect.Effect<Uint8Array>
-  /** `next` only captures the state. Its stream runs later. */
+  /** Runs around the capture of the state. The stream that writes the snapshot runs later. */
   readonly snapshot?: (next: Effect.Effect<Stream.Stream<Uint8Array>>) => Effect.Effect<Stream.Stream<Uint8Array>>
   readonly restore?: <E>(next: Effect.Effect<void, E>) => Effect.Effect<void, E>
 }

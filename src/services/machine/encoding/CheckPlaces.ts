@@ -34,7 +34,11 @@ const isEmpty = ({ _tag }: SchemaAST.AST): boolean => _tag === "Null" || _tag ==
 const isMixed = (ast: SchemaAST.AST): boolean =>
   ast._tag === "Union" && ast.checks === undefined && ast.types.filter((type) => !isEmpty(type)).length > 1
 
-/** `optional(A)` and `NullOr(A)` leave `A` at its place, so that its checks stay comparable. */
+/**
+ * Returns the members of a union, each with the text that it adds to the path. The `A` in
+ * `optional(A)` or `NullOr(A)` adds none unless it has tags, so that its checks can still be
+ * compared with those of a plain `A`.
+ */
 const membersOf = ({ types }: SchemaAST.Union): ReadonlyArray<Step> => {
   const members = types.map(resolved).filter((type) => !isEmpty(type))
   return members.map((member) => {

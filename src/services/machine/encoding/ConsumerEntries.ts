@@ -58,7 +58,7 @@ export const encode = (entry: ConsumerEntry): Uint8Array => concat([mark, json.e
 
 export const isMarked = (command: Uint8Array): boolean => startsWith(command, mark)
 
-/** Returns `undefined` for any other command. */
+/** Decodes a consumer entry. Returns `undefined` for any other command. */
 export const decode = (command: Uint8Array): ConsumerEntry | undefined =>
   isMarked(command) ? Result.getOrUndefined(Result.try(() => json.decode(command.subarray(mark.length)))) : undefined
 
@@ -66,6 +66,9 @@ const replies = jsonBytes(Schema.NullOr(Progress))
 
 export const reply = (progress: Progress | undefined): Uint8Array => Reply.success(replies.encode(progress ?? null))
 
-/** Returns `undefined` if the machine had no such consumer. */
+/**
+ * Decodes the reply to a consumer entry: the consumer's progress, or `undefined` if the machine had
+ * no such consumer.
+ */
 export const progressIn = (bytes: Uint8Array): Effect.Effect<Progress | undefined, Reply.Malformed> =>
   Effect.map(Reply.read(bytes, replies), (progress) => progress ?? undefined)

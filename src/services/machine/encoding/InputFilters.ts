@@ -27,9 +27,9 @@ const ofParts = (parts: ReadonlyArray<SchemaAST.AST>): InputFilters =>
 export const of = (command: Schema.Constraint): InputFilters => ofParts(allParts(command.ast))
 
 /**
- * Returns only the filters on strings, because a handler usually copies a string from its command.
- * It computes numbers and objects, so a filter on those may be meant to refuse a result, such as a
- * negative balance.
+ * Returns the program's own filters on strings. A handler usually copies a string from its command,
+ * so such a filter is meant for the input. But a handler computes numbers and objects, so a filter
+ * on those may be meant to refuse a result, such as a negative balance.
  */
 export const ofTexts = (command: Schema.Constraint): InputFilters =>
   ofParts(allParts(command.ast).filter(({ _tag }) => _tag === "String"))

@@ -75,7 +75,10 @@ export interface Limit {
   readonly ofBytes: (bytes: Uint8Array) => string | undefined
 }
 
-/** Returns `undefined` for a schema without bigints and decimals, whose requests need no check. */
+/**
+ * Returns the checks that refuse numbers with more than `digitsMax` digits. Returns `undefined` for
+ * a schema without bigints and decimals, whose requests need no check.
+ */
 export const limitOf = <T>(
   schema: Schema.Codec<T, unknown>,
   decode: Codec<T>["decode"],

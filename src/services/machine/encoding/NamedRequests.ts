@@ -49,7 +49,7 @@ export interface Request {
   readonly request: Uint8Array
 }
 
-/** Returns true if the store must not see this request. */
+/** Returns true for a request to a named machine, or an opening. The store must see neither. */
 export const isNamed = (bytes: Uint8Array): boolean => bytes[0] === requestKind || bytes[0] === openingKind
 
 export const isRequest = (bytes: Uint8Array): boolean => bytes[0] === requestKind

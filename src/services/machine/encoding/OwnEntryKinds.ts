@@ -13,7 +13,7 @@ export interface Kind {
   readonly isMarked: (command: Uint8Array) => boolean
   /** Below this feature level, a machine gets the marked bytes as an ordinary command. */
   readonly firstLevel: number
-  /** No client may send a "leader" entry. An "admin" entry needs a token with that role. */
+  /** Says who may write the entry: only the leader, or also a client with an admin token. */
   readonly writer: "leader" | "admin"
   /** The entries concern only machines with this hook (`NodeHooks.ts`). */
   readonly hook: "clocks" | "versions"

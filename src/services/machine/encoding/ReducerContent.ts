@@ -43,7 +43,9 @@ const versionedMark = new TextEncoder().encode("\0parts 2")
 
 const mark = new TextEncoder().encode("\0parts 1")
 
-/** A piece ends at this size. Each item counts as its own size plus 128 bytes. */
+/**
+ * The approximate size of a piece of a snapshot. Each item counts as its own size plus 128 bytes.
+ */
 const pieceBytes = 64 << 10
 
 /** Divides items into groups of about `pieceBytes`. Each group becomes one piece of a snapshot. */
@@ -102,7 +104,10 @@ function* frames(
   yield framed(new Uint8Array())
 }
 
-/** Captures the parts now, and returns the content. */
+/**
+ * Returns the content of a snapshot. It captures the parts at once, and encodes them when the
+ * stream runs.
+ */
 export const write = (
   parts: ReadonlyArray<Pick<Part, "name" | "capture">>,
   state: Stream.Stream<Uint8Array>,

@@ -110,10 +110,16 @@ const aloneAdvice = ". The client of a Machine needs layerClient({ alone: true }
 
 const failed = 2
 
-/** The reply to a request of a limited token that the state does not permit. */
+/**
+ * The reply with which the machine itself refuses a limited token's request, for example because
+ * the permission depends on the present state.
+ */
 export const denied: Uint8Array = Uint8Array.of(4)
 
-/** The reply to a command that is still running. Its client repeats it with the same number. */
+/**
+ * The reply to a command that is still running. The client then polls by sending the command again
+ * with the same number in its session.
+ */
 export const running: Uint8Array = Uint8Array.of(5)
 
 export const isRunning = (reply: Uint8Array): boolean => reply.length === 1 && reply[0] === running[0]

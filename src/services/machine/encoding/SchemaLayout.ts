@@ -276,7 +276,7 @@ const checkText = (check: SchemaAST.Check<never>): ReadonlyArray<string> => {
   return check._tag === "FilterGroup" ? check.checks.flatMap(checkText) : ["a check of your own"]
 }
 
-/** Returns the checks of a schema. `isInt` implies `isFinite`. */
+/** Returns the checks of a schema as text. For `isInt`, it also lists the implied `isFinite`. */
 export const listChecks = (ast: SchemaAST.AST): ReadonlyArray<string> =>
   (ast.checks ?? []).flatMap((check) => checkText(check as SchemaAST.Check<never>))
     .flatMap((check) => check.startsWith("isInt") ? [check, check.replace("isInt", "isFinite")] : [check])

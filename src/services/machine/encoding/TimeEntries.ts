@@ -26,7 +26,7 @@ export const encode = (timeMs: number): Uint8Array => {
 
 export const isMarked = (command: Uint8Array): boolean => startsWith(command, mark)
 
-/** Returns the time, or `undefined` for any other command. */
+/** Returns the time in a time entry, or `undefined` for any other command. */
 export const decode = (command: Uint8Array): number | undefined => {
   if (command.length !== mark.length + 8 || !isMarked(command)) return undefined
   const timeMs = new DataView(command.buffer, command.byteOffset).getFloat64(mark.length)
@@ -38,7 +38,7 @@ export const decode = (command: Uint8Array): number | undefined => {
  * such a machine need the feature level `firstLevel.ownMachines`.
  */
 export interface MachineClock {
-  /** Is false for a machine that only has events. */
+  /** False for a machine that has events but doesn't use time. */
   readonly usesTime: boolean
   /** Returns the time of the applied state. */
   readonly timeMs: () => number

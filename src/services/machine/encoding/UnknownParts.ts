@@ -144,7 +144,7 @@ export class UnknownParts {
       )
   }
 
-  /** Maps and sets are encoded as the arrays of their entries. */
+  /** Finds an unknown part in an array, or in a map or set, which is encoded as an array. */
   #array(written: Of<"Array">, read: Of<"Array">, value: unknown): Path {
     if (!Predicate.isIterable(value) || written.rest.length > 1) return ""
     const nodeAt = ({ elements, rest }: Of<"Array">, i: number): number | undefined => elements[i]?.node ?? rest[0]

@@ -8,7 +8,7 @@ const isUntagged = ({ propertySignatures }: SchemaAST.Objects): boolean =>
 const shown = ({ propertySignatures }: SchemaAST.Objects): string =>
   `{ ${propertySignatures.map(({ name }) => String(name)).join(", ")} }`
 
-/** Describes the first structs that share a union and have no tags. */
+/** Finds the first union with several untagged structs, and describes those structs. */
 const findStructs = (root: SchemaAST.AST): string | undefined => {
   const all = new Set([SchemaAST.toEncoded(root)])
   for (const ast of all) {

@@ -16,9 +16,9 @@ export interface Footprint {
    * pages.
    */
   readonly sharedBytes?: number
-  /** The size of the files that `vacate` deletes, once they are complete. */
+  /** The full size of the files that `DiskUser.vacate` can delete and rebuild from a snapshot. */
   readonly replaceableBytes?: number
-  /** True while these files are incomplete, so that they will take more room. */
+  /** True while those files are being rebuilt, and so will still grow. */
   readonly isRebuilding?: boolean
   /** The free space that the machine needs in order to delete its data. */
   readonly reserveBytes: number
@@ -66,7 +66,7 @@ export interface Budget {
   readonly heldBytes: number
   /** The free space that commands which add data must leave in addition, so that deletes work. */
   readonly reserveBytes: number
-  /** True if no growth is allowed. */
+  /** True if commands that add data are refused. */
   readonly isFull: boolean
   /** True if less than `heldBytes` is free, even after the node has tried to make room. */
   readonly isOverdrawn: boolean

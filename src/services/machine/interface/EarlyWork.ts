@@ -26,8 +26,8 @@ export interface EarlyCommand {
    */
   readonly isAwaited: () => boolean
   /**
-   * Appends `entry` in the place of the command, with its session. The result of the entry is the
-   * client's answer. Entries reach the log in the order of these calls.
+   * Appends `entry` to the log instead of the command, under the command's session. The result of
+   * the entry is the client's answer. Entries reach the log in the order of these calls.
    */
   readonly append: (entry: Uint8Array, onEnd: () => void) => void
   /** Answers without the log. The command must have had no effect, because it may arrive again. */
@@ -89,7 +89,8 @@ export const together = (
 }
 
 /**
- * The longest wait for `beforeTransfer` and `drain`, within the default deadline of clients.
+ * The longest wait for `beforeTransfer` and `drain`. It is shorter than the default deadline of
+ * clients.
  */
 export const preparationMsMax = 3000
 

@@ -13,7 +13,7 @@ import { userOf } from "./MemoryUse.ts"
 import type { Declarations, Hosted, HostedMachines } from "./NodeHooks.ts"
 import type { VersionSchema } from "./VersionSchemas.ts"
 
-/** Describes a machine that has the whole log and the whole snapshot. */
+/** Describes a machine that runs alone, and so has the whole log and snapshot to itself. */
 export const alone = (machine: Service): Hosted => ({
   name: "",
   machine,

@@ -4,7 +4,10 @@ export interface Words {
   /** The kind and the name by which users know the machine. */
   readonly kind: string
   readonly name: string
-  /** Present if a setting adds the machine: that setting, and the word for its commands. */
+  /**
+   * Present for a machine that a server setting adds, such as a database. Holds the name of that
+   * setting, and the word that messages use for the machine's commands.
+   */
   readonly builtIn?: { readonly setting: string; readonly commands: string }
 }
 

@@ -3,7 +3,7 @@ import type * as Effect from "effect/Effect"
 import type { LimitPart } from "../../status/Limit.ts"
 import type { Demand } from "./DiskUse.ts"
 
-/** A state in the heap. */
+/** Describes how a state, of the store or of a machine, uses the heap. */
 export interface MemoryUser {
   /** Returns the size of the store, or of a machine's latest snapshot. */
   readonly bytes: () => number

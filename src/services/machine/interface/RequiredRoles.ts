@@ -17,14 +17,20 @@ type Machine = Pick<StateMachine["Service"], "roleFor">
 export const higher = (a: Role | undefined, b: Role): Role =>
   a !== undefined && roles.indexOf(a) > roles.indexOf(b) ? a : b
 
-/** Returns the role that the machine names. A watch also needs the role of its query. */
+/**
+ * Returns the role that the machine's own `roleFor` requires for a request, if any. A watch also
+ * needs the role of its query.
+ */
 export const namedRole = (machine: Machine, kind: RequestKind, request: Uint8Array): Role | undefined => {
   const named = machine.roleFor?.(kind, request)
   const watch = kind === "subscription" ? requestIn(request) : undefined
   return watch?._tag === "Watch" ? higher(named, machine.roleFor?.("query", watch.query) ?? usual.query) : named
 }
 
-/** A machine can require a higher role than usual, but no lower one. */
+/**
+ * Returns a function that gives the role for a request. The machine can require a higher role than
+ * the default one, but no lower one.
+ */
 export const roleFor = (machine: Machine): RoleFor => (kind, request) =>
   higher(namedRole(machine, kind, request), usual[kind])
 

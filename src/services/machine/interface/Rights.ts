@@ -12,7 +12,7 @@
 import { Forbidden, type Role, roles } from "../../errors/RaftErrors.ts"
 import { databaseOf } from "../../status/MachineStatus.ts"
 
-/** The kinds of things that have names. */
+/** The kinds of data that a right can select by name, as in `queue:emails`. */
 export const namedKinds = [
   "queue",
   "lock",

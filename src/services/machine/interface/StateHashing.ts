@@ -50,7 +50,8 @@ export interface StateHashing {
    */
   readonly capture: Effect.Effect<Stream.Stream<Uint8Array>>
   /**
-   * Like `capture`, but ignores the order that snapshots of earlier versions have changed.
+   * Like `capture`, but with sorted keys. Snapshots of earlier versions could change the order of
+   * keys, so healthy servers may differ in that order.
    *
    * @internal
    */

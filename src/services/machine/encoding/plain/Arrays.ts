@@ -14,7 +14,10 @@ import { bytesMax, fromSigned, type Reader, toSigned, type Writer } from "./Curs
 import * as Parts from "./Parts.ts"
 import { absent, type Check, type Coder, declined, type Part } from "./Parts.ts"
 
-/** Arrays put no length before an item, so `item` must find its own end and use at least a byte. */
+/**
+ * Returns the part for an array. Its items have no length before them, so the coder `item` must
+ * find the end of an item by itself, and use at least a byte for each.
+ */
 export const array = (item: Coder, passes: Check): Part =>
   Parts.sized(Parts.kinds.array, (writer, value) => {
     if (!Array.isArray(value) || value.length > bytesMax) return false
@@ -118,7 +121,10 @@ export interface RowCoder extends Coder {
  */
 const differentTextsMax = 64
 
-/** Limits the texts that are remembered, because the search for a repeat is linear. */
+/**
+ * The most different texts that are remembered for a field, because the search for a repeat is
+ * linear. An array with more is left to Effect's codec.
+ */
 const textsMax = 256
 
 /** Returns the coder for a text field of rows. It writes a repeated text as a back reference. */

@@ -46,7 +46,7 @@ const allWithin = (root: AST): ReadonlyArray<AST> => {
   return [...all]
 }
 
-/** Returns the struct itself, or that of a class. */
+/** Returns the schema itself if it is a struct, or the struct of its fields if it is a class. */
 const findStruct = (ast: AST): SchemaAST.Objects | undefined => ast._tag === "Objects" ? ast : classOf(ast)?.struct
 
 const propertiesOf = (ast: AST): ReadonlyArray<SchemaAST.PropertySignature> => findStruct(ast)?.propertySignatures ?? []
@@ -54,7 +54,7 @@ const propertiesOf = (ast: AST): ReadonlyArray<SchemaAST.PropertySignature> => f
 const membersOf = (ast: AST): ReadonlyArray<AST> =>
   ast._tag === "Union" ? [...new Set(ast.types.flatMap(membersOf))] : [ast]
 
-/** A union of one member without a tag has the bytes of that member. */
+/** Replaces a union that has a single, untagged member by that member, which has the same bytes. */
 const unwrapped = (ast: AST): AST => {
   const [first, second] = membersOf(ast)
   return first !== undefined && second === undefined && tagsOf(first).length === 0 ? first : ast
@@ -93,7 +93,7 @@ const isPlainUnion = (ast: SchemaAST.Union): boolean => {
     && new Set(structs.map(([tag]) => tag?.literal)).size === structs.length
 }
 
-/** Looks only at the top of a schema: a struct counts as plain whatever its fields are. */
+/** Returns true if the top level of a schema is plain. A struct counts, whatever its fields are. */
 const isPlain = (ast: AST): boolean => {
   if (Reflect.get(ast, "encodingChecks") !== undefined) return false
   if (ast.encoding !== undefined) {
@@ -126,7 +126,7 @@ const checkOf = (ast: AST): Parts.Check => {
 }
 
 interface Compiler {
-  /** The order of decoded keys, which `apply` can see. */
+  /** The order of the keys in decoded objects. It must match Effect's, because `apply` sees it. */
   readonly order: "Bytes" | "Schema"
   /**
    * Caches the compiled parts. Without it, nested schemas that share their members would take
@@ -252,7 +252,10 @@ const partOf = (ast: AST, compiler: Compiler): Parts.Part => {
   return part
 }
 
-/** If any part is recursive, Effect refuses every value with a cycle, even in an unknown field. */
+/**
+ * Returns true if any part of the schema is recursive. Effect then refuses every value with a
+ * cycle, even if the cycle is in an unknown field.
+ */
 const isRecursive = (root: AST): boolean =>
   allWithin(SchemaBinary.toCodec(Schema.make<Schema.Top>(root)).ast).some(({ _tag }) => _tag === "Suspend")
 
