@@ -36,7 +36,11 @@ type Parts = ReadonlyMap<string, NamedMachine> & { readonly wordsFor: WordsFor }
 /** The reply to a command that opens a machine. */
 const done = Reply.success(new Uint8Array())
 
-/** Returns the reason why this program can't go on after a machine was opened, if there is one. */
+/**
+ * Returns the reason why this program can't apply the log once the entry at `index` has opened the
+ * machine `name`, for example because the program lacks that machine. Returns `undefined` if it
+ * can.
+ */
 const openingProblem = (
   parts: Parts,
   { level, name }: Pick<NamedContent.Head, "level" | "name">,

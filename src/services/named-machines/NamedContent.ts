@@ -27,7 +27,7 @@ const Head = Schema.Struct({
   name: Schema.String,
   /** The feature level of the machine. */
   level: Schema.Int,
-  /** The entry that has opened the machine or raised its level. */
+  /** The index of the log entry that opened the machine or last raised its level. */
   index: Schema.Int,
   /** The machine's running version. `command` and `state` below describe this version. */
   version: Version,

@@ -104,7 +104,7 @@ export type Event<M extends PlainMachine> = Parameters<M["apply"]>[2] extends { 
 export type Question<M extends PlainMachine> = Parameters<NonNullable<M["query"]>>[1]
 export type Answer<M extends PlainMachine> = ReturnType<NonNullable<M["query"]>>
 
-/** The encoding is JSON as text. Empty text stands for `undefined`. */
+/** Returns a schema that encodes any value as JSON text. Empty text stands for `undefined`. */
 const jsonBy = (stringify: (value: unknown) => string): Schema.Codec<unknown, string> =>
   Schema.String.pipe(Schema.decodeTo(
     Schema.Unknown,

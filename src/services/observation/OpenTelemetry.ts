@@ -24,7 +24,7 @@ interface SdkParent {
 interface SdkSpan extends SdkParent {
   setAttribute(key: string, value: unknown): unknown
   addEvent(name: string, attributes: object | undefined, time: Time): unknown
-  /** Older SDKs take links only when a span starts. */
+  /** Absent in older SDKs, which take links only when a span starts. */
   addLinks?(links: ReadonlyArray<object>): unknown
   setStatus(status: { readonly code: number; readonly message: string }): unknown
   recordException(error: Error | string, time: Time): void

@@ -48,7 +48,7 @@ const withoutSpan = <R>(context: Context.Context<R>): Context.Context<R> =>
 export const detached = <A, E, R>(effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
   Effect.withFiber(({ cache }) => cache.span === undefined ? effect : Effect.updateContext(effect, withoutSpan<R>))
 
-/** The spans of the callers whose work shares one request. */
+/** If one request does the work of several callers, this holds the spans of all those callers. */
 export const Sharing = Context.Reference<ReadonlyArray<Tracer.AnySpan> | undefined>("titan/Spans/Sharing", {
   defaultValue: () => undefined
 })

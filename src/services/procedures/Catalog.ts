@@ -10,7 +10,10 @@ export interface Catalog {
   readonly roles: { readonly [tag: string]: Role | undefined } | undefined
 }
 
-/** The symbol is in the global registry, because a program may load two copies of Titan. */
+/**
+ * The property under which a machine's options carry its catalog. The symbol is in the global
+ * registry, because a program may load two copies of Titan.
+ */
 const key = Symbol.for("titan/Catalog")
 
 /** Returns the part of the options of `StateMachine.make` that carries the catalog. */

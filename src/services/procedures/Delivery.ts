@@ -268,7 +268,8 @@ export class Delivery<R> {
   /** Registers the consumer and delivers its events. Returns only if an operator drops it. */
   readonly run: Effect.Effect<void, never, R> = Effect.gen({ self: this }, function*() {
     const { consumer, hooks: { consumers } } = this.#parts
-    // `ConsumerOpenings.ts` registers the consumer, or notes why it can't.
+    // Wait until `ConsumerOpenings.ts` has registered the consumer. While it can't, it records the
+    // reason in the consumer.
     yield* this.#waitWhile(
       () => consumers.progressOf(consumer.name) === undefined,
       Effect.timeoutOption(this.#nextChange, lookEveryMs)

@@ -45,7 +45,10 @@ export const problem = (options: Options): string | undefined => {
     : "keepKeys must be a time from a second to 136 years, such as \"24 hours\""
 }
 
-/** Effect keeps a `primaryKey` as a method of the payload's class. */
+/**
+ * Returns a procedure's `primaryKey` function, which Effect stores as a method of the payload's
+ * class.
+ */
 const keyMethodOf = ({ payloadSchema }: Procedure): () => unknown =>
   (propertiesOf(payloadSchema).prototype as PrimaryKey.PrimaryKey)[PrimaryKey.symbol]
 

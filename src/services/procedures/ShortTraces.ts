@@ -4,10 +4,16 @@
  */
 const errors: { readonly name: string; stackTraceLimit?: number } = Error
 
-/** False with `--frozen-intrinsics`, and in engines without this limit. */
+/**
+ * True if `Error.stackTraceLimit` can be changed. It can't with `--frozen-intrinsics`, or in
+ * engines that lack it.
+ */
 const hasLimit = Object.getOwnPropertyDescriptor(Error, "stackTraceLimit")?.writable === true
 
-/** Limits the frames of the errors that `work` returns or throws. */
+/**
+ * Wraps `work` so that errors created during a call have at most `framesMax` frames in their stack
+ * traces.
+ */
 export const withFrames = <P extends ReadonlyArray<unknown>, A>(
   framesMax: number,
   work: (...given: P) => A

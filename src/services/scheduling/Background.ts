@@ -6,7 +6,10 @@
 import * as Effect from "effect/Effect"
 import * as Scheduler from "effect/Scheduler"
 
-/** The pause after each millisecond of work. So the work takes a fifth of a busy server's time. */
+/**
+ * The milliseconds of pause after each millisecond of work, so that the work takes a fifth of a
+ * busy server's time.
+ */
 const restPerMs = 4
 
 /** Pause only after this much work has added up, because timers count whole milliseconds. */
@@ -19,7 +22,10 @@ const workMsMin = 1
 const restMsMax = 50
 
 interface Options {
-  /** Monotonic milliseconds. In a simulation, work takes no time, and so never pauses. */
+  /**
+   * Returns monotonic milliseconds. On a simulated clock the work takes no time, so it gets no
+   * pauses.
+   */
   readonly now: () => number
   /**
    * Returns a counter that rises with more urgent work, such as commands. The background work

@@ -28,7 +28,7 @@ export const lazy = <P extends ReadonlyArray<unknown>, A, E = never>(
  * replaced that method, there is none, and the result runs the replacement in a fiber.
  */
 export const of = <K extends string, S extends Readonly<Record<K, Operation>>>(service: S, name: K): S[K] => {
-  // Called as a method, because it may use `this`.
+  // Call the replacement as a method of `service`, because it may use `this`.
   const inFiber: Operation = (...given) => Effect.suspend(() => service[name](...given))
   return (Marks.eagerForm.get(service[name]) ?? inFiber) as S[K]
 }
@@ -71,7 +71,7 @@ const untilWaiting = <E>(work: Work<E>): Effect.Effect<unknown, E> | undefined =
 
 /** Does pieces of work one after the other, and sleeps while there are none. */
 export class Loop {
-  /** Present while the loop sleeps. */
+  /** The function that wakes the loop. It is set only while the loop sleeps. */
   #proceed: (() => void) | undefined
 
   /**

@@ -15,8 +15,9 @@ export const framed = (bytes: Uint8Array): Uint8Array => {
 }
 
 /**
- * A frame of 4096 bytes or more may hold a database page. Its length and its content are then
- * separate pieces, so that a storage can recognize the page.
+ * Contents up to this size are copied into one piece with their length. A larger frame may hold a
+ * database page, so its length and its content stay separate pieces, and a storage can recognize
+ * the page.
  */
 const copiedBytesMax = 4095
 
@@ -57,7 +58,7 @@ export class Incoming<E> {
     )
   }
 
-  /** Returns the next bytes without taking them: fewer than `count` at the end. */
+  /** Returns the next `count` bytes without consuming them, or fewer if the stream ends first. */
   peek(count: number): Effect.Effect<Uint8Array, E> {
     return Effect.map(this.#fill(count), () => this.#chunks.peek(count))
   }

@@ -220,7 +220,7 @@ export interface Read extends Saved {
   readonly level?: Raised
   /** Present if the content stands for the initial state. */
   readonly isInitial?: true
-  /** Present if the content has format 5. */
+  /** Present if the content has entries that must be replayed first (format 5). */
   readonly needsReplay?: true
 }
 

@@ -13,8 +13,8 @@ import type * as Stream from "effect/Stream"
 export const keyBytes = 24
 
 /**
- * The pages that have changed in a reused piece of a snapshot. Such a piece ends with a run of
- * whole pages. `pages` replaces those of the run that are at `positions`.
+ * The pages that have changed in a reused piece of a snapshot. Such a piece ends with a sequence of
+ * whole pages. The ones at `positions` in that sequence are replaced by the new `pages`.
  */
 export interface Replacement {
   /** The position of each page, from 0. */
@@ -81,7 +81,10 @@ export interface Difference<E> extends Encoded<E> {
 export interface PageList<E> {
   readonly count: number
   readonly keys: (first: number, count: number) => Uint8Array
-  /** Encodes the snapshot for `receiveSnapshot`, without the pages at which `has` is not 0. */
+  /**
+   * Encodes the snapshot for `receiveSnapshot`, leaving out the pages that the receiver has. `has`
+   * holds one byte for each page, which is 0 if the receiver lacks it.
+   */
   readonly without: (has: Uint8Array) => Difference<E>
 }
 

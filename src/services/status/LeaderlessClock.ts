@@ -17,7 +17,10 @@ export interface Gap {
   readonly graceMs?: number
 }
 
-/** A gap is allowed this many times the grace: for two failed elections and a successful one. */
+/**
+ * A gap may last longer by this many times the grace. Each election may be delayed by the grace
+ * once, and this allows for two failed elections and a successful one.
+ */
 const gracesMax = 3
 
 /**

@@ -41,7 +41,10 @@ class Standstill {
   }
 }
 
-/** A server catches up in rounds, because the cluster goes on committing (thesis §4.2.1). */
+/**
+ * One round of catching up, which ends when the server has applied `target`. The cluster goes on
+ * committing meanwhile, so several rounds may be needed (thesis §4.2.1).
+ */
 interface Round {
   /** The cluster's commit index at the beginning. */
   readonly target: LogIndex
@@ -53,8 +56,8 @@ interface Parts {
   /** Monotonic milliseconds. */
   readonly now: () => number
   /**
-   * Time in which the state machine is working doesn't count as a standstill here, because
-   * `ApplyMonitor` judges that time.
+   * Tells whether the state machine is working. That time doesn't count as a standstill here,
+   * because `ApplyMonitor` detects a stalled state machine.
    */
   readonly machine: { readonly isWorking: boolean }
 }
@@ -102,7 +105,8 @@ export class LogProgress {
 
   #catchUp({ lastApplied, log, term }: NodeState, commit: LogIndex, nowMs: number): void {
     const round = this.#round ??= { target: commit, beganMs: nowMs, previousMs: Infinity }
-    // A new leader knows the true commit index only once an entry of its own term is committed.
+    // The round also needs an applied entry of the current term. Until such an entry is committed,
+    // a new leader doesn't know the true commit index, so the target may be too low.
     if (lastApplied < round.target || Log.termAt(log, lastApplied) !== term) return
     const tookMs = nowMs - round.beganMs
     // Also count the server as caught up once the rounds stop getting shorter, as under a load that
@@ -116,7 +120,10 @@ export class LogProgress {
     this.#round = undefined
   }
 
-  /** Call it after each turn. `isCutOff` means no leader for longer than an election takes. */
+  /**
+   * Updates the measurements after each turn. `isCutOff` is true if the server has known no leader
+   * for longer than an election takes.
+   */
   observe(state: NodeState, isCutOff: boolean, nowMs = this.#parts.now()): void {
     if (isCutOff) this.#fallBehind()
     if (knownLeader(state) === undefined) return

@@ -16,14 +16,17 @@ export const MachineStatus = Schema.Struct({
   bytes: Schema.Finite,
   /** The log index of its last command. */
   revision: Schema.Int,
-  /** The current error of the machine's file, its writer or its readers. Absent after recovery. */
+  /**
+   * The current error of the machine's file, its writer or its readers. Absent once the error has
+   * gone away.
+   */
   writeProblem: Schema.optionalKey(Schema.String),
   /**
    * Present while the machine can't serve requests, which makes the server unready. The value is
    * Loading, Failing, or a word that a later version adds.
    */
   unavailable: Schema.optionalKey(Schema.String),
-  /** Only servers of feature level 3 compare their copies, and report the latest result. */
+  /** The latest comparison of the servers' copies. Only servers of feature level 3 make one. */
   comparison: Schema.optionalKey(Comparison),
   /** Counts of events since the server started, for metrics. */
   counts: Schema.optionalKey(Schema.Record(Schema.String, Schema.Finite))

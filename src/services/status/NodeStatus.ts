@@ -158,7 +158,9 @@ export const describeNode = (
   electionGraceMs: state.graceMs
 })
 
-/** `Copy` is copying the state for a snapshot. */
+/**
+ * The kinds of work of a state machine: applying entries, answering a query, or copying the state.
+ */
 export type Work = "Apply" | "Query" | "Copy"
 
 /**

@@ -22,7 +22,10 @@ export type Outline = Pick<
   | "timeMs"
 >
 
-/** `outline` is optional, because a program may provide its own `RaftNode` with only `status`. */
+/**
+ * A node from which an outline can be read. `outline` is optional, because a program may provide
+ * its own `RaftNode` with only `status`.
+ */
 export interface Outlined {
   readonly status: Effect.Effect<Status>
   readonly outline?: Effect.Effect<Outline>

@@ -40,12 +40,18 @@ export const OwnMachine = Schema.Struct({
     name: Schema.String,
     reason: Schema.optionalKey(Schema.String)
   }))),
-  /** Present while the switch to a later version would convert its events. */
+  /**
+   * Present if the program has a later version of the machine, and the switch to it would convert
+   * the stored events.
+   */
   convertsEvents: Schema.optionalKey(Schema.Boolean)
 })
 export type OwnMachine = typeof OwnMachine.Type
 
-/** Leaves out the values that are unknown. `bytes` is 0 before the first snapshot. */
+/**
+ * Builds a machine's status. It leaves out an unknown `version`, and `bytes` while that is 0, as it
+ * is before the first snapshot.
+ */
 export const ownMachine = (version: number | undefined, bytes: number, entries: number): OwnMachine => ({
   ...(version !== undefined && { version }),
   ...(bytes > 0 && { bytes }),

@@ -71,7 +71,10 @@ const stalledWork: Readonly<Record<string, string>> = {
   Copy: "copying its state for a snapshot"
 }
 
-/** A server of a later version may send an unknown `work`. */
+/**
+ * A `Stall` as another server reports it. `work` is any string, because a later release may add
+ * kinds of work.
+ */
 type ReportedStall = Omit<Stall, "work"> & { readonly work: string }
 
 /** Example: "applying entries 5 to 7 for 3.2 s". */
@@ -218,7 +221,10 @@ const comparison = (status: Status): ReadonlyArray<Check> => {
 const trial = ({ awaitsComparison, id }: Status): ReadonlyArray<Check> =>
   awaitsComparison === true ? [check("trial", `${id} is comparing its state with the other servers`, "")] : []
 
-/** A server whose disk or state machine has failed accepts nothing more until a restart. */
+/**
+ * Fails if the server has stopped because its disk or state machine has failed. It then accepts
+ * nothing until a restart.
+ */
 const node = ({ id, isStopped }: Status): Check =>
   check(
     "node",

@@ -29,7 +29,10 @@ const Limit = Schema.Struct({
   name: Schema.String,
   used: Schema.Finite,
   max: Schema.Finite,
-  /** True if requests are refused below `max`, because they need more than is left. */
+  /**
+   * True if requests are refused although `used` is below `max`, because they need more room than
+   * is left.
+   */
   isReached: Schema.optionalKey(Schema.Boolean),
   /** The users of the limit, the largest first. */
   parts: Schema.optionalKey(Schema.Array(LimitPart)),

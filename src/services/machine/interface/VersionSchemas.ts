@@ -34,7 +34,10 @@ export interface VersionSchemas {
   readonly convert: (command: Uint8Array, from: number, to: number) => Uint8Array
 }
 
-/** A command for the log, and a function that completes its reply. */
+/**
+ * The command that the leader appends in place of the client's. `finish` adjusts the reply before
+ * the client gets it.
+ */
 export interface Matched {
   readonly command: Uint8Array
   readonly finish?: ((reply: Uint8Array) => Uint8Array) | undefined
@@ -49,7 +52,7 @@ export interface ServedSchemas extends VersionSchemas {
   readonly matchKey?: ((command: Uint8Array, isOfLaterVersion: boolean) => Matched | undefined) | undefined
 }
 
-/** The members of the machine to which a request is addressed that decide how it is checked. */
+/** The parts of a machine's service that decide how requests to that machine are checked. */
 export interface Addressee {
   readonly nodeHooks?: { readonly versionSchemas?: ServedSchemas }
   readonly format?: { readonly command: unknown; readonly checks?: { readonly seesClientBytes: boolean } } | undefined

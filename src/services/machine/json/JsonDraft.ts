@@ -143,7 +143,7 @@ export function* checking(value: object, name: string): Generator<void, void> {
   }
 }
 
-/** Returns the value of a draft that is finished, and any other object as it is. */
+/** If `value` is a finished draft, returns its plain JSON. Returns any other object unchanged. */
 export const settled = (value: object): object => drafts.get(value)?.finished ?? value
 
 /** The changes of one object or array. The draft that a function gets is a proxy in front of it. */

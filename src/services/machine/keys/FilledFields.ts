@@ -91,7 +91,7 @@ export const noted = <A extends object | void>(payload: A, filled: Filled | unde
 
 export const filledIn = (value: unknown): Filled | undefined => Predicate.isObject(value) ? notes.get(value) : undefined
 
-/** Adds the procedure's tag to a payload. It comes last, so a payload's own `_tag` can't win. */
+/** Adds the procedure's tag to a payload as `_tag`, replacing any `_tag` that the payload has. */
 export const tagged = (payload: object | void, _tag: string): { readonly _tag: string } =>
   noted({ ...payload, _tag }, filledIn(payload))
 

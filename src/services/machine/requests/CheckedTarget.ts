@@ -30,7 +30,10 @@ export interface Channel<E1, E2, E3, E4> {
 
 type Connect = <E1, E2, E3, E4>(target: Target<E1, E2, E3, E4>, machine: string | undefined) => Channel<E1, E2, E3, E4>
 
-/** Calls the given functions with `target` as their `this`. */
+/**
+ * Returns a channel that passes requests to the given functions without envelopes. `target` is the
+ * `this` for `read` and `subscribe`.
+ */
 const withoutEnvelopes = <E1, E2, E3, E4>(
   { propose, read, readStale, subscribe }: Target<E1, E2, E3, E4>,
   target: object,

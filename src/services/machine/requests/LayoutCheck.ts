@@ -28,7 +28,10 @@ export interface LayoutCheck {
    * the server lacks. Returns `undefined` if that doesn't help.
    */
   readonly fitting: (command: Uint8Array) => Uint8Array | undefined
-  /** Checks an encoded result, answer or event. Absent if the client reads all of them. */
+  /**
+   * Checks an encoded result, answer or event. It is absent if the client can read every value that
+   * the server may send.
+   */
   readonly reply: Check | undefined
 }
 
@@ -248,7 +251,10 @@ export const make = (
   }
 }
 
-/** Checks a whole reply. Failures have the same form in all versions. */
+/**
+ * Returns the reason why the client can't read a reply, if there is one. Only successful replies
+ * are checked, because failures have the same form in all versions.
+ */
 export const replyProblem = (layoutCheck: LayoutCheck, reply: Uint8Array): string | undefined =>
   reply[0] === Reply.understood ? layoutCheck.reply?.(reply.subarray(1)) : undefined
 

@@ -26,7 +26,10 @@ export interface Known extends LayoutCheck.LayoutCheck {
 /** The most layouts of servers that a client caches. A deployment has few programs at a time. */
 const knownMax = 8
 
-/** Limits the resends of a command while leaders with different layouts take turns. */
+/**
+ * The most attempts to send one command. The client resends a command when the leader has other
+ * layouts than expected, which could go on forever if leaders with different layouts take turns.
+ */
 const attemptsMax = 5
 
 /** The comparisons for one kind of request, which all clients of a definition share. */
@@ -35,7 +38,10 @@ class Comparisons {
   readonly #kind: Layouts.Kind
   #known: ReadonlyArray<Known> = []
   readonly own: Known
-  /** The layouts that are assumed of a server without envelopes. */
+  /**
+   * The layouts of the program's oldest version. They are assumed for a server that doesn't support
+   * envelopes, and so can't report its own.
+   */
   readonly oldest: Known
 
   constructor(versionSchemas: Layouts.VersionSchemas, kind: Layouts.Kind) {
@@ -104,8 +110,9 @@ const explained = (command: Uint8Array, reply: Uint8Array): Uint8Array => {
 export type OnReply<A> = (reply: Uint8Array) => Effect.Effect<A, Reply.Malformed>
 
 /**
- * Decoding can fail although the layouts match, because the server may have a looser check than the
- * client. The command has run by then, so the error must not say "not applied".
+ * Decodes the result of a command. That can fail although the layouts match, because the server may
+ * have a looser check than the client. The command has run by then, so the error is an
+ * `OutcomeUnknown`, and must not say "not applied".
  */
 const readResult = <A>(reply: Uint8Array, onReply: OnReply<A>): Effect.Effect<A, Reply.Malformed | OutcomeUnknown> => {
   try {

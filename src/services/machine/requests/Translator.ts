@@ -66,7 +66,10 @@ const offerOf = (
   }
 }
 
-/** Throws if a conversion has renamed a command, so that its client could read no reply. */
+/**
+ * Throws if converting an older client's command has turned it into a procedure whose results that
+ * client can't read.
+ */
 const checkName = (
   offer: Offer,
   running: Layouts.VersionSchema,

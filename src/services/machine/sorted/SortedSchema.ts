@@ -13,7 +13,10 @@ import * as SchemaParser from "effect/SchemaParser"
 import { sortedMapId } from "../encoding/SchemaLayout.ts"
 import * as SortedTree from "./SortedTree.ts"
 
-/** Has the members of the public type, and none of the class's private ones. */
+/**
+ * Mirrors the public `SortedMap` type, which lacks the private members of the class in
+ * `SortedTree.ts`.
+ */
 interface SortedMap<K, V> extends Iterable<readonly [K, V]>, Equal.Equal, Pipeable.Pipeable, Inspectable.Inspectable {
   readonly "~titan/SortedMap": "~titan/SortedMap"
 }

@@ -41,7 +41,7 @@ export class SortedMap<K, V> extends Inspectable.Class {
     Object.defineProperty(this, "entries", shownEntries)
   }
 
-  /** Also works for a map from another copy of this module. */
+  /** Returns the B-tree of a map, even if another copy of this module has created the map. */
   static treeOf<K, V>(map: Iterable<readonly [K, V]>): Tree<K, V> {
     return (map as SortedMap<K, V>)[treeKey]
   }
@@ -100,7 +100,10 @@ export const tally: { entries: number } = { entries: 0 }
 export interface Builder<K, V> {
   /** Adds an entry. The caller must have validated the key. */
   readonly add: (key: K, value: V) => void
-  /** Returns the problem with an invalid or repeated key, because decoding must drop no entry. */
+  /**
+   * Adds an entry, or returns an error message if its key is invalid or already in the map.
+   * Decoding uses this, because it must not silently drop an entry.
+   */
   readonly addNew: (key: K, value: V) => string | undefined
   readonly end: () => SortedMap<K, V>
 }

@@ -54,7 +54,7 @@ interface Findings {
    * Counts the parts that their schema refuses, and that are stored without it (`ExactState.ts`).
    */
   unfit: number
-  /** True once a part has failed only the `excused` filters. */
+  /** True once a part was accepted only because the filters in `excused` are ignored. */
   hasExcused?: boolean
   /**
    * True once the state has something that a copy would not reproduce, although it fits the schema:
@@ -159,7 +159,10 @@ export interface Compiler {
    */
   readonly isStored: boolean
   readonly of: (ast: SchemaAST.AST) => Convert
-  /** Returns the compiler for values that a transformation uses. */
+  /**
+   * Returns the compiler for values that only pass into or out of a transformation, and so aren't
+   * stored.
+   */
   readonly inner: () => Compiler
 }
 
@@ -192,7 +195,10 @@ export const atOnce = ({ isWriting }: Compiler, ast: SchemaAST.AST): Convert => 
 
 const parseOptions: SchemaAST.ParseOptions = {}
 
-/** Returns false if a check refuses the value, or throws. Effect's parser then says why. */
+/**
+ * Returns true if the value passes all checks that aren't `excused`. A check that throws counts as
+ * failed. To get an error message, the caller must run Effect's parser.
+ */
 export const passes = (
   checks: ReadonlyArray<SchemaAST.Check<unknown>>,
   value: unknown,

@@ -12,7 +12,7 @@ import { KeyLists } from "./Tree.ts"
 import { TreeReader } from "./TreeReader.ts"
 import * as TreeWriter from "./TreeWriter.ts"
 
-/** Returns a tree as it is read from its bytes. */
+/** Copies a tree by writing it to bytes and reading it back, as a snapshot and a restore do. */
 export function* copyOf(tree: unknown, isLenient = false): Work {
   if (typeof tree !== "object") return tree
   const reader = new TreeReader()
@@ -30,7 +30,10 @@ export function* copyOf(tree: unknown, isLenient = false): Work {
  */
 const mayHideFields = (value: object): boolean => !isPlain(value) && !("pipe" in value)
 
-/** Lists the contents of an object. Some types hide theirs, or have caches among their fields. */
+/**
+ * Lists the contents of an object for `isExact`. Several types need their own case, because their
+ * fields either don't show the contents, or include caches that must not be compared.
+ */
 function* partsOf(value: object): Generator<unknown, void> {
   if (Array.isArray(value) || isCollection(value)) yield* value as Iterable<unknown>
   else if (DateTime.isDateTime(value)) yield* [value.epochMilliseconds, DateTime.isZoned(value) && value.zone]

@@ -117,7 +117,10 @@ const collections: Readonly<Record<string, Collection>> = {
 
 const textOf = (tree: unknown): string => TreeWriter.gathered(TreeWriter.pieces(tree, new KeyLists(), true)).join()
 
-/** Effect orders hashes by their lowest five bits, then by the next five, and so on. */
+/**
+ * Returns true if a `HashMap` or `HashSet` lists the hash `a` before `b`. Effect orders hashes by
+ * their lowest five bits, then by the next five, and so on.
+ */
 const precedes = (a: number, b: number): boolean => {
   let shift = 0
   while (shift < 30 && ((a ^ b) >>> shift & 31) === 0) shift += 5

@@ -161,7 +161,10 @@ export const doubtfulPart = (tree: unknown): unknown => {
 const keepsDigits = ({ scale, value }: BigDecimal.BigDecimal): boolean =>
   scale === 0 ? value === 0n || value % 10n ** 16n !== 0n : scale > 0 && value % 10n !== 0n
 
-/** Recognizes common values that their encoding keeps, which saves reading them back. */
+/**
+ * Returns true for common values that the leaf `name` is known to encode without loss. They needn't
+ * be read back to check that.
+ */
 const isKept = (name: string, value: unknown): boolean => {
   switch (name) {
     case "DateTimeUtcFromDate":
@@ -291,11 +294,12 @@ export const writer = (purpose: "Ordered" | "Exact"): Compiler =>
     const encode = strict[purpose].of(ast)
     if (name === undefined) return watched(ast, mayExpectJson(ast) ? encode : convert)
     const precisely = name === "Unknown" ? untypedLeaf(encode) : leaf(name, ast, encode)
-    // The content of a `Redacted` may have leaves of its own.
+    // For a `Redacted`, use `convert`, which also keeps the exact values of leaves in its content.
     const plainly = name === "Redacted" ? watched(ast, convert) : encode
     const missing = watched(ast, encode)
     return (value, run) => {
-      // A default may fill an absent field.
+      // The field is absent, but a default may fill it when it is read. `missing` notes that as a
+      // loss.
       if (value === absent && ast.encoding !== undefined) return missing(value, run)
       return isKept(name, value) ? plainly(value, run) : precisely(value, run)
     }
@@ -325,7 +329,8 @@ const unboxing = (kept?: string): Convert => {
 export const reading: SchemaCompiler.Around = (ast, convert) => {
   const passesOn = ast.encoding !== undefined || ast._tag === "Union" || ast._tag === "Suspend" ||
     typeOf(ast) === "Redacted"
-  // These schemas don't visit the parts of a tree, where another schema may have left boxes.
+  // These schemas take a tree as a whole, without visiting its parts. An earlier schema may have
+  // written boxes into those parts, so the boxes must be removed here.
   const isOpaque = leafOf(ast) === "Unknown" || mayExpectJson(ast) || (ast._tag === "Declaration" && isJson(ast))
   const encoded = unboxing()
   const precise: Record<string, Convert> = {}

@@ -72,7 +72,9 @@ const instance = (compiler: Compiler, ast: SchemaAST.AST): Convert => {
   return chain(compiler, [compiler.isWriting ? open : construct, compiler.of(properties)])
 }
 
-/** Unlike `Schema.Date`, this takes an invalid date. */
+/**
+ * Converts a `Date` to its milliseconds and back. Unlike `Schema.Date`, it accepts an invalid date.
+ */
 const date = ({ isWriting }: Compiler): Convert =>
   isWriting ? (value) => value instanceof Date ? value.getTime() : expected("Date") : (ms) => new Date(Number(ms))
 

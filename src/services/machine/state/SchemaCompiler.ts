@@ -76,7 +76,8 @@ const asField = (compiler: Compiler, ast: SchemaAST.AST): Convert => {
  * pause. The values before and after them are converted in slices (`Conversion.ts`).
  */
 const transformed = (compiler: Compiler, ast: SchemaAST.AST, links: ReadonlyArray<SchemaAST.Link>): Convert => {
-  // Middleware must see the failures of the schema that it wraps.
+  // A middleware must see the failures of the schema that it wraps, so the two can't be converted
+  // in separate stages. Let Effect's parser run them together, without a pause.
   if (links.some(({ transformation }) => transformation._tag === "Middleware")) {
     return chain(compiler, [asField(compiler, ast), compiler.of(SchemaAST.toEncoded(ast))])
   }

@@ -49,7 +49,7 @@ export interface StateContent<S> {
   readonly encode: (state: S, encoding?: Encoding) => Uint8Array
   readonly decode: (bytes: Uint8Array) => S
   readonly write: (state: S, encoding?: Encoding, observe?: Observer) => Stream.Stream<Uint8Array>
-  /** A value that fails only the `excused` filters is read anyway. */
+  /** Reads a state. It accepts a value that fails only filters which are in `excused`. */
   readonly read: <E>(
     content: Stream.Stream<Uint8Array, E>,
     observe?: Observer,
@@ -65,7 +65,10 @@ export interface StateContent<S> {
   readonly writeSortedCopy: (state: S, encoding: Encoding, observe?: Observer) => Stream.Stream<Uint8Array>
 }
 
-/** Annotates a schema that encodes any state as JSON text. Such a state is its own tree. */
+/**
+ * An annotation for a schema that encodes any state as JSON text. Such a state needs no conversion,
+ * and is written as a tree just as it is.
+ */
 export const asJsonText = { "titan/isJsonText": true } as const
 
 export const isJsonText = ({ ast }: Schema.Constraint): boolean => ast.annotations?.["titan/isJsonText"] === true

@@ -18,7 +18,10 @@ import { isClass } from "./RawValues.ts"
 /** Maps a short hash of each place to a short hash of its form. */
 export type StateOutline = Readonly<Record<string, string>>
 
-/** A schema that reuses its sub-schemas at many levels could have millions of places. */
+/**
+ * A schema with more places than this gets no outline. Without a limit, a schema that reuses its
+ * sub-schemas at many levels could have millions of places.
+ */
 const placesMax = 4000
 
 const primitives = new Set<string>(["String", "Number", "Boolean", "BigInt", "Literal", "Enum", "Null", "Undefined"])

@@ -23,7 +23,7 @@ import * as Defaults from "./Defaults.ts"
 import { Box, type Properties, put } from "./Tree.ts"
 
 interface Property {
-  /** The key in the result. */
+  /** The key that this property gets in the converted object. */
   readonly to: string
   readonly convert: Convert
   readonly isOptional: boolean
@@ -182,7 +182,8 @@ export const struct = (compiler: Compiler, ast: SchemaAST.Objects): Convert => {
     const outer = run.field
     const isWatched = keepsPlaces && object !== run.encoded
     if (isWatched && !isSame) noteLoss(run, `${name} turns an instance into a plain object`)
-    // The fields that the object lacks come last. They may have defaults.
+    // Visit the object's own keys first, and then the schema's fields that the object lacks,
+    // because those may have defaults.
     for (let i = 0; i < own.length || seen.length < shape.fields.length; i++) {
       const field = i < own.length ? shape.field(own[i] as string) : shape.fields[i - own.length] as Field
       if (i >= own.length && seen.includes(field as Field)) continue

@@ -21,7 +21,10 @@ const dateMsMax = 8.64e15
 
 const hourMs = 3_600_000
 
-/** Effect leaves room for the offsets from -12 to +14 hours when it makes a zoned time. */
+/**
+ * Returns true if a time is within the range that Effect's constructors accept. The range of a
+ * zoned time is narrower than that of a `Date`, to leave room for offsets from -12 to +14 hours.
+ */
 const isInRange = ({ _tag, epochMilliseconds: ms }: DateTime.DateTime): boolean =>
   _tag === "Utc" ? Math.abs(ms) <= dateMsMax : ms >= 12 * hourMs - dateMsMax && ms <= dateMsMax - 14 * hourMs
 
@@ -31,7 +34,7 @@ export const toIrregular = (time: DateTime.DateTime): Irregular => {
 }
 
 export const fromIrregular = ([ms, zone]: Irregular): DateTime.DateTime => {
-  // Effect's constructors would round or refuse the number.
+  // Set the milliseconds by mapping, because Effect's constructors would round or refuse them.
   const utc = DateTime.mapEpochMillis(DateTime.makeUnsafe(0), () => ms)
   if (zone === undefined) return utc
   return typeof zone === "string" ? DateTime.setZoneNamedUnsafe(utc, zone) : DateTime.setZoneOffset(utc, zone)

@@ -29,13 +29,18 @@ export const Code = {
   BigInt: 8,
   /** The next token is the key for `Symbol.for`. */
   Symbol: 9,
-  /** The parts follow. */
+  /** Begins a text that is longer than a piece. The parts of the text follow, and then `End`. */
   LongText: 10,
-  /** The next token is the length. Any number of `Fill` follow. */
+  /**
+   * Begins a byte array. The next token is its length, and `Fill` codes then supply its content.
+   */
   Bytes: 11,
-  /** The next token says how many of the piece's bytes come next. */
+  /** Continues a byte array. The next token says how many bytes to take from this piece's bytes. */
   Fill: 12,
-  /** The next token is a text. Within this piece, the next free code then stands for it. */
+  /**
+   * Defines an abbreviation. The next token is a text, and for the rest of this piece, the next
+   * unused code from `FirstFree` on stands for that text.
+   */
   Name: 13,
   FirstFree: 16
 } as const

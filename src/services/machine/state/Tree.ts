@@ -17,7 +17,10 @@ export class Box {
   }
 }
 
-/** The type of a box whose value is written as JSON would keep it. */
+/**
+ * The type of a box whose value is written by the rules of JSON: the tree has only what
+ * `JSON.stringify` would keep of it.
+ */
 export const jsonType = "JSON"
 
 export type Properties = Record<string, unknown>
@@ -35,13 +38,16 @@ export class KeyLists {
   readonly #lists = new Map<object, ReadonlyArray<string>>()
   readonly size: TreeSize = { objectBytes: 0, textBytes: 0, pairBytes: 0 }
 
-  /** Counts a piece of the tree that was written or read. */
+  /** Adds a piece that was written or read to the estimated `size` of the tree. */
   onPiece(tokens: number, textBytes: number): void {
     this.size.objectBytes += 16 * tokens
     this.size.textBytes += textBytes
   }
 
-  /** Counts the entries of a compact map, each of which is an array of two items in the tree. */
+  /**
+   * Adds `count` entries of a compact map to `size.pairBytes`. The map has no object for an entry,
+   * but the tree has an array of two items for each.
+   */
   onPairs(count: number): void {
     this.size.pairBytes += 80 * count
   }

@@ -1,4 +1,4 @@
-/** Builds a tree from its pieces (`Tokens.ts`). The tree holds no views on them. */
+/** Builds a tree from its pieces (`Tokens.ts`). The tree shares no memory with the pieces. */
 import { unreadable } from "../../snapshot-content/ContentFrames.ts"
 import { Code, type Token } from "./Tokens.ts"
 import { Box, KeyLists, type Properties, put } from "./Tree.ts"

@@ -31,7 +31,7 @@ const exclusion = ({ isWriting }: Compiler, member: SchemaAST.AST): (value: Prop
     )
 }
 
-/** Lists the members of nested unions too. */
+/** Lists the members of a union, and replaces a nested union with its own members. */
 const membersOf = (ast: SchemaAST.AST): ReadonlyArray<SchemaAST.AST> => {
   if (ast.encoding !== undefined || ast.checks !== undefined) return [ast]
   if (ast._tag === "Suspend") return membersOf(ast.thunk())

@@ -89,7 +89,10 @@ export const hasCollection = ({ ast }: Schema.Constraint): boolean =>
 
 export const areIn = ({ ast }: Schema.Constraint): boolean => allParts(ast).some((one) => ofCollection(one).length > 0)
 
-/** Queries, answers and events don't count, since their order changes no state and no checksum. */
+/**
+ * The schemas that `find` searches. Queries, answers and events are left out, because the order of
+ * their collections changes no state and no checksum.
+ */
 const places = ["state", "command", "result"] as const
 
 /** Describes a collection with unstable keys in a machine's schemas, preferring a certain one. */

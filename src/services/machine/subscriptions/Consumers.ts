@@ -13,7 +13,7 @@ type Progress = ConsumerEntries.Progress
 const nobody: ReadonlyArray<LocalConsumer> = []
 
 const stored = jsonBytes(Schema.Struct({
-  /** Format 2 has the fields `within` and `since`. */
+  /** Format 2 adds the fields `within` and `since` to a consumer's `Progress`. */
   format: Schema.Literals([1, 2]),
   all: Schema.Array(Schema.Tuple([Schema.String, ConsumerEntries.Progress])),
   dropped: Schema.Array(Schema.Tuple([Schema.String, Schema.Int]))

@@ -44,7 +44,7 @@ export class EventIds {
     this.#spans = [...this.#spans.slice(Math.max(first, 0)), { from: index, term, shift: 0 }]
   }
 
-  /** `place` counts the events of the entry from 0. */
+  /** Returns the id of an event. `place` is its position among the events of its entry, from 0. */
   idOf(index: LogIndex, place: number): string {
     const { shift, term } = this.#spanOf(index)
     return `${term}-${index - shift}-${place}`

@@ -90,7 +90,7 @@ export interface Subscriptions<Q, A, E, ReadError> {
 }
 
 export interface Parts<Q, A, E, ReadError> {
-  /** Must be linearizable. */
+  /** Sends a query. The read must be linearizable. */
   readonly read: (query: Uint8Array) => Effect.Effect<Uint8Array, ReadError>
   readonly subscribe: (request: Uint8Array) => Stream.Stream<Uint8Array, SubscriptionFailed | ReadError> | undefined
   readonly encodeQuery: (query: Q) => Uint8Array | Reply.Malformed

@@ -122,7 +122,11 @@ class Sweeps {
     this.#isRunning = false
   })
 
-  /** Takes watches from the end of `left`. Returns the milliseconds that their queries took. */
+  /**
+   * Takes watches from the end of `left` and asks their queries, until a limit of `sliceMax` is
+   * reached. Then wakes the watches whose answers have changed. Returns the milliseconds that the
+   * queries took.
+   */
   #slice(left: Array<Waiting>, least: LogIndex, clock: Clock.Clock): number {
     const startMs = monotonicMs(clock)
     const changes: Array<readonly [Waiting, Begun]> = []
@@ -144,7 +148,10 @@ class Sweeps {
 /** Waits until a watch's query gives a new answer, fails, or must finish in a fiber. */
 export type Changed = (watch: Watch) => Effect.Effect<Begun>
 
-/** Each scheduler has its own sweeps, because a test can pause the process of one subscriber. */
+/**
+ * Returns the function with which watches wait for a change. Each scheduler gets its own sweeps. A
+ * test can pause the process of one subscriber, and a shared sweep would then stop for all.
+ */
 export const make = (history: EventHistory): Changed => {
   const sweepsOf = memoize((_scheduler: Scheduler.Scheduler) => new Sweeps(history))
   return (watch) => Effect.flatMap(Scheduler.Scheduler, (scheduler) => sweepsOf(scheduler).changed(watch))

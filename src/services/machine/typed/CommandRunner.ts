@@ -50,7 +50,10 @@ const placeOf = (cause: unknown): { readonly at?: string } => {
   }
 }
 
-/** Logs one line per batch, because a client may repeat a failing command many times. */
+/**
+ * Logs the failed commands of a batch in a single line, because a client may repeat a failing
+ * command many times.
+ */
 const report = ([first, ...others]: ReadonlyArray<Failure>): Effect.Effect<void> =>
   first === undefined ? Effect.void : Effect.annotateLogs(
     Effect.logWarning(
@@ -248,7 +251,8 @@ export class CommandRunner<S, C, R> {
     let reply = done
     for (const command of this.#parts.timers.advance(timeMs)) {
       const result = this.#execute(command, committed, failures)
-      // Pass on a timer's failure, because it makes the node take a snapshot (`FailedCommands.ts`).
+      // If a timer's command fails, make that failure the reply to the time entry. The node must
+      // see it, so that it takes a snapshot (`FailedCommands.ts`).
       if (Reply.isFailure(result)) reply = result
     }
     return reply

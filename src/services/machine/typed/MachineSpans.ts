@@ -5,7 +5,10 @@ import * as Spans from "../../observation/Spans.ts"
 
 type Request<T, A, E> = (value: T, options?: object) => Effect.Effect<A, E>
 
-/** Makes a method of typed access. It calls `begin` each time that its effect runs. */
+/**
+ * Builds a method of a typed client, such as `propose`, from the function `begin` that starts the
+ * request. `begin` is called each time that the method's effect runs.
+ */
 export type Method = <T, A, E>(name: string, begin: Request<T, A, E>) => Request<T, A, E>
 
 const spanOf = (method: string, value: unknown) => {

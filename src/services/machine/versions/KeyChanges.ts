@@ -122,8 +122,8 @@ export const switchProblem = (previous: Contract, next: Contract): string | unde
   const lost = samplesOf(previous).flatMap((sample) => {
     const tag = tagOf(sample)
     const before = markOf(previous, sample) ?? unknown
-    // The conversion may throw, because of the sample's made-up values, or because the next version
-    // has removed this procedure.
+    // Count the mark as unknown if the conversion throws. It may do so because of the sample's
+    // made-up values, or because the next version has removed this procedure.
     const after = Result.getOrElse(Result.try(() => markOf(next, convert(sample))), () => unknown)
     const isCompared = before !== unknown && after !== unknown && after !== undefined
     return (isCompared ? before === after : isKept(tag, before, next)) ? [] : [tag]

@@ -40,7 +40,10 @@ export const notes = jsonBytes(Note)
 
 export const noStates: Note["states"] = { index: 0, checksums: [] }
 
-/** Returns the version of V8, on which the texts of errors depend. */
+/**
+ * Returns the major and minor version of V8. Checksums can depend on it, because a handler may
+ * store the message of a built-in error, and those messages differ between versions.
+ */
 export const engine = (): string => process.versions.v8.split(".", 2).join(".")
 
 const machinesOf = (hashing: StateHashing | undefined): ReadonlyArray<readonly [string, ReplayHashing]> =>

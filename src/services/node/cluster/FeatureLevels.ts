@@ -35,8 +35,8 @@ const titanName = "titan/level"
 
 /** Tells the machine the level that is in force. */
 export const tell = (machine: Machine, { index, level }: Levels.Raised): void => {
-  // Destructure here instead of in the parameter. The published type declarations would show that
-  // pattern, although they omit the internal members that it names.
+  // Destructure here, and not in the parameter list. A pattern there would appear in the published
+  // `.d.ts` file, where it would name internal members that the published types omit.
   const { levels, nodeHooks } = machine
   if (Levels.ofMachine(level) > 0) levels?.onLevel?.(Levels.ofMachine(level), index)
   if (Levels.ofTitan(level) > 0) nodeHooks?.onTitanLevel?.(Levels.ofTitan(level), index)

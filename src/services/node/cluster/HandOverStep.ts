@@ -148,7 +148,8 @@ const choose = (reason: Reason, { count }: Attempt, facts: Facts): Choice | unde
       return inTurn([...voters.slice(place + 1), ...voters.slice(0, Math.max(place, 0))], count)
     }
     case "FullMemory": {
-      // Without a majority that has room, another leader would refuse the same commands.
+      // Hand over only if a majority of the voters is ready and has free memory. Otherwise the next
+      // leader would refuse the same commands.
       const ready = voters.filter((id) => isReady(facts, id))
       if (Quorum.reachedByQuorum(latest, (id) => Number(ready.includes(id))) !== 1) return undefined
       return { to: preferred(facts) ?? ready[count % ready.length] }

@@ -51,7 +51,10 @@ class LevelExchange {
   readonly #life: string
   readonly #now: () => number
   #tokens = 0
-  /** The time at which `confirm` asked all members, unless a peer has changed since. */
+  /**
+   * The time at which `confirm` last asked all members. It is cleared when a new or restarted peer
+   * answers, so that `confirm` asks again.
+   */
   #roundMs: number | undefined
 
   constructor(life: string, now: () => number) {

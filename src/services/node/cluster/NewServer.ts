@@ -33,7 +33,10 @@ export const corrected = (
     : { ...recovered, configuration: given, snapshot: Snapshot.none(given) }
 
 export interface NewServer {
-  /** Starts the server with `configuration`. Offers `Begins` once the configuration is durable. */
+  /**
+   * Stores `configuration` as the server's first one. Once it is durable, the core gets the event
+   * `Begins`, which starts the server.
+   */
   readonly begins: (configuration: Configuration.Configuration) => void
   readonly loops: ReadonlyArray<Effect.Effect<never, StorageError>>
 }

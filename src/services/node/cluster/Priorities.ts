@@ -51,7 +51,10 @@ type Hold =
   | { readonly _tag: "Requested" }
   | { readonly _tag: "Begun"; readonly to: NodeId; readonly untilMs: number }
 
-/** A hold ends when its transfer fails, its time is over, or the successor is replaced. */
+/**
+ * Returns the next stage of a hold, or `undefined` if the hold has ended. It ends when its transfer
+ * fails, `holdMs` has passed, or a server other than the successor leads.
+ */
 const nextHold = (hold: Hold, state: NodeState, nowMs: number): Hold | undefined => {
   if (isLeader(state)) {
     const { transfer } = state.role
@@ -95,7 +98,10 @@ export class Priorities {
     this.#isHealthy = isHealthy
   }
 
-  /** Call it after each turn, with the age of the current write to the disk. */
+  /**
+   * Updates the hold, forgets expired notes, and on a follower sends the next note when it is due.
+   * Call it after each turn. `writingMs` is how long the current disk write has taken so far.
+   */
   observe(state: NodeState, nowMs: number, writingMs: number): void {
     if (this.#hold !== undefined) this.#hold = nextHold(this.#hold, state, nowMs)
     const timeoutMs = state.settings.electionTimeoutMsMax

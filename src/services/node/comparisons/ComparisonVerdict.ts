@@ -60,7 +60,10 @@ export const Report = Schema.Struct({
    * passed through such a leader.
    */
   runtime: Schema.optionalKey(Schema.String),
-  /** Is missing if the report comes from a server of 0.6.0, or has passed through such a leader. */
+  /**
+   * Tells how long the server has run its program. It is missing if the report comes from a server
+   * of 0.6.0, or was forwarded by a leader of 0.6.0.
+   */
   seniority: Schema.optionalKey(Seniority)
 })
 export type Report = typeof Report.Type
@@ -82,7 +85,10 @@ export const hasMismatch = (reports: Reports): boolean =>
     hashes.some((hash) => counterparts(reports, hash).some(({ exact }) => exact !== hash.exact))
   )
 
-/** Returns the machines whose hashes have several versions, because their schemas differ. */
+/**
+ * Returns the machines whose schemas differ between servers, as the `version` of their hashes
+ * shows.
+ */
 export const findMixed = (reports: Reports): ReadonlyArray<string> => {
   const all = reports.flatMap(({ hashes }) => hashes)
   const mixed = all.filter((a) => all.some((b) => a.machine === b.machine && a.version !== b.version))

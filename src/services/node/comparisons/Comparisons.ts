@@ -59,7 +59,11 @@ interface Reported {
   readonly _tag: "Reported"
   readonly round: Round
   readonly report: Report
-  /** The number of reports that this server has judged in the round. */
+  /**
+   * The number of reports in the last result that this server judged for this round. The leader
+   * sends the result again if a report arrives late, and only a result with more reports is judged
+   * again.
+   */
   judged: number
 }
 

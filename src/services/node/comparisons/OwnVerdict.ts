@@ -67,7 +67,10 @@ export class OwnVerdict {
   readonly #notes: Notes
   readonly #writing = Semaphore.makeUnsafe(1)
   #standing: Standing = { _tag: "Uncompared" }
-  /** The content of the latest write, or `undefined` after a failure. */
+  /**
+   * The verdict that was last written to disk or read from it, so that an unchanged one isn't
+   * written again. It is `undefined` after a failed write.
+   */
   #stored: Stored | undefined = { diverged: [] }
 
   constructor(notes: Notes) {

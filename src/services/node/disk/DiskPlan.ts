@@ -88,7 +88,8 @@ const fileBytesOf = (machines: ReadonlyArray<Footprint>): number =>
 export const needsRoomOf = (machines: ReadonlyArray<Footprint>, space: Space, transfer: Transfer): boolean => {
   const { sizeBytes, spareBytes, stateBytes } = transfer
   const fileBytes = fileBytesOf(machines)
-  // Only pages can fill the spare room. The rest goes into the snapshot's own file.
+  // Only database pages can use the gaps in the file of pages (`spareBytes`). The rest of the
+  // snapshot goes into a file of its own, and so needs free disk space.
   const restBytes = Math.min(sizeBytes, stateBytes - fileBytes + listShare * fileBytes)
   const missingBytes = Math.max(sizeBytes - spareBytes, restBytes) - space.freeBytes
   const growthBytes = 2 * space.segmentBytes + fileBytesOf(machines.filter(({ isRebuilding }) => isRebuilding))

@@ -41,7 +41,10 @@ export interface State {
    * The time of the latest snapshot that was tried although the estimates said it wouldn't help.
    */
   readonly doubtedAtMs: number
-  /** The free room after the latest attempt that was made at the request of a write. */
+  /**
+   * The room that was left after the latest attempt to make room that a write had asked for.
+   * `onRefused` uses it.
+   */
   readonly settledBytes: number
   /**
    * The time and the room at the last write that was refused as too large. It is cleared once there
@@ -77,7 +80,10 @@ export interface Step {
   readonly action: "Release" | "Trim" | "Pause"
 }
 
-/** Without new entries, an attempt to make room is repeated after this time. */
+/**
+ * If no entry has been applied since the last attempt to make room, the next attempt waits this
+ * long.
+ */
 const repeatMs = 5000
 
 /**

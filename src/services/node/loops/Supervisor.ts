@@ -37,8 +37,8 @@ export const supervise = Effect.fnUntraced(function*(
       if (!isFirst) return Effect.void
       const why = Cause.hasInterruptsOnly(cause) ? Cause.die(new Error("a loop of the node was interrupted")) : cause
       return Effect.andThen(
-        // The message of a disk failure says everything. Any other cause is a defect, and its stack
-        // trace is needed.
+        // Log the cause only for a defect, whose stack trace is needed. A disk failure is fully
+        // described by its message, which `halted` reports.
         Cause.hasDies(why) ? Effect.logError("the node has stopped", why) : Effect.logError("the node has stopped"),
         Deferred.failCause(halted, why)
       )

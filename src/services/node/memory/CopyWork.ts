@@ -17,8 +17,8 @@ const isShort = ({ heap, process }: Usage, max: Usage): boolean =>
   heap > heapShareMax * max.heap || process > reserveShare * max.process
 
 /**
- * Waits until a garbage collection leaves too little room. It ignores the one before the work
- * began, whose result may be outdated.
+ * Waits until a garbage collection leaves too little room. It ignores the last collection from
+ * before the work began, because that result may be outdated.
  */
 const shortage = Effect.fnUntraced(function*({ collected, max }: Heap) {
   const before = collected()
@@ -29,7 +29,7 @@ const shortage = Effect.fnUntraced(function*({ collected, max }: Heap) {
 const advice = "raise --max-old-space-size or the container's limit"
 
 export class CopyWork {
-  /** The names of the work that has stopped, and has not succeeded since. */
+  /** The names of the tasks that were stopped for lack of memory, and have not succeeded since. */
   readonly stopped: Set<string> = new Set()
   readonly #heap: Heap | undefined
   #running = 0
@@ -39,7 +39,10 @@ export class CopyWork {
     this.#heap = heap
   }
 
-  /** Returns `undefined` if the work was stopped. The caller must try it again later. */
+  /**
+   * Runs `work`, or returns `undefined` if it had to be stopped for lack of memory. The caller must
+   * then try it again later.
+   */
   run<A>(name: string, work: Effect.Effect<A>): Effect.Effect<A | undefined> {
     return Effect.gen({ self: this }, function*() {
       this.#running++

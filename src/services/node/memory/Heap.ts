@@ -31,7 +31,7 @@ export type HeapSource = (id: NodeId) => Effect.Effect<Heap | undefined, never, 
 
 export const ofProcess: HeapSource = Effect.fnUntraced(function*() {
   const v8 = globalThis.process?.getBuiltinModule?.("node:v8")
-  // Other runtimes only imitate these measurements.
+  // Measure nothing on Bun and Deno, because they only imitate V8's memory statistics.
   if (v8 === undefined || "bun" in process.versions || "deno" in process.versions) return undefined
   const { constants, PerformanceObserver } = process.getBuiltinModule("node:perf_hooks")
   const restBytes = MemoryLimits.restBytes()

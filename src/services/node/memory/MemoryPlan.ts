@@ -30,7 +30,7 @@ export interface Gauge {
 export const begin = (max: number, base: number): Gauge => ({ max, base, collected: base, storedThen: 0, live: base })
 
 export interface Sample {
-  /** Includes garbage. */
+  /** The present usage, including garbage. */
   readonly used: number
   readonly collected: number | undefined
   readonly stored: number

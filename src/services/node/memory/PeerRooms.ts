@@ -43,7 +43,10 @@ export interface Parts extends Pick<NodeBase, "now" | "state"> {
 
 const unknown: Room = { used: 0, max: 1, isHeap: true }
 
-/** False for a server that has sent no note, such as one on Bun. */
+/**
+ * Returns false if a server's use of memory is unknown because it has sent no note. A server on
+ * Bun, for example, never sends one.
+ */
 export const isKnown = ({ max }: Room): boolean => max !== unknown.max
 
 export class PeerRooms {

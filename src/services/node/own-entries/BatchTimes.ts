@@ -16,7 +16,10 @@ import * as TimeEntries from "../../machine/encoding/TimeEntries.ts"
 /** Returns the time of a server, in milliseconds since 1970. */
 export type BatchClock = (id: NodeId) => number
 
-/** Only a node with an archive has this clock. */
+/**
+ * The clock for the time entries of batches. It is `undefined` on a node without an archive, which
+ * writes no such entries.
+ */
 export const BatchClock = Context.Reference<BatchClock | undefined>("titan/BatchClock", {
   defaultValue: () => undefined
 })
@@ -28,7 +31,7 @@ export const BatchClock = Context.Reference<BatchClock | undefined>("titan/Batch
  */
 const sequenced: Sequenced = { session: sequenceMax - 1, sequence: 1, firstUnanswered: 1 }
 
-/** The archive stores a time in 48 bits. */
+/** Rounds a time up and clamps it, so that it fits the 48 bits in which the archive stores it. */
 const bounded = (timeMs: number): number => Math.min(Math.max(0, Math.ceil(timeMs)), 2 ** 48 - 1)
 
 export const entry = (timeMs: number): Omit<Proposal, "requestId"> & { readonly sequenced: Sequenced } => ({
@@ -40,7 +43,7 @@ export const entry = (timeMs: number): Omit<Proposal, "requestId"> & { readonly 
 /** Returns true for the session of these entries, which no client may use. */
 export const isReserved = ({ session }: Sequenced): boolean => session === sequenced.session
 
-/** Returns the time, or `undefined` for any other entry. */
+/** Returns the time in a batch's time entry, or `undefined` for any other entry. */
 export const timeIn = (payload: Payload): number | undefined => {
   if (payload._tag !== "SessionCommand" || !isReserved(payload.sequenced)) return undefined
   const timeMs = TimeEntries.decode(payload.bytes)

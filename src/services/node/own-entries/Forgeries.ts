@@ -8,8 +8,9 @@ import type { HostedMachines } from "../../machine/interface/NodeHooks.ts"
 import type { Source } from "./OwnEntries.ts"
 
 /**
- * Only machines that have such entries are guarded. To a machine without a clock, the bytes of a
- * time entry are an ordinary command, and likewise for versions.
+ * Returns a source that refuses forged entries. It guards only the machines that use such entries.
+ * To a machine without a clock, the bytes of a time entry are an ordinary command, and so are those
+ * of a version entry to a machine without versions.
  */
 export const refusingForgeries = ({ find, requestIn }: HostedMachines): Source => ({
   entriesDue: () => [],

@@ -78,7 +78,10 @@ class LeaderTime {
     return Math.max(Math.min((dueMs - timeMs) / rate, sleepMsMax), this.#heldUntilMs - this.#parts.now())
   }
 
-  /** Returns true if timers are due and have room in memory. */
+  /**
+   * Returns true if timers are due and may fire now. If `admit` refuses them, they are held back
+   * for `heldMs`.
+   */
   admitDue(): boolean {
     if (this.leftMs() > 0) return false
     const fits = this.#parts.admit(this.entry().bytes, () => this.machine.sampleDue(this.read().timeMs))

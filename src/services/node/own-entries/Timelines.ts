@@ -99,7 +99,10 @@ export class Timelines implements Source {
   /** Sessions with a lower id are from an earlier timeline. */
   readonly firstSession = (): number => this.#firstSession
 
-  /** Returns the reply to a client that tries to begin a timeline. */
+  /**
+   * Refuses a client's command that would begin a timeline, which only the leader may do. Returns
+   * `undefined` for any other command.
+   */
   readonly refusalOf = (command: Uint8Array): Uint8Array | undefined =>
     this.#parts.machine.timelines?.isBeginning(command) === true ? Reply.unreadable : undefined
 

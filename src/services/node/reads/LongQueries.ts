@@ -12,7 +12,10 @@ import type { LogIndex } from "../../../domain/Entry.ts"
 import { LinkedMap, LinkedSet } from "../../../support/LinkedMap.ts"
 import { CurrentOrigin, Holdings, type Origin } from "../Fairness.ts"
 
-/** The most queries of each kind, brief or not, that go on at the same time. */
+/**
+ * The most queries that may run on a copy of the state at the same time. The limit applies
+ * separately to brief queries and to the others.
+ */
 export const longQueriesMax = 4
 
 type Query = Fiber.Fiber<Uint8Array>

@@ -60,7 +60,7 @@ export class Subscriptions {
     this.#parts = parts
   }
 
-  /** The number of open subscriptions, and of the messages that all have delivered. */
+  /** The number of open subscriptions, and the total number of messages delivered so far. */
   get counts(): { readonly open: number; readonly messages: number } {
     return { open: this.#open.size, messages: this.#messages }
   }

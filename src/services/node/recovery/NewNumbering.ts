@@ -1,4 +1,7 @@
-/** The numbering for a cluster that is created now. `domain/Numbering.ts` explains it. */
+/**
+ * Chooses the first term and log index of a new cluster from the current time
+ * (`domain/Numbering.ts`).
+ */
 import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"

@@ -24,7 +24,7 @@ import { readU48, replayFormat, toDataView, writeU48 } from "../../snapshot-cont
 export interface Head {
   readonly base: LogIndex
   readonly last: LogIndex
-  /** The lowest feature level after the replay. */
+  /** After the replay, the feature level is raised to at least this one (`levelAtLeast`). */
   readonly levelMin: number
 }
 

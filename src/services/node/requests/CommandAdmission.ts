@@ -156,7 +156,7 @@ export const make = (parts: Parts): Admit => {
       const admission = admit(substitute, sequenced, received, origin)
       return admission._tag === "Accept" ? { substitute, ...admission } : admission
     }
-    // The level is about to rise, so the client tries again.
+    // The feature level is about to rise. Refuse with `Overloaded`, so that the client tries again.
     if (tooNew === "Soon") return refuse(new Overloaded())
     // The command was refused during its translation. In a session, its placeholder still goes
     // through the log, which alone can tell whether an earlier attempt was applied (rule R4).

@@ -97,8 +97,8 @@ const runningEarly = ({ requests, turns: { state } }: Parts, early: EarlyCommand
 }
 
 /**
- * Returns a function that lets a command wait for its answer, and returns its proposal. A command
- * that is refused or answered at once has none.
+ * Returns a function that registers a command's caller as waiting, and returns the proposal for the
+ * core. That function returns no proposal if the command is refused or answered at once.
  */
 export const make = (parts: Parts, early: EarlyCommands, admit: Admit) => {
   const { machine: { nodeHooks: { early: work } = {} }, requests, traces } = parts

@@ -14,7 +14,10 @@ import { isSettled } from "../cluster/Leadership.ts"
 import type { PacedWrites } from "../Fairness.ts"
 import type * as TurnLoop from "../loops/TurnLoop.ts"
 
-/** The most entries that are searched for an earlier attempt. */
+/**
+ * The most unapplied entries that are searched for an earlier attempt. If the log has more,
+ * `mayExist` assumes that there is such an attempt.
+ */
 const searchedMax = 1024
 
 interface Parts {

@@ -30,7 +30,7 @@ const bytesMax = 128 << 20
  * and for those that continue work which has already begun.
  */
 const largeBytesMax = 64 << 20
-/** The cost of a command besides its bytes. */
+/** The memory that is counted for each command or kept answer, in addition to its own bytes. */
 const overheadBytes = 1024
 
 /**
@@ -50,8 +50,8 @@ const longerMsMax = 500
 const keptMs = 10_000
 
 /**
- * A client is assumed to wait this long after its latest request, which is the default deadline of
- * clients.
+ * A command counts as awaited by its client for this long after the client's latest request. The
+ * value is the default deadline of clients.
  */
 const awaitedMs = 5000
 

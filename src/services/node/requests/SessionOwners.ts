@@ -83,8 +83,9 @@ const proposals = (parts: Parts, name: string): Omit<OwnedRequests, "openSession
 })
 
 /**
- * Refuses a session while members lack the feature level for owners. If the level is about to rise,
- * the core refuses the session, and the client tries again.
+ * Returns the error for opening an owned session while some members prevent the feature level for
+ * owners. Returns `undefined` if the level is about to rise, because the core then refuses the
+ * session, and the client tries again.
  */
 const refusalOfLevel = ({ levels, turns }: Parts): Forbidden | undefined => {
   const state = turns.state()

@@ -108,7 +108,10 @@ const logUseOf = ({ log, settings }: NodeState): LogUse => ({
   entriesMax: settings.logEntriesMax
 })
 
-/** Lets the machines delay a due snapshot. Any other job ends the delay. */
+/**
+ * Waits while the machines delay a due snapshot, for at most `deferredMsMax`. The wait also ends as
+ * soon as another job is queued.
+ */
 const defer = ({ state, users }: Parts, jobs: Queue.Queue<Job>): Effect.Effect<unknown> => {
   const delay = together(users.map((user) => user.delaySnapshot?.(() => logUseOf(state()))))
   return delay === undefined ? Effect.void : Effect.raceAllFirst([Queue.peek(jobs), delay, Effect.sleep(deferredMsMax)])
@@ -219,7 +222,7 @@ const report = Effect.fnUntraced(function*({ counts, state }: Parts, taken: Snap
   yield* Effect.annotateLogs(Effect.logInfo("took a snapshot"), fields)
 })
 
-/** Tells the core that no new snapshot comes, and returns the one that stays. */
+/** Tells the core that no new snapshot is taken, and returns the existing one. */
 const skip = ({ offer }: Parts, latest: Snapshot): Snapshot => {
   offer({ _tag: "SnapshotFailed" })
   return latest
@@ -232,7 +235,10 @@ const renewing = (jobs: Queue.Queue<Job>): Compactor["renew"] =>
     return Deferred.await(waiting)
   })
 
-/** A `StorageError` here means a full disk, because any other one stops the node. */
+/**
+ * Classifies the error of a failed snapshot. A `StorageError` can only mean a full disk here,
+ * because any other storage error stops the node.
+ */
 const failureOf = (error: StorageError | SnapshotFailed): Failure =>
   error._tag === "StorageError" ? "DiskFull" : error instanceof SnapshotPostponed ? "Postponed" : "Unwritable"
 

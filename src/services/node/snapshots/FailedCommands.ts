@@ -33,7 +33,10 @@ export interface FailedCommands {
   readonly run: Effect.Effect<never>
 }
 
-/** `covered` returns the last index of the latest snapshot. */
+/**
+ * Builds the loop that takes these snapshots. `covered` returns the last index of the latest
+ * snapshot.
+ */
 export const make = ({ take }: Pick<Compactor, "take">, covered: () => LogIndex): FailedCommands => {
   let lastFailed: LogIndex = 0
   const uncovered = Latch.makeUnsafe()

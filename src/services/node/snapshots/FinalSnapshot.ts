@@ -11,7 +11,10 @@ import type { ChecksumKeeper } from "../checksums/ChecksumKeeper.ts"
 import type { NodeBase } from "../NodePart.ts"
 import type { Compactor } from "./Compactor.ts"
 
-/** Tests set this to false where closing a node's scope simulates a crash. */
+/**
+ * True if closing a node's scope counts as a planned stop, which takes a final snapshot. Tests set
+ * it to false to simulate a crash.
+ */
 export const IsPlanned = Context.Reference<boolean>("titan/IsStopPlanned", { defaultValue: () => true })
 
 /**

@@ -52,7 +52,10 @@ interface Asking {
   readonly state: () => NodeState
   readonly to: NodeId
   readonly responses: Queue.Queue<Answer>
-  /** A question is about as large as a piece of the snapshot. */
+  /**
+   * The size of a piece of the snapshot. It limits the number of keys in a question, so that a
+   * question is no larger than about one piece.
+   */
   readonly pieceBytes: number
 }
 

@@ -57,7 +57,10 @@ interface Transfer {
   readonly answers: Queue.Queue<InstallSnapshotResponse>
   readonly pageAnswers: Queue.Queue<PageQuestions.Answer>
   sending: Sending | undefined
-  /** The size of the last `File` with `isDifference` that was abandoned for a later snapshot. */
+  /**
+   * The size of the last difference (see `File`) that was abandoned for a later snapshot. Only a
+   * smaller one may be abandoned next (`isSuperseded`).
+   */
   supersededBytes?: number
 }
 
@@ -183,7 +186,7 @@ const sendFile = Effect.fnUntraced(function*(parts: Parts, transfer: Transfer, r
       yield* send(window.acknowledged, nothing)
     }
     const maySend = window.hasRoom && window.next < sizeBytes
-    // Do not wait for less than a millisecond, which is the shortest time a timer takes.
+    // Send at once if at most a millisecond of the pause is left, because no timer is shorter.
     if (maySend && pausedUntilMs - nowMs() <= 1) {
       yield* sendNext
       continue

@@ -14,7 +14,10 @@ interface Piece {
   readonly sentMs: number
 }
 
-/** The most pieces in flight. A receiver queues sixteen messages and drops further ones. */
+/**
+ * The most pieces in flight. It stays below 16, because the receiver queues only that many and
+ * drops further ones.
+ */
 const piecesMax = 12
 
 /** The most bytes in flight, and so in memory, on either side. A single piece may be larger. */
@@ -22,7 +25,10 @@ const bytesMax = 4 << 20
 
 export interface Limits {
   readonly pieceBytes: number
-  /** The delay that a larger window may add to the time of a single piece, in milliseconds. */
+  /**
+   * The most milliseconds by which a piece may take longer than the fastest piece so far. A slower
+   * piece shows that pieces are queueing up, and makes the window shrink.
+   */
   readonly queueMs: number
 }
 
@@ -117,7 +123,8 @@ export class SnapshotWindow {
     const arrived = this.#pieces.findLast(({ end }) => end <= offset)
     this.#pieces = this.#pieces.filter(({ end }) => end > offset)
     this.#acknowledged = offset
-    // After going back, the answer to an earlier piece may be ahead of `next`.
+    // After the sender has gone back to resend pieces, a late answer to a piece from before that
+    // may acknowledge more than `#next`. Skip the bytes that the receiver already has.
     this.#next = Math.max(this.#next, offset)
     this.#rewoundTo = undefined
     if (arrived !== undefined) this.#adapt(nowMs - arrived.sentMs, offset)

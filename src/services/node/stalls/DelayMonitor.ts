@@ -22,7 +22,10 @@ const gracePerDelay = 20
 /** Without further delays, grace falls from its maximum to 0 in this many milliseconds. */
 const fadeMs = 30_000
 
-/** The next pause may be longer than the previous one by this factor. */
+/**
+ * A safety margin: the grace that is kept after a pause covers a pause that is longer by this
+ * factor.
+ */
 const pauseMargin = 1.25
 
 /** Pauses that are at most this far apart count as recurring, like those of a scheduled job. */
@@ -38,8 +41,8 @@ export class DelayMonitor {
   /** The time at which the grace will have fallen to 0. */
   #calmAtMs = -Infinity
   /**
-   * The grace that is kept for recent pauses, when the latest one happened, and until when that
-   * grace is kept.
+   * The grace that is kept because of recent pauses. `atMs` is the time of the latest pause, and
+   * the grace stays at `graceMs` or more until `untilMs`.
    */
   #bridge = { graceMs: 0, atMs: -Infinity, untilMs: -Infinity }
   /** The latest contact with the leader or with a majority, and the term in which it was. */

@@ -24,7 +24,7 @@ const explain = (name: string, version: number, options: string): string =>
 
 /** Returns true while it is worth waiting for more peers to connect and announce their programs. */
 const areCalling = ({ now, transport }: NodeBase, untilMs: number): Effect.Effect<boolean> =>
-  // "Unreachable" doesn't prove that a peer is down: the first call to it may be under way.
+  // Keep waiting for an "Unreachable" peer, because the first call to it may still be under way.
   Effect.map(transport.contacts, (all) => now() < untilMs && all.some(({ problem }) => problem === "Unreachable"))
 
 const adviceFor = (hosted: Hosted, version: number, peer: NodeId): string => {

@@ -47,7 +47,10 @@ export interface MissedCommands extends NodePart {
   readonly findUnreadable: (message: AppendEntries) => LogIndex | undefined
 }
 
-/** Returns `undefined` if this program can read every command, which is the usual case. */
+/**
+ * Builds the part that finds unreadable commands. Returns `undefined` if this program can read
+ * every command, which is the usual case.
+ */
 export const make = ({ id, machine, run, state }: NodeBase): MissedCommands | undefined => {
   const declaredFor = ({ declarations }: Hosted): SchemaLayout | undefined =>
     declarations && (unappliedLayout(declarations, state()) ?? declarations.applied())

@@ -68,7 +68,7 @@ export class UpgradeCoordinator implements Source {
    */
   #uncovered: { readonly index: number; isRequested: boolean } | undefined
 
-  /** `needed` is the version of the stored snapshot. */
+  /** `needed` is the machine's version in the snapshot that the server has started with. */
   constructor(machine: Versioned, needed: number, parts: Parts) {
     this.machine = machine
     this.member = new MemberTrial(machine.versions, parts)

@@ -6,7 +6,7 @@
 import type { EntryId } from "../../../domain/Entry.ts"
 
 export class LateReservations {
-  /** In the order of the log. */
+  /** The entries whose room is still reserved, in the order of the log. */
   readonly #held: Array<EntryId & { readonly release: () => void }> = []
 
   add({ index, term }: EntryId, release: () => void): void {

@@ -9,7 +9,10 @@ export interface Parts {
   readonly run: (work: Effect.Effect<void>) => void
 }
 
-/** The most callers that go on together. Resuming 20,000 watches at once would take a second. */
+/**
+ * The most callers that are resumed between two yields. Resuming 20,000 watches at once would block
+ * the server for a second.
+ */
 const resumedMax = 200
 
 export class StateWaiters {
@@ -42,7 +45,7 @@ export class StateWaiters {
     }))
   }
 
-  /** Waits until callers need not wait any more. Returns at once if that is so already. */
+  /** Waits until `mustWait` is false. Returns at once if it is false already. */
   readonly ended: Effect.Effect<void> = Effect.callback((resume) => {
     if (!this.isNeeded) return resume(Effect.void)
     const end = (): void => resume(Effect.void)
