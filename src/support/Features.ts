@@ -6,20 +6,27 @@
 export const firstLevel = {
   // The node
 
-  /** A session can belong to a limited token. */
+  /** A session can have an owner: the token with limited rights that opened it. */
   sessionOwners: 3,
   /** Snapshots share the pages of databases on the disk, which earlier versions can't read. */
   sharedPages: 5,
-  /** Names in the archive have hashes (`Proof.ts`). Earlier versions would overlook them. */
+  /**
+   * The names of archived objects end with hashes of the entries (`Proof.ts`). Earlier versions
+   * would overlook objects with such names.
+   */
   archiveProofs: 6,
 
   // Users' state machines
 
   /**
-   * Plain machines use the stricter drafts of their state, not the legacy ones (`JsonDraft.make`).
+   * A plain machine changes its state through a draft. From this level on, drafts no longer have
+   * the bugs of the legacy ones, which `JsonDraft.make` lists.
    */
   strictDrafts: 3,
-  /** Machines have ordered snapshots, time and subscriptions. */
+  /**
+   * Machines can use the time and have subscriptions, and their snapshots use the `ordered`
+   * encoding (`StateEncoding.ts`).
+   */
   ownMachines: 5,
   /** A state that its schema refuses is stored without the schema (`state/ExactState.ts`). */
   exactStates: 6,
@@ -35,13 +42,16 @@ export const firstLevel = {
   idempotencyKeys: 8,
   /** A machine stores the positions of its consumers (`ConsumerEntries.ts`). */
   consumers: 8,
-  /** The leader's checks decide about a command, not those of each server (`LeaderTrust.ts`). */
+  /**
+   * Servers apply every command that the leader has accepted, even if their own checks would refuse
+   * it (`LeaderTrust.ts`).
+   */
   leaderChecks: 9,
   /** Events have ids (`EventIds.ts`), and a consumer's position can lie within an entry. */
   eventPositions: 9,
   /** The log records how a machine computes its idempotency keys (`KeyRecords.ts`). */
   keyRecords: 9,
-  /** The reply to a command names the procedure whose result doesn't fit its schema. */
+  /** If a procedure's result doesn't fit its schema, the reply names that procedure. */
   namedUnfitResults: 9,
 
   // The key-value store
@@ -51,10 +61,14 @@ export const firstLevel = {
   /** The store keeps changes, for watches and reads of earlier revisions. */
   keyHistory: 1,
   /**
-   * The cluster has timelines. Every release with them restores a backup to at least this level.
+   * The cluster has a timeline, whose id changes with each restore or recovery. Every release that
+   * knows timelines restores a backup of the store to at least this level.
    */
   timelines: 2,
-  /** The size of a failure's reply does not depend on its text. */
+  /**
+   * The text of a failure is padded or cut to a fixed size. The size of a stored reply is then the
+   * same on all servers, even if their versions word the failure differently.
+   */
   fixedSizeFailures: 2,
   /** One command covers at most `commandKeysMax` keys. */
   commandKeysLimit: 2,
@@ -63,18 +77,21 @@ export const firstLevel = {
   etcdTransactions: 3,
   /** Snapshots keep the keys that were deleted at the revision up to which history is compacted. */
   compactedDeletions: 3,
-  /** The store's part of a database's transaction has wider limits (`DatabasePart.ts`). */
+  /**
+   * The command with a SQL transaction's writes to the store may have more operations than other
+   * transactions, and may change a key twice (`DatabasePart.ts`).
+   */
   databaseParts: 4,
   /** Servers compare hashes of their stores. */
   storeHashes: 5,
 
   // Databases
 
-  /** The log has pages instead of statements. */
+  /** A write is logged as the database pages that it has changed, instead of as SQL statements. */
   pages: 4,
-  /** The log has recorded rows in packed form. */
+  /** The row changes that a database records are compressed in the log (`ChangePacker`). */
   packedChanges: 5,
-  /** The leader takes the upload of a file for an import. */
+  /** A client can upload a file to the leader, to import it into a database. */
   uploads: 5,
   /** Servers compress the row history, which snapshots contain. */
   compressedHistory: 6,
@@ -98,7 +115,10 @@ export const firstLevel = {
   /** A job can store steps, be suspended, and add children while it runs. */
   steps: 4,
   schedules: 4,
-  /** A job gets several messages of one name, and late ones are refused (`MessageRules.ts`). */
+  /**
+   * A job can get several messages with the same name, and its Nth wait reads the Nth one. A
+   * message that comes too late is refused (`MessageRules.ts`).
+   */
   messageQueues: 5,
   /**
    * A job that has resumed from a suspension is marked (`hasWaited`). Workers of older releases get
@@ -110,7 +130,10 @@ export const firstLevel = {
    */
   stuckJobs: 6,
 
-  /** A woken job waits at its original place, and does not count for the rate of its group. */
+  /**
+   * A job that wakes from a wait in a step returns to its original place in the queue, and does not
+   * count against the rate limit of its group again.
+   */
   wokenKeepsPlace: 5,
   /** The descendants of a cancelled job are removed even if they run. */
   cancelDescendants: 5,
@@ -126,12 +149,15 @@ export const firstLevel = {
   workerGroupLimits: 4,
   groupRates: 4,
   totalConcurrency: 4,
-  /** Rate limits that are in force are found even if many unused ones are still stored. */
+  /**
+   * Servers read only a limited number of a queue's stored rate limits at once. They also look up
+   * the limits that are in use, so that many unused ones can't hide them.
+   */
   allRateLimits: 4,
 
   /**
-   * The command that ends a child also updates its flow, so the child's record need not be kept
-   * longer for that.
+   * The command that ends a child job also updates its flow. So the child's record need not be kept
+   * until a later command does that.
    */
   followAtOnce: 4,
   /** A parent can fail with a child, or continue without it. */
@@ -139,9 +165,15 @@ export const firstLevel = {
   /** A parent learns of every failure of a child, not only of the first. */
   repeatedFailures: 4,
   flowDepth: 4,
-  /** An unblocked parent waits at the place at which it was added. */
+  /**
+   * When a parent no longer waits for its children, it returns to its original place in the queue,
+   * instead of going to the end.
+   */
   parentKeepsPlace: 4,
-  /** The removal of a flow includes the running jobs of queues without workers. */
+  /**
+   * The removal of a flow also removes jobs that are marked as running, if their queue has no
+   * workers left.
+   */
   removeAbandoned: 4,
   /** A parent gets the results of its children without their payloads. */
   resultsWithoutPayload: 4
@@ -154,7 +186,7 @@ export const levelMax: number = Math.max(...Object.values(firstLevel))
 
 /**
  * Returns true if a feature applies at the given level. A missing level counts as 0, at which no
- * feature applies. That is the case for the transactions of clients.
+ * feature applies. The level is missing when a client's transaction does the writes (`Writer`).
  */
 export const hasFeature = ({ level = 0 }: { readonly level?: number }, feature: Feature): boolean =>
   level >= firstLevel[feature]

@@ -12,8 +12,9 @@ import { LinkedMap } from "./LinkedMap.ts"
 const slotsMin = 16
 
 /**
- * If the window of keys would need more than `slotsKept` slots, and would fill less than this share
- * of them, a new window begins. The few values of the old one move to `#early`.
+ * Decides when the map begins a new window instead of enlarging its array. It does so if the window
+ * would need more than `slotsKept` slots, and less than the fraction `sparse` of them would hold a
+ * value. The few values of the old window then move to `#early`.
  */
 const sparse = 1 / 8
 const slotsKept = 4096
@@ -114,7 +115,8 @@ export class NumberedMap<V extends {}> {
   }
 
   *#window(): Generator<[number, V], undefined> {
-    // The window may move while the caller of this iterator works.
+    // The caller may delete entries between two yields, which moves the start of the window. So
+    // `#from` is read again for each key.
     for (let key = this.#from; key < this.#from + this.#span; key++) {
       key = Math.max(key, this.#from)
       const value = this.#slots[(this.#head + key - this.#from) & (this.#slots.length - 1)]

@@ -1,6 +1,6 @@
 /**
- * V8 keeps short byte arrays in its own heap. Making a view on one, or reading its `buffer`, moves
- * the bytes out of the heap, which takes many times as long as a copy.
+ * V8 keeps byte arrays of up to this length in its own heap. Making a view on such an array, or
+ * reading its `buffer`, moves the bytes out of the heap, which takes many times as long as a copy.
  */
 export const lengthMax = 64
 

@@ -51,10 +51,16 @@ const problemOf = (options: InMemoryOptions): string | undefined =>
     ?? (options.tick === undefined || options.startTime === undefined ? undefined : bothClocks)
     ?? (options.tick === undefined || typeof options.tick === "function" ? undefined : "tick: must be a function")
 
-/** The extra time that `advance` may pass so that running work can finish, in milliseconds. */
+/**
+ * After the requested time, `advance` moves the clock on while the program is still busy, so that
+ * running work can finish. It adds at most this many milliseconds.
+ */
 const finishMsMax = 1000
 
-/** The time in which followers hear of the last commit, in milliseconds. */
+/**
+ * The milliseconds that pass before the cluster closes, so that the followers hear of the last
+ * commit.
+ */
 const catchUpMs = 100
 
 const msOf = (duration: Durations.Input): number => {

@@ -19,9 +19,15 @@ export type Difference = typeof Difference.Type
 export const StateComparison = Schema.Struct({
   /** The log index of the latest comparison in which this server took part. */
   index: Schema.Int,
-  /** The machines in which it differs from a majority of the voters. It then serves no clients. */
+  /**
+   * The machines whose state on this server differs from that on a majority of the voters. If there
+   * are any, this server serves no clients.
+   */
   diverged: Schema.Array(Difference),
-  /** The machines in which it differs from other servers, while no majority agrees. */
+  /**
+   * The machines whose state differs between this server and others, while no majority agrees on
+   * one state.
+   */
   disputed: Schema.Array(Difference),
   /**
    * The probable cause of a difference that has appeared after a restart: "OwnProgram" if this

@@ -4,9 +4,9 @@ import * as Schema from "effect/Schema"
 export const UnfitState = Schema.Struct({
   /** The machine's name. Absent for a machine that runs alone, without the store. */
   machine: Schema.optionalKey(Schema.String),
-  /** The first broken check, and its path. */
+  /** Describes the first check of the schema that fails, and where in the state it fails. */
   problem: Schema.String,
-  /** False if no snapshot can hold the state. */
+  /** False if the state can't be written to a snapshot at all. */
   isStorable: Schema.Boolean
 })
 export type UnfitState = typeof UnfitState.Type

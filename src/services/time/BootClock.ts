@@ -8,8 +8,11 @@ import { bootTimeMs } from "./BootTime.ts"
 import { monotonicMs } from "./MonotonicClock.ts"
 import { baseOf } from "./WatchedClock.ts"
 
-/** The clock of programs that provide no other one. */
+/** Effect's default clock, which reads the real time. Tests replace it with simulated ones. */
 const machineClock = Context.get(Context.empty(), Clock.Clock)
 
-/** Returns the monotonic time in milliseconds. On the machine's clock, suspension counts. */
+/**
+ * Returns the monotonic time of `clock` in milliseconds. For the real clock, this includes the time
+ * in which the machine was suspended.
+ */
 export const bootMs = (clock: Clock.Clock): number => baseOf(clock) === machineClock ? bootTimeMs() : monotonicMs(clock)

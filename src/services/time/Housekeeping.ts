@@ -1,13 +1,17 @@
 /**
- * Runs periodic work at common moments. For an idle process, waking up costs more than most checks.
- * So all of them run at multiples of their intervals on the monotonic clock, and share a wake-up.
- * Choose an interval of half a second, or of whole seconds.
+ * Runs periodic tasks at the same moments, so that an idle process wakes up less often. Waking up
+ * costs more than most of these tasks. So each task runs at the multiples of its interval on the
+ * monotonic clock, where it shares a wake-up with the others. Choose an interval of half a second,
+ * or of whole seconds.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import { monotonicMs } from "./MonotonicClock.ts"
 
-/** Node's timers may fire this many milliseconds early, which must not run the work twice. */
+/**
+ * Node's timers may fire this many milliseconds early. `untilNextMs` skips a multiple that is this
+ * close, because the work for it has just run.
+ */
 const earlyMsMax = 2
 
 /** Returns the milliseconds until the next multiple of `intervalMs`. */

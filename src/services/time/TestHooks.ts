@@ -33,7 +33,7 @@ export interface Timetable {
 
 export interface TestHooks {
   readonly uuid: () => string
-  /** Returns a number from 0 to below 1, for pauses and names. */
+  /** Returns a random number in [0, 1), for the lengths of pauses and for generated names. */
   readonly random: Effect.Effect<number>
   /** Returns a higher number with each call. */
   readonly serial: () => number
@@ -43,7 +43,10 @@ export interface TestHooks {
   readonly scheduled?: (name: string, times: Timetable) => void
   /** Replaces the process id and the name of the machine. */
   readonly host?: { readonly pid: number; readonly name: string }
-  /** The time that a request takes while the cluster has a leader, if that is known. */
+  /**
+   * The usual duration of a request while the cluster has a leader, if a simulation knows it. A
+   * slower request is assumed to have waited for an election.
+   */
   readonly roundTripMs?: number
   /**
    * Sleeps between two renewals, or between two checks of the clock. While a simulated cluster is
@@ -56,15 +59,19 @@ export interface TestHooks {
    */
   readonly pausePolling: (ms: number) => Effect.Effect<void>
   /**
-   * Tells a simulation by which clock a lease is renewed from now on, or `undefined` if it no
-   * longer is. Skipped time does not shorten a lease that is renewed by the cluster's clock.
+   * Tells a simulation that a client renews `lease` from now on, and which clock times the
+   * renewals. Pass `undefined` when the renewals stop. Skipped time does not shorten a lease whose
+   * renewals are timed by the cluster's clock.
    */
   readonly setRenewed: (lease: number, by: Clock.Clock | undefined) => void
   /**
    * Returns the total time that a simulation has skipped without counting it against this lease.
    */
   readonly suspendedMs: (lease: number) => number
-  /** Lets a simulation suspend the leases of a leader, until the returned function is called. */
+  /**
+   * Registers a leader's function that suspends leases, which a simulation calls before it skips
+   * time. Returns a function that unregisters it.
+   */
   readonly leading: (suspend: SuspendLease) => () => void
 }
 

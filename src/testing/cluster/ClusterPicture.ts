@@ -34,7 +34,10 @@ const wanted: Limits = { happenings: 400_000, states: 10_000, snapshotBytes: 512
 /** The start of the text that describes a network partition in the picture. */
 const split = "the network is split:"
 
-/** The number of requests that are kept. */
+/**
+ * The number of recent client requests that are always kept for the picture. The list may grow to
+ * twice this size.
+ */
 const callsMax = 2000
 
 type Client = RaftClient.RaftClient["Service"]

@@ -24,7 +24,10 @@ import type { SuspendLease, TestHooks } from "../../services/time/TestHooks.ts"
 import { counted } from "./Calls.ts"
 import { Timers } from "./Timers.ts"
 
-/** Clocks count whole nanoseconds, so a sleep can end this much too early, in milliseconds. */
+/**
+ * The tolerance for comparing times, in milliseconds. Clocks count whole nanoseconds, so rounding
+ * can make a sleep end slightly early.
+ */
 const roundingMs = 1e-3
 
 /** A poll may reuse an earlier answer. This is the maximum age of that answer, in milliseconds. */
@@ -88,7 +91,7 @@ export class IdleTime {
     return this.#sleptMs + this.#presentSleepMs
   }
 
-  /** The time without the skipped part. */
+  /** The test's monotonic time, minus all the time in which the cluster has slept. */
   get #nowMs(): number {
     return (this.#asleepSinceMs ?? monotonicMs(this.#clock)) - this.#sleptMs
   }
@@ -100,7 +103,10 @@ export class IdleTime {
     this.#unpark(Infinity)
   }
 
-  /** Wakes the cluster, and keeps it awake for a quiet moment. */
+  /**
+   * Reports routine work, such as a request. Wakes the cluster, and restarts the time for which it
+   * must be quiet before it sleeps again (`QuietTimes`).
+   */
   onRoutine(): void {
     this.#activeAtMs = this.#nowMs
     if (this.#asleepSinceMs === undefined) return
@@ -254,7 +260,7 @@ export class IdleTime {
         const ms = leftMs() < roundingMs ? Math.min(longMs, this.#nowMs - this.#activeAtMs) : leftMs()
         this.#unpark(ms)
         yield* this.#clock.sleep(Duration.millis(ms))
-        // A request can begin during the health check.
+        // Check `isQuiet` again after the health check, because a request can begin during it.
         if (!isQuiet() || !(yield* isHealthy) || !isQuiet()) continue
         if (this.#asleepSinceMs === undefined) this.#fallAsleep()
         yield* this.#woken

@@ -35,7 +35,10 @@ const isSameRole = (a: NodeState, b: NodeState): boolean => a.term === b.term &&
 const isSamePlace = (a: NodeState, b: NodeState): boolean =>
   isSameRole(a, b) && a.log === b.log && a.commitIndex === b.commitIndex
 
-/** The events of a healthy cluster that serves requests. */
+/**
+ * The kinds of events that a healthy cluster has while it serves requests. Any other event counts
+ * as a disturbance.
+ */
 const routine = new Set<Event["_tag"]>(["Ticked", "Received", "Propose", "Applied", "Read", "OpenSession", "Compared"])
 
 /**
@@ -108,7 +111,10 @@ export const withUnskippedTime = (
   return Layer.provide(Layer.effect(StateMachine, adapted), Layer.provide(layer, Layer.succeed(Clock.Clock, clock)))
 }
 
-/** A network that reports changes, and knows whether heartbeats always arrive in time. */
+/**
+ * Wraps a network, so that each change of its links or faults counts as a disturbance in
+ * `IdleTime`. `isReliable` tells whether heartbeats always arrive in time.
+ */
 export class WatchedNetwork {
   readonly network: TransportMemory.Network
   #faults: TransportMemory.Faults
@@ -199,7 +205,8 @@ const duringLongMoves = (clock: TestClock, skipping: Effect.Effect<never>): Effe
 
 const quietTimes = (settings: Required<Settings.Settings>): QuietTimes => ({
   shortMs: announcementDelayMs(settings) + 1,
-  // Raft reacts to every change within an election timeout.
+  // Raft reacts to every change within an election timeout, so staying awake for that long lets the
+  // reaction begin.
   longMs: settings.electionTimeoutMsMax,
   // Long enough for the nodes to compare their states for the first time.
   recoveryMs: Settings.defaults.compareIntervalMs + 4 * settings.electionTimeoutMsMax

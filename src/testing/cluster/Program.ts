@@ -24,7 +24,10 @@ import * as ServerOptions from "./ServerOptions.ts"
 export interface Program {
   readonly node: Assembly.NodeOptions
   readonly stateMachine: Layer.Layer<StateMachine>
-  /** Returns the state machine for other options, with the same databases. */
+  /**
+   * Builds the state machine for a node that restarts with changed options. It uses the same
+   * databases as `stateMachine`.
+   */
   readonly stateMachineOf: (options: Options, checked: ServerOptions.Checked) => Layer.Layer<StateMachine>
   readonly databaseFile: (id: NodeId, name: string) => string
   /** Deletes the files of a node that is down. Absent if the nodes have none. */

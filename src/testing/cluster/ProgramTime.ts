@@ -26,10 +26,10 @@ const echoMs = 50
 const requestsMs = 6000
 
 /**
- * While the program does real work, the clock may still advance this far without waiting if
- * requests are under way, in milliseconds. A test may wait briefly in real time for its workers,
- * and they may need an election meanwhile. This is less than the time for which an idle transaction
- * keeps the write lock.
+ * If requests are under way while the program does real work, the clock may advance by this many
+ * milliseconds at once. After that, it moves no faster than real time. A test may wait only briefly
+ * in real time for its workers, and they may need an election meanwhile. The value is less than the
+ * time for which an idle transaction keeps the write lock.
  */
 const headStartMs = 500
 
@@ -197,7 +197,10 @@ export class ProgramTime implements Pace {
     return [...this.#callbacks].some((callback) => callback.hasDoneRealWork && awaitsNoCall(callback))
   }
 
-  /** Names an effect in the warning about a test that hangs. */
+  /**
+   * Runs `effect`. If the test hangs meanwhile, the warning lists `name` among the things that
+   * wait.
+   */
   named<A, E>(effect: Effect.Effect<A, E>, name: () => string): Effect.Effect<A, E> {
     return Effect.suspend(() => {
       this.#named.add(name)
@@ -216,7 +219,7 @@ export class ProgramTime implements Pace {
     this.#time.wake()
   }
 
-  /** Lets time pass for a request to the cluster. */
+  /** Runs a request to the cluster, and lets simulated time pass while it is under way. */
   during<A, E>(request: Effect.Effect<A, E>): Effect.Effect<A, E> {
     const count = (more: number) =>
       Effect.sync(() => {

@@ -23,7 +23,7 @@ export interface ServerOptions extends SharedOptions, Pick<Options, "databases" 
 export const names: KnownOptions.Names<ServerOptions> = { ...sharedNames, client: true, machines: true, settings: true }
 
 export interface Checked extends Described {
-  /** The settings of Raft that are given, under any of their names. */
+  /** The Raft settings that the test has set, either in `settings` or as options of their own. */
   readonly settings: Partial<Settings>
   readonly node: Assembly.NodeOptions
 }
@@ -63,7 +63,8 @@ const checking = Effect.fnUntraced(function*(options: Partial<Options>): Effect.
 })
 
 /**
- * Throws the `SettingsError` that a server would fail with. The checks have a fiber of their own,
- * because further steps in the caller's fiber would change the run of every seed.
+ * Checks the options, and throws the `SettingsError` that a server would fail with. The checks run
+ * in a fiber of their own. In the caller's fiber, their operations would shift the points at which
+ * it yields, and so change the run of every seed.
  */
 export const check = (options: Partial<Options>): Checked => Effect.runSync(checking(options))

@@ -87,7 +87,10 @@ const nextTick: (run: () => void) => void = "clock" in process.nextTick
 export interface Pace {
   /** Returns the monotonic time up to which the clock may move now. */
   limitMs(isAdjusting: boolean): number
-  /** Returns whether a callback of the program waits for something real. */
+  /**
+   * Returns true if the clock must wait, because a callback of the program is waiting for real
+   * work, such as I/O.
+   */
   holdsClock(): boolean
   /** Returns the simulated time that may pass in `realMs` of real work. */
   allowedMs(realMs: number): number
@@ -104,7 +107,10 @@ export interface Pace {
   /** Returns whether a callback that has done real work may be waiting for more. */
   isReading(): boolean
   onMoved(): void
-  /** Says what waits for the clock. */
+  /**
+   * Describes the calls that wait for the clock, for the warning about a test that hangs. Returns
+   * `undefined` if there are none.
+   */
   explain(): string | undefined
 }
 

@@ -144,7 +144,8 @@ const mutated = (
 
 const applied = (evidence: Evidence, state: State, input: Input, output: Output | undefined): State | undefined => {
   if (output === undefined) {
-    // A command whose condition does not hold changes nothing, as if it had never been applied.
+    // The outcome is unknown, so consider only the case in which the command's condition held.
+    // Otherwise it changed nothing, which is the same as leaving it out of the order.
     const before = input.op === "get" ? undefined : admitted(evidence, state, input)
     return before && mutated(evidence, before, input, undefined)
   }

@@ -13,9 +13,12 @@ export interface Applied {
   readonly index: LogIndex
   readonly term: Term
   readonly id: number
-  /** Present if the entry has the leader's time instead of a command. */
+  /** The leader's time. It is present if the entry carries that time instead of a command. */
   readonly timeMs?: number | undefined
-  /** Present if the entry ages the idempotency keys instead. */
+  /**
+   * The elapsed time by which the idempotency keys age. It is present if the entry reports that
+   * time instead of a command.
+   */
   readonly elapsedMs?: number | undefined
   readonly key?: Key | undefined
 }

@@ -79,7 +79,10 @@ export class Messages {
     this.#copiesOf(message, to).push(draft)
   }
 
-  /** One copy of a message has arrived or is lost. The network may have made a second copy. */
+  /**
+   * Records that one copy of a message has arrived or was lost. If all known copies have ended
+   * already, the network has duplicated the message, so another copy is added.
+   */
   ended(to: NodeId, message: PeerMessage, fate: Fate, atMs: number): void {
     const copies = this.#copiesOf(message, to)
     let draft = copies.find((copy) => copy.fate === "UnderWay")

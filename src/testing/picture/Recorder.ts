@@ -135,14 +135,17 @@ export class Recorder {
     return this.#inspections.get(node)?.state()
   }
 
-  /** A node has built its state machine. */
+  /** Remembers how to inspect the state machine that a node has just built. */
   machine(node: NodeId, { inspect }: StateMachine["Service"]): void {
     if (inspect === undefined) return
     this.inspection = inspect
     this.#inspections.set(node, inspect)
   }
 
-  /** The state machine of a node takes over a snapshot. Its state is captured with later steps. */
+  /**
+   * Notes that a node's state machine restores a snapshot, so that the node's following steps
+   * capture its state again.
+   */
   restores(node: NodeId): void {
     this.#uncaptured.add(node)
   }
@@ -163,7 +166,10 @@ export class Recorder {
     )
   }
 
-  /** A node has crashed, or has stopped by itself. Only the first report counts. */
+  /**
+   * Records that a node has crashed, or has stopped by itself. Further reports are ignored until
+   * the node starts again.
+   */
   stopped(node: NodeId, text: string): void {
     if (this.#down.has(node)) return
     this.#down.add(node)

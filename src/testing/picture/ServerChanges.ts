@@ -84,7 +84,10 @@ export class ServerChanges {
     this.#texts = texts
   }
 
-  /** `commands` are those of the step that ended in `state`. */
+  /**
+   * Returns the values that a step has changed. `state` is the state after the step, and `commands`
+   * are the commands that the step has returned.
+   */
   step(state: NodeState, commands: ReadonlyArray<Command>, toRun: ToRun): Changes {
     const changes: Changes = {}
     const fields = fieldsOf(state, toRun)
@@ -127,7 +130,10 @@ export class ServerChanges {
     return changes
   }
 
-  /** The server is down. Its disk keeps the term, the vote and the log. */
+  /**
+   * Returns the changes when the server goes down. Only the values on its disk remain: the term,
+   * the vote, the log and the snapshot.
+   */
   stopped(): Changes {
     const changes: Changes = {}
     const kept = new Map(

@@ -35,7 +35,7 @@ const roleText = ({ after, before, event }: Observed): ReadonlyArray<string> => 
   }
 }
 
-/** Lists the changes that matter. */
+/** Returns a phrase for each important effect of a step, such as a new role, a vote or a commit. */
 const effects = (observed: Observed): ReadonlyArray<string> => {
   const { after, before } = observed
   const { latest } = after.configuration

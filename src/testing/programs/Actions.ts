@@ -15,7 +15,7 @@ import { cut } from "../Values.ts"
 
 export interface Action {
   readonly text: string
-  /** The key, queue, database or machine. */
+  /** The key, queue, database or machine that the request reads or writes. */
   readonly subject: string
   /** True for a statement of a transaction that is still open. */
   readonly isTentative?: boolean

@@ -27,7 +27,10 @@ export interface Moment {
   readonly at: "Taken" | "Holding" | "BeforeWrite" | "AfterWrite" | "AfterRead"
   readonly program: Program
   readonly hold?: Hold
-  /** Holds back a write until the returned function is called. */
+  /**
+   * Present only at `BeforeWrite`. Calling it holds the write back, and returns a function that
+   * sends it.
+   */
   readonly delay?: () => () => void
 }
 
@@ -41,12 +44,12 @@ const nouns: ReadonlyArray<readonly [Area, string]> = [
 ]
 
 /**
- * Holds with a longer lease are ignored. A fault would have to outlast the lease, and the
- * simulation can't skip that time.
+ * Holds whose lease is longer than this are ignored. A fault on a holder lasts until the lease has
+ * expired, and the simulation can't skip that time, so the run would take too long.
  */
 const ttlMsMax = 3_600_000
 
-/** A key with a longer lease counts as data that expires, and not as something that is held. */
+/** A key whose lease is longer than this counts as data that expires, and not as a hold. */
 const keyTtlMsMax = 300_000
 
 export class Activity {

@@ -193,7 +193,10 @@ export class Aim implements Director {
     return this.#ambush((moment) => moment.at === at && draws.happens(0.4) ? strike(moment) : undefined, draws)
   }
 
-  /** Strikes a holder before its work, during it, or as it sends a write. */
+  /**
+   * Injects a holder's fault. It strikes just after the program has taken a lock or another hold,
+   * while it has the hold, or as it sends a write.
+   */
   #atHolder(kind: "Pause" | "Cut", marginMs: number, draws: Draws): Effect.Effect<void> {
     const { holds, lengthsMs } = this.#activity
     const preferred = holderMoments[this.#plan.seed % holderMoments.length]

@@ -22,7 +22,7 @@ interface Parts {
   readonly succeed: (place: number) => Effect.Effect<void>
 }
 
-/** The end of a fault. */
+/** The result of beginning a fault. Running `end` ends the fault. */
 export interface Ending {
   readonly end: Effect.Effect<unknown>
 }

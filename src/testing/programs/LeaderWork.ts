@@ -8,7 +8,10 @@ import type { OnEachNode } from "../../services/client/LocalNodes.ts"
 import type { Program } from "./Program.ts"
 import type { Servers } from "./Servers.ts"
 
-/** The time between two checks for a dead program. */
+/**
+ * While another program has claimed a node, a waiting program checks at this interval whether that
+ * program has died.
+ */
 const pauseMs = 250
 
 export const make = (servers: Servers): (program: Program) => OnEachNode => {

@@ -90,7 +90,10 @@ export class Link {
     this.#parts = parts
   }
 
-  /** Runs an effect that belongs to no program. */
+  /**
+   * Forks an effect on the simulator's own clock and scheduler, so that it goes on while the
+   * program is paused or dead.
+   */
   #outside<A, E>(effect: Effect.Effect<A, E>): Fiber.Fiber<A, E> {
     const { clock, simulator } = this.#parts
     const placed = effect.pipe(
@@ -150,7 +153,10 @@ export class Link {
     })
   }
 
-  /** Fails when the connection to a server was silent for some time. */
+  /**
+   * Fails with `Lost` once the link is cut or the server is paused for about `silenceMs`. This
+   * imitates a client whose probes get no answer.
+   */
   #silence(url: string): Effect.Effect<never, RaftClient.Lost> {
     const server = this.#parts.servers.processes.get(url)
     const isSilent = Effect.delay(Effect.sync(() => this.isCut || server?.isPaused === true), silenceMs / 2)

@@ -219,7 +219,10 @@ const eventsMax = 20
 const differs = "This seed gave another run when it was repeated. Take time and random numbers from Effect, "
   + "and keep all state in the layer or in the world."
 
-/** Fails with the fields of `SimulationFailed`. */
+/**
+ * Implements `Simulation.checkService`. If a seed breaks a rule, fails with the fields for a
+ * `SimulationFailed` error.
+ */
 export const check = Effect.fnUntraced(function*<W, S>(service: Service<W, S>, options: ServiceOptions) {
   validate(service, options)
   const { firstSeed = 1, seeds = 10, settleMs = 60_000 } = options

@@ -52,10 +52,10 @@ export interface Session {
   readonly work: (program: Program) => Effect.Effect<void, unknown, Needs>
   /** Runs from the beginning of the run in the operator's program, which no fault disturbs. */
   readonly operate?: (program: Program) => Effect.Effect<void, unknown, Needs>
-  /** The time between the end of all `work` and `end`. */
+  /** The pause after all programs have finished their `work`, before `end` runs. */
   readonly settleMs?: number
   readonly director?: Director
-  /** Runs in one more program when all others have ended. */
+  /** Runs last, in the operator's program, once all other programs have finished their `work`. */
   readonly end?: (program: Program) => Effect.Effect<void, unknown, Needs>
 }
 

@@ -16,7 +16,7 @@ interface Event {
   readonly subject: string | undefined
 }
 
-/** The positions of the events with which a fault strikes and ends. */
+/** The indices in the story's list of events at which a fault begins and ends. */
 interface Strike {
   readonly from: number
   to: number

@@ -46,7 +46,10 @@ export interface Aimed {
 export const isAimed = (fault: { readonly _tag: Kind }): fault is Aimed =>
   aimedKinds.some((kind) => kind === fault._tag)
 
-/** A fault that waits for a write of its program, because a random time rarely hits one. */
+/**
+ * A fault that waits for its program's `nth` write, because a fault at a random time would rarely
+ * coincide with a write.
+ */
 export interface AtWrite {
   readonly _tag: "KillBeforeWrite" | "KillAfterWrite" | "CutAfterWrite"
   readonly place: number
@@ -85,7 +88,10 @@ export const kinds = [
   "CreateAnew"
 ] as const satisfies ReadonlyArray<Kind>
 
-/** The kinds of faults that a run can ask for. */
+/**
+ * The kinds of faults that are drawn in the ordinary way, and that the option `kinds` can select.
+ * Long outages and aimed faults are planned separately.
+ */
 export type Common = Exclude<Kind, "LongOutage" | Aimed["_tag"]>
 
 /** A fault and its time, in milliseconds since the start of the run. */
@@ -121,7 +127,10 @@ export interface Scale {
   readonly faultyMs: ReadonlyArray<number>
   /** The average number of faults in a run. */
   readonly faults: number
-  /** More faults in every run: one for each `everyMs`. Each lasts `ms` and up to a second more. */
+  /**
+   * Faults that every run gets in addition. A run has one fault of `kind` for each `everyMs` of its
+   * `faultyMs`. Each lasts for `ms`, plus up to a second at random.
+   */
   readonly always?: ReadonlyArray<{ readonly kind: Common; readonly everyMs: number; readonly ms: number }>
   /**
    * Choices for the longest duration of a fault. Each fault picks one, so that short faults are as
@@ -139,7 +148,10 @@ export interface Scale {
   readonly longOutages?: { readonly share: number; readonly cues: ReadonlyArray<string> }
 }
 
-/** A run has about ten faults, so that programs get something done between them. */
+/**
+ * The default scale. It has only about ten faults in a run, so that programs get something done
+ * between them.
+ */
 export const scaleDefault: Scale = {
   sizes: [1, 3, 3],
   programs: [2, 3, 4],

@@ -40,11 +40,14 @@ export interface Parts<T extends Simulator, S extends Servers> {
     operator: Program,
     draws: Draws
   ) => (fault: Operation) => Effect.Effect<Ending>
-  /** Adds to the trace after a violation. */
+  /** Runs after a violation, to add details to the trace that help to explain it. */
   readonly explain?: (stage: Stage, operator: Program) => Effect.Effect<void>
 }
 
-/** Returns a clock with another wall time, and with the resolution of Node's timers. */
+/**
+ * Returns a clock whose wall time is `epochMs` ahead of that of `clock`. Every sleep on it lasts at
+ * least a millisecond, as with Node's timers.
+ */
 const startingAt = (clock: Clock.Clock, epochMs: number): Clock.Clock => {
   const millis = () => epochMs + clock.currentTimeMillisUnsafe()
   const nanos = () => BigInt(epochMs) * 1_000_000n + clock.currentTimeNanosUnsafe()

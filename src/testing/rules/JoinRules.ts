@@ -58,7 +58,10 @@ export class JoinRules {
     this.#figure3 = figure3
   }
 
-  /** A server has started with `state`, and has sent nothing yet. */
+  /**
+   * Begins to track a server as a joiner if it starts with an empty log and is not a member. Call
+   * it before the server has sent anything.
+   */
   sawStart({ configuration, id, log }: NodeState): void {
     this.#joiners.delete(id)
     if (log.lastIndex > 0 || isMember(configuration.latest, id)) return

@@ -10,10 +10,10 @@ import { demand } from "./Violation.ts"
 export class LevelRules {
   /** The feature levels that the committed log has set, each with the index of its entry. */
   #raised: Levels.Levels = []
-  /** The levels of the latest version of the program that has run. */
+  /** The `levels` of the state machine with the highest supported level that any server has run. */
   #newest: StateMachine["Service"]["levels"]
 
-  /** A server starts with this state machine. */
+  /** Notes the state machine with which a server starts, to keep `#newest` up to date. */
   started({ levels }: StateMachine["Service"]): void {
     if (levels !== undefined && levels.supported > (this.#newest?.supported ?? 0)) this.#newest = levels
   }

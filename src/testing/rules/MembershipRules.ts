@@ -99,7 +99,10 @@ export class MembershipRules {
     this.#diskOf = diskOf
   }
 
-  /** A server has started and has read `state` from its disk. */
+  /**
+   * Collects and checks the configurations in the log that a starting server has read from its
+   * disk.
+   */
   sawStart(state: NodeState): void {
     const { configuration, id, log } = state
     const [first] = configuration.along
@@ -117,8 +120,8 @@ export class MembershipRules {
    */
   #explained(id: NodeId, { configuration, index }: Situated): void {
     const committed = this.#figure3.configurationAt(index)
-    // A server that waits to be added may be configured with the other members, but never uses that
-    // configuration.
+    // Skip a server that waits to be added. It may start with a configuration of the other members
+    // that differs from the committed one, but it never uses that configuration.
     if (committed === undefined || (index === 0 && !isMember(configuration, id))) return
     demand(
       isSame(configuration, committed),

@@ -2,8 +2,8 @@
  * Checks rules R2 and R3. A read is served only after a majority has answered a message that the
  * leader sent in this term after the read arrived. With a lease, the answers must be so recent that
  * none of that majority can have helped to elect another leader. Messages are recognized by object
- * identity, which a network in memory preserves, so that the checks do not trust the leader's own
- * numbers of rounds and questions.
+ * identity, which a network in memory preserves. So the checks need not trust the numbers with
+ * which the servers themselves match answers to requests.
  */
 import type { RequestId } from "../../domain/Event.ts"
 import { isJoinAsk } from "../../domain/Joining.ts"
@@ -92,7 +92,8 @@ export class ReadRules {
     if (message._tag === "RequestReadIndex") {
       const sent = this.#questions.get(message) ?? Infinity
       const key = `${observed.before.id} ${from} ${message.ask}`
-      // The question may arrive twice. The answer belongs to the first arrival.
+      // The network may deliver a `RequestReadIndex` twice. Keep the step of its first arrival,
+      // because the leader's answer is checked against that one.
       if (!this.#pending.has(key)) this.#pending.set(key, { came: at.step, sent, term: message.term })
     }
   }

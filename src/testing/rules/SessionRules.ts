@@ -25,7 +25,7 @@ interface Session {
   /** The last entry that used the session. */
   readonly lastUsedAt: LogIndex
   readonly firstKept: number
-  /** The entry that was executed, by sequence number. */
+  /** Maps the sequence number of each executed command to the index of its log entry. */
   readonly executed: ReadonlyMap<number, LogIndex>
 }
 
@@ -166,7 +166,10 @@ export class SessionRules {
     return this.#fates.get(index) === "Executed"
   }
 
-  /** A server hands an entry to its state machine. */
+  /**
+   * Checks an entry that a server hands to its state machine. A session's command must be neither a
+   * repetition nor part of an expired session.
+   */
   sawApply(id: NodeId, { index, payload }: Entry): void {
     if (payload._tag !== "SessionCommand") return
     demand(
@@ -180,14 +183,17 @@ export class SessionRules {
   }
 
   /**
-   * The command at `index` needs a higher feature level than the one in force. All servers answer
-   * it in the same way, whether they hand it to their state machine or not.
+   * Records `unreadable` as the expected result of the command at `index`, which needs a higher
+   * feature level than the one in force. All servers must answer it that way, whether they hand it
+   * to their state machine or not.
    */
   refused(index: LogIndex): void {
     this.#results.set(index, [{ reply: unreadable }])
   }
 
-  /** A server's state machine has computed the result of an entry. */
+  /**
+   * Checks that a server's result for an entry equals the results that other servers have computed.
+   */
   sawResult(id: NodeId, index: LogIndex, result: Uint8Array, schema?: Computed["schema"]): void {
     const all = this.#results.get(index) ?? []
     const known = all.find((one) => sameBytes(one.reply, result) || !differInForm(one, { reply: result, schema }))
@@ -208,7 +214,10 @@ export class SessionRules {
     return this.#results.get(index ?? 0)?.some(({ reply }) => sameBytes(reply, result)) === true
   }
 
-  /** A client has received the answer to its command. */
+  /**
+   * Checks that the answer that a client has received is the result of its command's first
+   * execution.
+   */
   answered(sequenced: Pick<Sequenced, "session" | "sequence">, answer: Uint8Array): void {
     // For a command that needs a higher feature level, the leader gives the client an explanation,
     // but the state machine's result is just `unreadable`. Treat the two as the same answer.
@@ -224,13 +233,15 @@ export class SessionRules {
     )
   }
 
-  /** A client is told that its session has expired. */
+  /** Checks a refusal that tells a client that its session has expired: the log must agree. */
   expired(sequenced: Pick<Sequenced, "session" | "sequence">): void {
     const detail = () => `${describeCommand(sequenced)} is refused, but its session had not expired`
     demand(this.#expired.has(describeCommand(sequenced)), "the log alone decides when a session expires (R5)", detail)
   }
 
-  /** A client has opened a session. */
+  /**
+   * Checks that the id of a client's new session is the index of an entry that opened a session.
+   */
   opened(id: SessionId): void {
     demand(this.#opened.has(id), "a session is named by the entry that opened it (R5)", () => `session ${id}`)
   }

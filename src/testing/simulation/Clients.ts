@@ -136,7 +136,10 @@ const makeWaysOfSession = (cluster: TestCluster, options: Options, draws: Draws)
   }
 }
 
-/** Asks this node and no other. */
+/**
+ * Returns an `ask` that sends requests only to node `id`. If that node is down, the outcome is
+ * `NotApplied`.
+ */
 export const askNode = (cluster: TestCluster, id: NodeId | undefined, patienceMs: number): Client["ask"] => (request) =>
   Effect.suspend(() =>
     id !== undefined && cluster.running().includes(id)

@@ -16,7 +16,10 @@ import type { TestCluster } from "../TestCluster.ts"
 import { properties, useUpgrade } from "../versions/VersionRules.ts"
 import type { Injector } from "./Faults.ts"
 
-/** The fraction of `faultyMs` in which nodes are upgraded. The rest tests the new program. */
+/**
+ * Nodes are upgraded within this first fraction of `faultyMs`. The remaining time tests the new
+ * program under faults.
+ */
 const deployingRatio = 0.6
 
 interface Parts {
@@ -29,7 +32,10 @@ const machineNames = ({ machines }: StateMachine["Service"]): ReadonlyArray<stri
   Object.keys(machines?.supported ?? {})
 
 export class Deployment {
-  /** The state machine of the program that a node has when it starts. */
+  /**
+   * The layer for all nodes. At each start, it builds the present program's state machine if the
+   * node has been upgraded, and otherwise the earlier program's.
+   */
   readonly stateMachine: Layer.Layer<StateMachine>
   readonly #upgraded = new Set<NodeId>()
   /** The machines that the earlier program has beside the store. */

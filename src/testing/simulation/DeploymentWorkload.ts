@@ -66,9 +66,9 @@ const recording = (
   return StateMachine.around(machine.layer, {
     apply: (next, commands) => {
       commands.filter(({ command }) => CommandLevels.read(command).level === 0).forEach(keep)
-      // Record a command that needs a feature level only if this server could read it. If such a
-      // command is sent before its level is in force, only the state machines that can't read it
-      // receive it, and it has no effect.
+      // Record the other commands, which need a feature level, only after this server has applied
+      // them and could read them. A command that is sent before its level is in force reaches only
+      // the state machines that can't read it. It has no effect, so the replay must leave it out.
       return Effect.tap(
         next,
         (replies) =>

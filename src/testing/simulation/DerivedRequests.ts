@@ -16,8 +16,9 @@ const keyProbability = 0.9
 const sizeMax = 10
 
 /**
- * The share of commands that reuse an idempotency key. The handler runs only once per key, so it
- * would hardly be tested if every command used one of the three `keys`.
+ * The probability that a field which is part of the idempotency key gets one of the three `keys`,
+ * so that idempotency keys repeat. It is low because a handler runs only once per idempotency key,
+ * and would hardly be tested if most commands were repetitions.
  */
 const repetitionProbability = 0.3
 
@@ -27,7 +28,7 @@ const drawing = (
   rule?: KeyedCommands.KeyRule
 ): (draws: Draws) => unknown => {
   const { encode } = codec(schema)
-  // Clients refuse text that is no valid Unicode.
+  // Leave out values with text that is not valid Unicode, because clients refuse to send them.
   const arbitrary = Arbitrary.filter(Arbitrary.schema(schema), (value) => !textProblem(value, encode(value)))
   const isValid: (value: unknown) => boolean = Schema.is(schema)
   const unfit = (): SettingsError =>

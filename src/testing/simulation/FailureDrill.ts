@@ -81,7 +81,10 @@ const promisedFailures = Effect.fnUntraced(function*({ cluster }: Running, voter
   })
 })
 
-/** A slow disk must still store a vote within an election timeout (paper §5.6). */
+/**
+ * Draws a fault that makes a node's disk slow, or makes it hang. A slow disk stays fast enough to
+ * store a vote within an election timeout, which Raft needs for progress (paper §5.6).
+ */
 const drawDisk = ({ plan }: Running, draws: Draws, node: NodeId): Fault => {
   const { electionTimeoutMsMin } = { ...Settings.defaults, ...plan.settings }
   const slowMs = plan.calm.syncDelayMs + draws.between(1, Math.ceil(electionTimeoutMsMin / 3))

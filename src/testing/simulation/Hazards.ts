@@ -26,8 +26,8 @@ const approximations = [
 ]
 
 /**
- * Runs `work`, and reports each of those functions that returns a fraction during it. A whole
- * result, as of `pow(10, 2)`, is harmless.
+ * Runs `work`, and calls `onFraction` whenever a function in `approximations` returns a fraction
+ * during it. A whole result, such as that of `pow(10, 2)`, is harmless.
  */
 const watchingMath = <A>(work: () => A, onFraction: (name: string) => void): A => {
   const originals = approximations.map((name) => [name, Math[name]] as const)
@@ -66,8 +66,9 @@ const nodeTypeIn = ({ schemas }: Definition): string | undefined =>
     .find((name) => /^(URL|TimeZone|TimeZoneNamed|DateTimeZoned)$/.test(name ?? ""))
 
 /**
- * Checking what a snapshot of the state would lose costs the state's size from a budget. Each
- * command adds this many bytes to that budget, so a large state is checked less often.
+ * Limits how often a state is checked for data that a snapshot would lose. Each check subtracts the
+ * state's size from a budget, and each command adds this many bytes to it. So a large state is
+ * checked less often than a small one.
  */
 const surveyBytesPerCommand = 2000
 
@@ -93,7 +94,8 @@ const inspectorOf = ({ codecs, declared, schemas }: Definition, note: Note) => {
     if (after === undefined) return
     if (after.losses.length > 0) note("losses", () => `${inexact} (${after.losses.join("; ")})`)
     if (attempted(() => shrinks?.(codecs.command.encode(command))) !== true) return
-    // A longer text or a larger number in the same place doesn't count as growth.
+    // Compare only `objectBytes`, so that replacing a value with a longer text or a larger number
+    // doesn't count as growth.
     const hasGrown = after.size.objectBytes > (surveyOf(before)?.size.objectBytes ?? Infinity)
     if (hasGrown) note("shrinks", () => `the command ${lineOf(command)} ${problems.shrinks}`)
   }

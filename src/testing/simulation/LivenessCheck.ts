@@ -83,7 +83,7 @@ export const recoveryMsMax = (
   return patienceMs(plan) + logMs + snapshotMs
 }
 
-/** Returns the time limit for the current log and snapshots of a run. */
+/** Returns how long the recovery may take, given the current sizes of the logs and snapshots. */
 const boundMs = ({ cluster, plan }: Running): Effect.Effect<number> =>
   Effect.map(cluster.statuses, (statuses) =>
     recoveryMsMax(plan, {
@@ -138,7 +138,8 @@ const wholeness = Effect.fnUntraced(function*({ cluster, plan, session }: Runnin
   if (down.length > 0) return not(`${down.join(", ")} down`)
   const statuses = yield* cluster.statuses
   const members = statuses.filter(({ id }) => ids.includes(id))
-  // Without check-quorum a removed leader has no reason to step down, and does no harm.
+  // Without check-quorum, count only members as leaders. A removed leader then has no reason to
+  // step down, and does no harm.
   const leaders = (completeSettings(plan).checkQuorum ? statuses : members).filter(({ role }) => role === "Leader")
   const [leader, ...others] = leaders
   if (leader === undefined || others.length > 0) {

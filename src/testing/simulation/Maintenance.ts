@@ -47,8 +47,8 @@ export interface Maintainer {
 export interface Maintenance {
   readonly tasks: ReadonlyArray<Task>
   /**
-   * If true, the run uses `KeyValueWorkload` instead of its own workload, because that one works at
-   * every feature level.
+   * If true, the run uses `KeyValueWorkload` instead of its own workload, because
+   * `KeyValueWorkload` works at every feature level.
    */
   readonly usesSingleKeys: boolean
   readonly start: (stateMachine: Layer.Layer<StateMachine>) => Maintainer

@@ -133,7 +133,10 @@ const orderText = (order: Order): string =>
 const mayShrink = (order: Order): boolean =>
   order._tag === "Change" && order.changes.some(({ _tag }) => _tag === "Remove" || _tag === "Demote")
 
-/** Draws requests that fit a configuration, or `undefined` if no server fits. */
+/**
+ * Draws the operator's requests for a given configuration. A draw gives `undefined` if no server
+ * suits the action, such as a promotion when there is no learner.
+ */
 class Orders {
   readonly #ids: ReadonlyArray<NodeId>
   readonly #configuration: Configuration.Configuration
@@ -265,7 +268,10 @@ export class Operator {
   readonly #upgrade: ((id: NodeId) => Effect.Effect<void>) | undefined
   #isOver = false
 
-  /** `upgrade` gives a server the program of a deployment, which it needs before it is added. */
+  /**
+   * During a deployment, `upgrade` gives a server the new program. The operator calls it before it
+   * adds that server to the cluster.
+   */
   constructor(
     parts: {
       readonly cluster: TestCluster

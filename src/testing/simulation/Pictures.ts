@@ -3,7 +3,10 @@ import * as PictureFile from "../picture/PictureFile.ts"
 import * as RunRecording from "../picture/RunRecording.ts"
 import type { Report } from "./Run.ts"
 
-/** Returns a line with the name of the file, or with the error. */
+/**
+ * Writes the picture of a run. Returns a line for the report, with the name of the file or with the
+ * error.
+ */
 export const savePicture = (
   { plan, recorded }: Report,
   about: Omit<RunRecording.About, "calls">,

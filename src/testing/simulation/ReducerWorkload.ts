@@ -135,10 +135,16 @@ const untagging = (
 /** The most queries that are used to compare the state machines of two nodes. */
 const probesMax = 20
 
-/** The fewest queries for that comparison. Some of them may be equal. */
+/**
+ * The fewest queries that are used to compare two state machines. If the clients have made fewer,
+ * more are drawn, which may repeat each other.
+ */
 const probesMin = 5
 
-/** Tags commands with the id of their request. */
+/**
+ * Returns a function that gives typed access to `machine` for one request. It puts the request's
+ * `id` in front of each command.
+ */
 const accessing = <S, C, R, Q, A>(machine: StateMachine.Machine<S, C, R, Q, A>) => (asked: RequestTarget, id: number) =>
   machine.on<RequestFailure, RequestFailure, RequestFailure>({
     ...asked,

@@ -92,7 +92,8 @@ export interface Report {
 }
 
 /**
- * Waits for the last request of every client. Without faults, each must be answered or given up.
+ * Waits for the last request of every client. The faults have ended, so each request must be
+ * answered or given up in time. Otherwise this fails with a violation of "Liveness".
  */
 const answered = ({ plan }: Running, asking: Effect.Effect<void>): Effect.Effect<void, Violation> => {
   const duration = plan.clients.patienceMs + patienceMs(plan)

@@ -30,7 +30,10 @@ interface Parts {
    * attempt.
    */
   readonly attemptMs: number
-  /** The longest pause after the first attempt, in milliseconds. */
+  /**
+   * The longest pause after the first failed attempt, in milliseconds. The limit doubles with
+   * further attempts.
+   */
   readonly pauseMsMax: number
   readonly counts: Counts
   readonly needsNoEntry?: ((command: Uint8Array) => boolean) | undefined
@@ -132,8 +135,8 @@ export class SessionClient {
   }
 
   /**
-   * Sends a late copy of the command, when its client may have had the answer for long and moved
-   * on. No client waits for the result, but it is checked.
+   * Sends a copy of the command after a delay, by which time its client may have the answer and
+   * have moved on. No client waits for the result of the copy, but the session rules check it.
    */
   #straggle(command: Uint8Array, sequenced: Sequenced): Effect.Effect<void> {
     const { cluster, draws } = this.#parts

@@ -158,7 +158,7 @@ const deposers: ReadonlyArray<Kind> = ["Isolate", "Isolate", "Deaf", "Mute", "Pa
 
 const makeIds = (size: number): ReadonlyArray<NodeId> => Array.from({ length: size }, (_, i) => `n${i + 1}`)
 
-/** Odd sizes are common. A single node and even sizes happen too. */
+/** Draws the size of the cluster: mostly 3 or 5, but sometimes another size from 1 to 7. */
 const drawSize = (draws: Draws): number => draws.pick([3, 3, 3, 3, 5, 5, 5, 1, 2, 4, 6, 7])
 
 /**
@@ -409,14 +409,17 @@ export const numbersOf = (plan: Plan): ReadonlyArray<number> => {
   return all.map(({ number }) => number)
 }
 
-/** Draws limits under which sessions expire by their number, by time, or not at all. */
+/**
+ * Draws the limits of sessions. Depending on the draw, sessions expire because there are too many,
+ * because they time out, or not at all.
+ */
 const drawLimits = (draws: Draws, electionMs: number): Partial<Settings.Settings> => ({
   // No learner lags by this many entries in a run, so the choice has no effect. Keep the draw
   // anyway: without it, all later draws would change, and recorded seeds would no longer repeat
   // their runs.
   promotionLagEntriesMax: draws.pick([1e6, 1e7, 1e8, 1e9]),
-  // At least as many as there are clients, because a leader refuses new sessions while all others
-  // are in use.
+  // Allow at least as many sessions as there are clients, because a leader at the limit refuses a
+  // new session while all others are in use.
   sessionsMax: draws.pick([8, 8, 12, 10_000]),
   sessionTimeoutMs: draws.pick([electionMs, 5 * electionMs, 20 * electionMs, 3_600_000])
 })

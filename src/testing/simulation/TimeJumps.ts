@@ -12,7 +12,7 @@ const jumpsDuringFaults = 8
 /** Limits the jumps at the end of a run, because a timer may set itself again forever. */
 const jumpsAtEndMax = 20
 
-/** A timer that is more than ten years away stands for "never". */
+/** The longest jump: ten years. A timer that is further away is taken to mean "never". */
 const jumpMsMax = 10 * 366 * 86_400_000
 
 /**

@@ -23,7 +23,10 @@ import { type Invariant, observerOf } from "../rules/StateInvariants.ts"
 import { Violation } from "../rules/Violation.ts"
 import * as Rules from "./VersionRules.ts"
 
-/** The versions of both programs, and the rules of the newest one. */
+/**
+ * The machine's versions in the previous and the next program, and the user's `invariant` and
+ * `isRefusal` for the newest version.
+ */
 export interface Programs {
   readonly previous: Chain
   readonly next: Chain
@@ -38,7 +41,7 @@ interface Held {
 
 interface Command {
   readonly bytes: Uint8Array
-  /** The version that has set the timer with this command. */
+  /** Present only for the command of a timer: the version of the machine that set the timer. */
   readonly version?: number
 }
 
@@ -130,7 +133,8 @@ class Fold {
       : versionSchemasOf(this.#programs.next).convert(command.bytes, from, version)
     const isTimer = command.version !== undefined
     const both = isTimer ? undefined : this.#twinsOf(before.definition)
-    // Once the log has a command that only the next program knows, all servers run that program.
+    // A leader accepts a command that only the next program knows only once all servers run that
+    // program. So from such a command on, the replay uses the next program.
     const isNew = CommandLevels.read(bytes).level > (declared().levels?.supported ?? 0)
       || (both !== undefined && Rules.isAddition(both, bytes))
     const held = isNew ? this.#inNextProgram(before) : before

@@ -35,7 +35,10 @@ export interface Operation {
  */
 export type Claim = (ms: number, isInterval: boolean) => boolean
 
-/** Timers at least this long are taken for time limits or heartbeats, in milliseconds. */
+/**
+ * A timer of at least this many milliseconds is assumed to be a time limit or a heartbeat, so
+ * `claimWhile` doesn't make the clock wait for it.
+ */
 export const limitMsMin = 1000
 
 /** Returns a `Claim` that makes the clock wait for short one-shot timers while `isWaiting()`. */

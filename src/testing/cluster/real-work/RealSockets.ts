@@ -36,7 +36,10 @@ interface NodeSocket extends Socket {
 
 interface Traffic {
   read: number
-  /** The bytes that had been written when data last arrived. */
+  /**
+   * The socket's `bytesWritten` when data last arrived. Those bytes count as answered, and any
+   * later ones as a request that still waits for its answer.
+   */
   answered: number
   expectedUntilMs: number
   /** The real time at which unanswered bytes were first seen. */

@@ -64,13 +64,19 @@ const unlessAll = (values: Values, count: number): Values => values?.length === 
 
 const padded = (value: number): string => String(value).padStart(2, "0")
 
-/** Returns the distance of values that fill a field evenly, such as 15 for 0, 15, 30, 45. */
+/**
+ * Returns the step if the values begin at 0 and divide a field of `size` evenly, such as 15 for the
+ * minutes 0, 15, 30, 45. Otherwise returns `undefined`.
+ */
 const stepOf = (values: ReadonlyArray<number>, size: number): number | undefined => {
   const step = size / values.length
   return values.length > 1 && values.every((value, i) => value === i * step) ? step : undefined
 }
 
-/** More times than this are not listed. */
+/**
+ * A schedule with more times or minutes than this gets no description, because the list would be
+ * too long.
+ */
 const listedMax = 6
 
 const isRun = (values: ReadonlyArray<number>): boolean =>
@@ -83,7 +89,10 @@ const hoursText = (hours: ReadonlyArray<number>): string | undefined => {
   return undefined
 }
 
-/** Describes a schedule that has more than one time in an hour. */
+/**
+ * Describes a schedule that runs at even intervals within the hour, such as "every 15 minutes from
+ * 09:00 to 17:59".
+ */
 const often = (minutes: Values, hours: Values): string | undefined => {
   const step = minutes === undefined ? 1 : stepOf(minutes, 60)
   const within = hours === undefined ? "" : hoursText(hours)

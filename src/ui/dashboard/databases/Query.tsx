@@ -69,7 +69,7 @@ const Form = ({ isBusy, onInput, onRun, sql }: {
 
 export const Query = ({ database, given, onChange }: {
   readonly database: string
-  /** A statement to run at once. */
+  /** A statement from the surrounding page. Each new one is put into the editor and run at once. */
   readonly given: { readonly sql: string } | undefined
   readonly onChange: () => void
 }): VNode => {

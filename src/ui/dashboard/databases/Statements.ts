@@ -69,12 +69,15 @@ export const listTables = async (database: string): Promise<ReadonlyArray<Table>
     }
   })
 
-/** The most pages of 4 KiB that a measurement reads, of a table and of each of its indexes. */
+/**
+ * The most pages of 4 KiB that a measurement of a table's size reads. The limit applies separately
+ * to the table and to each of its indexes.
+ */
 export const pagesMax = { quick: 2048, thorough: 131_072 } as const
 
 export interface Size {
   readonly rows: number
-  /** Includes the indexes. */
+  /** The size of the table and its indexes together. */
   readonly bytes: number
   /**
    * True if the measurement stopped at its limit of pages, so the table is larger than reported.

@@ -13,7 +13,7 @@ const comparedBytesMax = 1 << 20
 const contextLength = 200
 const differenceLength = 2000
 
-/** Marks the part of a line that differs from the other one. */
+/** Shows `line`, and highlights the part in which it differs from `other`. */
 const Changed = ({ line, other }: { readonly line: string; readonly other: string }): VNode => {
   const max = Math.min(line.length, other.length)
   let start = 0

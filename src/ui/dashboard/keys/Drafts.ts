@@ -12,9 +12,15 @@ import type { Outcome } from "./Writes.ts"
 export type State = Outcome | { readonly _tag: "Idle" | "Sending" | "Unknown" }
 
 export interface Draft {
-  /** The key as the user has seen it, or `undefined` for a new one. */
+  /**
+   * The stored key as the user has seen it, or `undefined` for a new key. Saving succeeds only if
+   * the key has not changed since.
+   */
   readonly seen: StoredKey | undefined
-  /** The text from which the editor began, with its line breaks. */
+  /**
+   * The text before the user's edits, with its original line breaks, which the editor turns into
+   * `\n`.
+   */
   readonly original: string
   readonly text: string
   readonly isHex: boolean
@@ -27,13 +33,19 @@ export interface Draft {
   readonly file?: { readonly name: string; readonly bytes: Uint8Array<ArrayBuffer> }
 }
 
-/** An editor with longer text would block the page. Such values can be replaced by a file. */
+/**
+ * The largest values that can be edited as text and as hex, because an editor with more would block
+ * the page. A larger value can only be replaced by a file.
+ */
 const textBytesMax = 256 << 10
 const hexBytesMax = 32 << 10
 
 const encoder = new TextEncoder()
 
-/** Returns a new draft of the key `seen`. It starts with `other` if given, else with its value. */
+/**
+ * Returns a new draft for the key `seen`. The draft starts with the key's value, or with `other` if
+ * that is given, as when the user restores an earlier version.
+ */
 export const begin = (seen: StoredKey | undefined, other?: Uint8Array<ArrayBuffer>): Draft => {
   const value = other ?? seen?.value ?? new Uint8Array()
   const text = decode(value)

@@ -19,7 +19,10 @@ export interface Sources {
   readonly deletions: Promise<ReadonlyArray<number>>
 }
 
-/** Yields the changes up to `revision`, until history ends. */
+/**
+ * Yields the key's changes from `revision` backwards, until the store's history has no earlier
+ * ones.
+ */
 export async function* changesOf(revision: number, { deletions, versionAt }: Sources): AsyncGenerator<PastChange> {
   let at = revision
   try {

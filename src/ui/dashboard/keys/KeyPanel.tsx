@@ -110,7 +110,8 @@ const ShownValue = ({ at, hasFocus, keyName, onEdit }: ValueProps & {
 const StoredValue = ({ at, keyName }: ValueProps): VNode => {
   const { isEnabled } = useChanges()
   const [draft, change] = useDraft(keyName)
-  // Start as edited if there is a draft already, as there is for a new key.
+  // `wasEdited` gives the focus to the "Edit" button when the editor closes. It starts as true if
+  // the editor is open from the beginning, as it is for a new key.
   const [wasEdited, setEdited] = useState(draft !== undefined)
   const [hasHistory, showHistory] = useState(false)
   const { stored } = at

@@ -9,7 +9,7 @@ export interface Change {
   readonly type: "put" | "delete"
   readonly key: Key
   readonly revision: number
-  /** 1 if the key was created. */
+  /** The key's version after the change. It is 1 if the change has created the key. */
   readonly version: number
 }
 

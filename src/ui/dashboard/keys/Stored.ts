@@ -13,7 +13,10 @@ export interface Current {
   readonly changedMs: number
 }
 
-/** A key that changes all the time is read again after this pause. */
+/**
+ * If a key changes while it is being read, the next read waits for this long. That limits the
+ * requests for a key that changes all the time.
+ */
 const pauseMs = 200
 
 const wait = (durationMs: number) => new Promise((resolve) => setTimeout(resolve, durationMs))

@@ -95,7 +95,10 @@ const TreeRow = (props: RowProps): VNode => {
   return useMemo(() => rowOf(props), [content, row.kind === "entry" && row.isOpen, isActive, isSelected])
 }
 
-/** Returns whether the row shows the selected key, or the selected prefix. */
+/**
+ * Returns true if `row` is the selected one. If a key and a prefix both have the selected name,
+ * only the row of the prefix counts.
+ */
 const isRowOf = (row: Row, selected: Key, rows: ReadonlyArray<Row>): boolean =>
   row.kind === "entry" && row.entry.path === selected
   && (row.entry.isPrefix || !rows.some(({ id }) => id === idOf({ ...row.entry, isPrefix: true })))

@@ -31,12 +31,15 @@ export class EtcdLocks {
     this.#index = index
   }
 
-  /** The keys of the leases that were read. */
+  /** The keys of each lease, as of the last `refresh`. */
   get keys(): ReadonlyMap<string, ReadonlyArray<KeyFields>> {
     return this.#keys
   }
 
-  /** Looks for locks among the keys of `leases`, and reads all keys that were found until now. */
+  /**
+   * Looks for keys of etcd locks among the keys of `leases`. Then reads all such keys, including
+   * those from earlier calls, and updates the index with them.
+   */
   async refresh(leases: ReadonlyArray<LeaseKeys>): Promise<void> {
     this.#keys = new Map(leases.flatMap(({ keys, lease }) => keys === undefined ? [] : [[lease, keys]]))
     for (const [lease, keys] of this.#keys) {

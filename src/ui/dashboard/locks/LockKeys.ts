@@ -61,7 +61,10 @@ const decoder = new TextDecoder()
 
 const decodeBase64 = (text: string): string => decoder.decode(Uint8Array.from(atob(text), (char) => char.charCodeAt(0)))
 
-/** Returns the lock to which a key of a lease belongs, if its name says so. */
+/**
+ * Returns the lock of Titan or etcd that a key of `lease` belongs to, judging by the key's name.
+ * Returns `undefined` for other keys.
+ */
 export const ownerIn = (key: string, lease: string): Owner | undefined =>
   ownerOf(key) ?? etcdOwnerOf(key, Number(lease))
 

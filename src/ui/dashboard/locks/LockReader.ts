@@ -112,7 +112,10 @@ export class LockReader {
     this.#publish = publish
   }
 
-  /** Runs until the signal aborts. `report` gets the present problem after each step. */
+  /**
+   * Watches and polls until the signal aborts. After each attempt, calls `report` with the current
+   * error, or with `undefined` if there is none.
+   */
   async run(report: (problem: RequestFailed | undefined) => void): Promise<void> {
     const problems = new Map<string, RequestFailed>()
     const repeat = async (name: string, step: (succeeded: () => void) => Promise<number>) => {

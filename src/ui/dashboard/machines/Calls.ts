@@ -21,7 +21,10 @@ export interface Description {
 
 const pathOf = (...names: ReadonlyArray<string>): string => ["v1/machines", ...names.map(encodeURIComponent)].join("/")
 
-/** Returns `undefined` if the leader knows no procedures of the machine. Throws `RequestFailed`. */
+/**
+ * Loads the description of a machine's procedures. Returns `undefined` if the leader knows none.
+ * Throws `RequestFailed`.
+ */
 export const describeMachine = async (machine: string | undefined): Promise<Description | undefined> => {
   try {
     // The status has no name for a machine that runs without the store, so ask for the list.

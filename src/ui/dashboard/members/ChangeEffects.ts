@@ -77,7 +77,9 @@ export const judge = ({ after, before }: Preview, { notStoring, refusing = [], s
   return { isSafe, text: `${why}Safe. ${rest}.` }
 }
 
-/** Returns what else the operator should know. */
+/**
+ * Returns sentences about further effects of a change, such as that the leader hands over first.
+ */
 export const notesOn = (
   change: MemberChange,
   { hasAllVoters, leader, silent, viewedFrom }: Situation
@@ -123,7 +125,7 @@ export const titleOf = ({ id, kind }: MemberChange): string =>
     lead: `Let ${id} lead`
   })[kind]
 
-/** Says what has been done. */
+/** Returns the sentence that the page shows after a change has succeeded. */
 export const doneText = (change: MemberChange, { hasAllVoters }: Pick<Situation, "hasAllVoters"> = {}): string => {
   const { id, kind } = change
   if (kind === "add") {

@@ -12,7 +12,10 @@ export type Asked =
   | { readonly state: "possible"; readonly found: Preview | undefined }
   | { readonly state: "refused"; readonly error: RequestFailed }
 
-/** The pauses while the user types, and before a refused change is checked again. */
+/**
+ * The page asks for a preview once the user has stopped typing for `typingMs`. If the leader
+ * refuses the change, the page asks again after `againMs`.
+ */
 const typingMs = 250
 const againMs = 2000
 

@@ -5,13 +5,19 @@ import type { Member, ServerStatus } from "../../../services/status/ServerStatus
 
 export interface Progress {
   readonly text: string
-  /** From 0 to 1, while the member gets the data. */
+  /**
+   * The fraction of the data that the member has, from 0 to 1. It is set only while the member
+   * catches up.
+   */
   readonly share: number | undefined
   /** True if the leader has heard from the member. */
   readonly hasAnswered: boolean
 }
 
-/** Returns the part of the snapshot or of the log that a follower has. */
+/**
+ * Returns the fraction of the leader's log that a follower has. While the leader sends it a
+ * snapshot, returns the fraction of that snapshot instead.
+ */
 const shareOf = (leader: ServerStatus, id: string): number => {
   const sending = leader.sending.find(({ to }) => to === id)
   if (sending !== undefined) return sending.offset / Math.max(1, sending.sizeBytes)

@@ -50,7 +50,10 @@ const findEarlier = (events: ReadonlyArray<ClusterEvent>, untilMs: number): Read
     : [{ server: lost.about, term: lost.term, fromMs: -Infinity, toMs: lost.timeMs, isOver: true }]
 }
 
-/** Returns the leaders in their order. `fromMs` is -Infinity for one from before the events. */
+/**
+ * Returns the period of each leader, oldest first. `fromMs` is -Infinity for a leader that was
+ * elected before the oldest known event.
+ */
 export const findReigns = (events: ReadonlyArray<ClusterEvent>, view: ClusterView): ReadonlyArray<Reign> => {
   const elected = findElected(events)
   const reigns = elected.map((event, i): Reign => {

@@ -1,4 +1,4 @@
-/** All positions of all logs as complete numbers, on request. */
+/** A collapsed table with each server's term and log indices, with all their digits. */
 import type { VNode } from "preact"
 import type { ClusterView } from "../../../server/ui/Protocol.ts"
 import { positionsOf } from "./LogScale.ts"

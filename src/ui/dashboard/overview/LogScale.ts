@@ -31,7 +31,7 @@ export const scaleOf = (statuses: ReadonlyArray<ServerStatus>): Scale => {
   return { start, span: roundUp(Math.max(spanMin, end - start)) }
 }
 
-/** The share of each bar that stands for everything before the axis. */
+/** The fraction of each bar, at its left end, that stands for all entries before `Scale.start`. */
 const before = 0.06
 
 /** Returns the distance of an index from the left end of a bar, from 0 to 1. */

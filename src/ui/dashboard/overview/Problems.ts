@@ -56,9 +56,9 @@ export const presentTopic = (view: ClusterView, topic: Topic): Topic =>
     : topic
 
 /**
- * The age at which the last view of the cluster counts as outdated. Servers send several views a
- * second, but the limit is higher while the connection is open, because the server may only be
- * busy.
+ * The age at which the last view of the cluster counts as outdated, in milliseconds. Servers send
+ * several views a second. The limit is higher while the connection is still open, because the
+ * server may then only be busy.
  */
 const ageMsMax = { connected: 3000, lost: 1000 }
 

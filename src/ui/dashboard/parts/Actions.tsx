@@ -14,7 +14,10 @@ export interface Actions {
   /** True while a change is under way. */
   readonly isBusy: boolean
   readonly result: Result | undefined
-  /** Performs a change, and shows the sentence that it returns, unless that is empty. */
+  /**
+   * Runs `change`, and shows the sentence that it returns, unless that is empty. Meanwhile `change`
+   * can report its progress with `show`.
+   */
   readonly run: (change: (show: (text: string) => void) => Promise<string>) => void
 }
 

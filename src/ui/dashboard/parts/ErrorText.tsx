@@ -1,4 +1,4 @@
-/** An error: its first line, and all of it on request. */
+/** Shows the first line of an error. The user can expand it to see the whole text. */
 import type { VNode } from "preact"
 
 export const ErrorText = ({ text }: { readonly text: string }): VNode => {

@@ -20,7 +20,10 @@ export const ofBytes = (bytes: Uint8Array): Key => {
   return key
 }
 
-/** Most keys are ASCII, whose characters are their bytes. */
+/**
+ * Detects ASCII text, which needs no conversion because each character equals its UTF-8 byte. Most
+ * keys are ASCII.
+ */
 const isAscii = (text: string): boolean => !/[\u0080-\uFFFF]/.test(text)
 
 export const ofText = (text: string): Key => isAscii(text) ? text : ofBytes(encoder.encode(text))

@@ -17,7 +17,7 @@ export interface Polled<A> {
   /** Why the data may be outdated, or `undefined`. */
   readonly problem: RequestFailed | undefined
   readonly aheadMs: number
-  /** Asks at once, as after a change. */
+  /** Polls again without waiting for the pause to end. Call it after a change. */
   readonly refresh: () => void
 }
 

@@ -35,7 +35,7 @@ export const seesBelow = (limits: Limits | undefined, prefix: Key): boolean =>
 
 const lockAreas = ["locks", "elections", "semaphores", "barriers"] as const
 
-/** Returns true if the token has a right for something on a page. */
+/** Returns true if the token may read at least some of the data that `page` shows. */
 export const seesPage = (limits: Limits | undefined, page: string): boolean => {
   if (limits === undefined) return true
   const { databases, prefixes } = limits.read
@@ -43,7 +43,8 @@ export const seesPage = (limits: Limits | undefined, page: string): boolean => {
     case "keys":
       return prefixes.length > 0
     case "locks":
-      // Any key of the user can have a lease, or be a lock of etcd.
+      // A right for any key outside of Titan's own prefix is enough, because such a key can have a
+      // lease, or be a lock of an etcd client.
       return prefixes.some((prefix) => !prefix.startsWith(ownPrefix)) ||
         lockAreas.some((area) => seesBelow(limits, prefixOf(area)))
     case "jobs":

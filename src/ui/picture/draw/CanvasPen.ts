@@ -39,7 +39,10 @@ const names: ReadonlyArray<Color> = [
 
 const paths = new Map<string, Path2D>()
 
-/** Keeps the shapes of symbols, which are drawn again and again. */
+/**
+ * Returns the `Path2D` for SVG path data. It is cached, because the same symbols are drawn again
+ * and again.
+ */
 const findPath = (data: string): Path2D => {
   const found = paths.get(data)
   if (found !== undefined) return found

@@ -194,7 +194,10 @@ const drawCalls = (pen: Pen, { calls, run }: Scene, { callX }: Geometry, view: V
   }
 }
 
-/** Writes the times of events on the axis, as close as they fit. */
+/**
+ * Writes the times of events on the axis. It skips a time that would be too close to the previous
+ * one, unless its event is selected.
+ */
 const drawTimes = (pen: Pen, { layout, run }: Scene, { left }: Geometry, view: View): void => {
   let last = -Infinity
   for (let i = findFrom(layout, view.top - 40); i < layout.shown.length; i++) {

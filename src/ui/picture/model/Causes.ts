@@ -75,8 +75,8 @@ const directCauses = (run: Run, event: number): ReadonlyArray<number> => {
   if (message === undefined && roleName(changes["role"]) === "PreCandidate") return presentOf(findFailure(run, event))
   const found: Array<number | null | undefined> = [message?.sentBy]
   for (const mark of marks) {
-    // A follower's append is caused by the message alone. Only a leader's has an earlier local
-    // cause.
+    // An append that follows a message, as on a follower, is caused by that message alone. So look
+    // for an earlier step of the same server only if there is no message, as on a leader.
     if (mark !== "Append" || message === undefined) found.push(findBefore(run, event, needs[mark] ?? []))
   }
   if (marks.includes("Apply") || marks.includes("Commit")) found.push(findEntry(run, event))

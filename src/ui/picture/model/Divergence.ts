@@ -7,9 +7,9 @@ import { isMachine, namesIn } from "./Machine.ts"
 import { appliedIndex, eventAt, type Run } from "./Run.ts"
 
 export interface Divergence {
-  /** The last entry that both have applied. */
+  /** The index of the log entry after which the states of the two servers differ. */
   readonly index: number
-  /** The event that made the difference visible, and the one that it is compared with. */
+  /** `event` applied that entry on one server, and `other` applied it on the other server. */
   readonly event: number
   readonly other: number
 }

@@ -18,11 +18,14 @@ const line = (depth: number, text: string, change: JsonLine["change"]): JsonLine
 
 const nameOf = (name: string | undefined): string => name === undefined ? "" : `${name}: `
 
-/** Recordings keep deeper parts of a state as JSON text, which needs no further quotes. */
+/**
+ * Formats a value that has no fields. Recordings store deeply nested parts of a state as JSON text,
+ * so a string that begins with `[` or `{` is shown without further quotes.
+ */
 const leafText = (value: Json): string =>
   typeof value === "string" && /^[[{]/.test(value) ? value : JSON.stringify(value)
 
-/** Formats a value whose parts all have the same `change`. */
+/** Formats a value, and marks all its lines with the same `change`, such as added or removed. */
 const formatAll = (
   value: Json,
   name: string | undefined,

@@ -34,13 +34,16 @@ export interface Layout {
   readonly shown: ReadonlyArray<number>
   readonly height: number
   readonly folds: ReadonlyArray<Fold>
-  /** Returns the height at which an event is drawn, or at which it would be. */
+  /**
+   * Returns the vertical position at which an event is drawn. For a hidden event, returns the
+   * position at which it would be drawn.
+   */
   readonly heightOf: (event: number) => number
   readonly heightAt: (ms: number) => number
   readonly timeAt: (height: number) => number
 }
 
-/** Quiet times longer than this are folded. */
+/** A period without shown events that is longer than this is drawn as a `Fold`. */
 const foldedMs = 24
 const foldHeight = 40
 const pixelsPerMs = 2

@@ -13,7 +13,7 @@ export interface Position {
   readonly hiddenKinds: ReadonlySet<Kind>
   readonly key: string
   readonly hasHeartbeats: boolean
-  /** Shows only the causes. */
+  /** If true, the diagram shows only the event `explained` and its causes. */
   readonly isBrief: boolean
 }
 

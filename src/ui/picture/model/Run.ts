@@ -80,7 +80,8 @@ export const valueAt = (run: Run, node: number, path: string, event: number): Js
 export const appliedIndex = (run: Run, event: number): number | undefined => {
   const { changes, marks, text } = eventAt(run, event)
   if (!marks.includes("Apply")) return undefined
-  // The text has the entries of this event. `lastApplied` may already count later ones.
+  // Prefer the index in the event's text, because `lastApplied` may already include entries that
+  // later events have applied.
   const found = /^applies entr(?:y|ies \d+ to) (\d+)/.exec(text)
   if (found !== null) return Number(found[1])
   return typeof changes["lastApplied"] === "number" ? changes["lastApplied"] : undefined

@@ -19,7 +19,7 @@ interface Props {
   readonly highlighted: ReadonlySet<number> | undefined
   readonly onSelect: SetPosition
   readonly onView: (view: Window) => void
-  /** Receives a function that scrolls to a height. */
+  /** This component sets `current` to a function with which its parent can scroll the diagram. */
   readonly scrollTo: { current: (top: number) => void }
 }
 
@@ -43,7 +43,7 @@ const selectHit = (run: Run, { _tag, index }: Hit, set: SetPosition): void => {
   if (typeof event === "number") set({ event, call: undefined })
 }
 
-/** Keeps the selected event in sight, in the middle if it was not visible before. */
+/** Scrolls the selected event to the middle of the view if it is out of sight or near an edge. */
 const useSelectedInSight = (
   area: RefObject<HTMLElement | null>,
   { layout }: Scene,

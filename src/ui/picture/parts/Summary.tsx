@@ -6,7 +6,10 @@ import { eventAt, type Run } from "../model/Run.ts"
 import { violationEvent } from "../model/Steps.ts"
 import { duration, moment } from "../model/Words.ts"
 
-/** Copies a text, also where the browser denies the clipboard to local files. */
+/**
+ * Copies the text of an element. Falls back to `execCommand`, because browsers may deny
+ * `navigator.clipboard` to a page that is a local file.
+ */
 const copy = async (source: HTMLElement): Promise<void> => {
   try {
     await navigator.clipboard.writeText(source.textContent)

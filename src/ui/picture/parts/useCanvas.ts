@@ -41,7 +41,10 @@ const useColorChanges = (): number => {
   return count
 }
 
-/** Draws at every render, or only if one of `inputs` has changed. */
+/**
+ * Calls `draw` after every render. With `inputs`, calls it only when one of them, the size or the
+ * colors have changed.
+ */
 export const useCanvas = (
   canvas: RefObject<HTMLCanvasElement | null>,
   { height, width }: Size,
