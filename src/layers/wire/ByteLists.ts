@@ -6,8 +6,7 @@
  * numbers = u48 × as many as there are
  * ```
  *
- * Batches use this encoding because Schema's arrays process each item several times
- * (own encodings saved 25 of 83 µs of CPU time per put, with 1,000 in flight).
+ * Batches use this encoding because Schema's arrays process each item several times.
  */
 import { Buffer } from "node:buffer"
 import { readU32, readU48 } from "./Bytes.ts"

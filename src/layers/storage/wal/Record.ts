@@ -20,8 +20,7 @@
  * A `start` part moves the beginning of the log to just after `prev`, because a snapshot covers
  * everything up to there. `last` is where the log before this record ends. Kind 0 keeps the entries
  * after `prev`, and kind 1 drops the whole log. The entries of the same record follow. A start
- * always comes with a configuration, and the last configuration is the one that counts. Records
- * without a start are of the same version 1.
+ * always comes with a configuration, and the last configuration is the one that counts.
  *
  * ## A torn tail, and damage
  *
