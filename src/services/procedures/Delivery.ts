@@ -186,7 +186,7 @@ export class Delivery<R> {
     return Effect.gen(function*() {
       for (let looks = 0; mustWait(); looks++) {
         const reason = looks % 60 === quietLooks ? consumer.waitsBecause : undefined
-        if (reason !== undefined) yield* Effect.logWarning(`a consumer waits: ${reason}`)
+        if (reason !== undefined) yield* Effect.logWarning(`the consumer ${consumer.name} waits: ${reason}`)
         yield* pause
       }
       consumer.waitsBecause = undefined
