@@ -122,7 +122,10 @@ const toError = (failures: Failures, deadlineMs: number): SubscriptionFailed => 
 /** Returns whether no server can serve the subscription, even if the client keeps trying. */
 const areLasting = ({ all }: Failures): boolean => lasting.some(({ is }) => all.length > 0 && all.every(is))
 
-/** Returns true if the state machine has refused the request, as it would on every server. */
+/**
+ * Returns true if the request would fail on every server, for example because the state machine
+ * refuses it, or because a message is too large to send.
+ */
 const isRefused = (failure: Failure): failure is SubscriptionFailed =>
   failure._tag === "SubscriptionFailed" && failure.reason === "Refused"
 

@@ -189,9 +189,9 @@ const keepReceived = Effect.fnUntraced(function*(state: State, from: string, com
 })
 
 /**
- * Gives a complete `.partial` file its final name by calling `name`. If that fails because the disk
- * is full, the file is cleaned up as usual. After any other error, the rename may have happened, so
- * the file is not deleted and its pages are not freed.
+ * Renames a complete `.partial` file to a `.snapshot` or `.received` by calling `name`. If that
+ * fails because the disk is full, the file is cleaned up as usual. After any other error, the
+ * rename may have happened, so the file is not deleted and its pages are not freed.
  */
 const rename = (state: State, name: typeof publish, file: PartialSnapshot.PartialSnapshot, complete: Complete) =>
   Effect.suspend(() => {

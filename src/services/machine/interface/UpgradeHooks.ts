@@ -17,7 +17,10 @@ export interface UpgradeHooks {
   /** The program has all versions from `oldest` to `newest`. */
   readonly oldest: number
   readonly newest: number
-  /** The first version whose definition lacks the option `version`. The node warns about it. */
+  /**
+   * The first version that upgrades an earlier one and lacks the option `version`. The node warns
+   * about it.
+   */
   readonly unnumbered?: number | undefined
   /**
    * The latest version that needs the option `isKnown` but lacks it. A version needs that option if

@@ -38,7 +38,7 @@ const isPlain = (value: unknown): value is Fields =>
   Predicate.isObject(value) && Object.getPrototypeOf(value) === Object.prototype
 
 /**
- * Returns true for a field that is neither an object nor `undefined`. A command with only scalar
+ * Returns true for a field that is not an object, `null` or `undefined`. A command with only scalar
  * fields needn't be `normalized`, because its schema fixes the order of the fields.
  */
 const isScalar = (value: unknown): boolean => value !== undefined && typeof value !== "object"

@@ -52,8 +52,8 @@ class LevelExchange {
   readonly #now: () => number
   #tokens = 0
   /**
-   * The time at which `confirm` last asked all members. It is cleared when a new or restarted peer
-   * answers, so that `confirm` asks again.
+   * The time at which `confirm` last asked the members whose announcements are known. It is cleared
+   * when a new or restarted peer answers, so that `confirm` asks again.
    */
   #roundMs: number | undefined
 

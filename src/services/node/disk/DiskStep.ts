@@ -82,7 +82,7 @@ export interface Step {
 
 /**
  * If no entry has been applied since the last attempt to make room, the next attempt waits this
- * long.
+ * long. It doesn't wait if the room is below the margin and the disk doesn't count as full yet.
  */
 const repeatMs = 5000
 

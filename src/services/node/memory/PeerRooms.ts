@@ -44,8 +44,8 @@ export interface Parts extends Pick<NodeBase, "now" | "state"> {
 const unknown: Room = { used: 0, max: 1, isHeap: true }
 
 /**
- * Returns false if a server's use of memory is unknown because it has sent no note. A server on
- * Bun, for example, never sends one.
+ * Returns false if a server's use of memory is unknown, because its note is missing, expired or
+ * unreadable. A server on Bun, for example, never sends one.
  */
 export const isKnown = ({ max }: Room): boolean => max !== unknown.max
 

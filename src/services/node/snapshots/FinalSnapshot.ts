@@ -12,8 +12,8 @@ import type { NodeBase } from "../NodePart.ts"
 import type { Compactor } from "./Compactor.ts"
 
 /**
- * True if closing a node's scope counts as a planned stop, which takes a final snapshot. Tests set
- * it to false to simulate a crash.
+ * True if closing a node's scope counts as a planned stop. Only a planned stop may take a final
+ * snapshot. Tests set it to false to simulate a crash.
  */
 export const IsPlanned = Context.Reference<boolean>("titan/IsStopPlanned", { defaultValue: () => true })
 
