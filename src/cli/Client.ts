@@ -54,8 +54,8 @@ export interface Flags extends Credentials.Given {
 const timeoutMsDefault = 5000
 
 /**
- * `--timeout-ms`: how long a command keeps trying. It has no default here, because each command
- * sets its own.
+ * `--timeout-ms`: how long a command keeps trying. The `default` below is only shown to users. Each
+ * command applies its own default.
  */
 export const timeoutMs = Sources.int("timeout-ms", {
   meaning: "How long to try, in milliseconds",
@@ -244,8 +244,8 @@ export const withClient = <A, E, R = never>(
 
 /**
  * Runs `effect` with a client for the members at `urls`. If this machine can't reach a member, a
- * server of `--endpoint` forwards the request to it. The URLs of `--endpoint` also decide whether
- * the token may be sent without TLS.
+ * server of `--endpoint` forwards the request to that member. If all URLs of `--endpoint` use TLS,
+ * the client doesn't connect to a member without TLS, because that would expose the token.
  */
 export const atMembers = <A, E>(
   given: Flags,
@@ -279,8 +279,9 @@ export const toFailed = (error: Refusal): CommandFailed => {
   const { _tag: tag, message, outcome, part } = error
   return new CommandFailed({
     // `part` is set if the token has no right to some part of the data. Such an error gets the
-    // general exit code `failed`, whatever its tag. Otherwise a watch that lacks a right would exit
-    // with "cluster unavailable", because it has the same tag as an interrupted watch.
+    // general exit code `failed`, whatever its tag. For example, a watch that is refused for lack
+    // of a right has the same tag as an interrupted watch, and would otherwise exit with "cluster
+    // unavailable".
     exitCode: part === undefined ? ErrorTable.rowOf(tag)?.exitCode ?? failed : failed,
     part,
     message,
@@ -290,9 +291,9 @@ export const toFailed = (error: Refusal): CommandFailed => {
 }
 
 /**
- * Converts the error of a read. Reads have the same errors as writes, whose messages say "not
- * applied", so this writes "not answered" instead. If the error is itself the answer, such as that
- * there is no such lease, it writes neither.
+ * Converts the error of a read. Reads share their errors with writes, so a message may begin with
+ * "not applied". This function replaces that prefix by "not answered". It drops the prefix if the
+ * error is itself an answer, such as "there is no such lease".
  */
 export const toReadFailure = (error: Refusal): CommandFailed => {
   const { exitCode, message, part, tag } = toFailed(error)
@@ -368,7 +369,8 @@ export const printBytes = (bytes: Uint8Array) =>
   Effect.gen(function*() {
     const stdio = yield* Stdio.Stdio
     const parts = (yield* stdio.stdoutIsTerminal) ? [bytes, new TextEncoder().encode("\n")] : [bytes]
-    // `OutputErrors.ts` reports output errors. A reader that closes the pipe early causes none.
+    // Ignore write errors here, because `OutputErrors.ts` watches stdout and reports them. A reader
+    // that closes the pipe early doesn't count as an error.
     yield* Effect.ignore(Stream.run(Stream.fromIterable(parts), stdio.stdout()))
   })
 

@@ -3,8 +3,8 @@
  * keeps only what V8 compiles before a script runs. V8 compiles most functions when they are first
  * called, and that takes a fifth of a short command's time.
  *
- * `process.getBuiltinModule` loads less than `import`, which reads every export of a module and so
- * loads everything that Node loads only when needed.
+ * This module gets Node's modules with `process.getBuiltinModule`, to start faster. An `import`
+ * reads every export of a module, and so also loads the parts that Node would load lazily.
  */
 import type { Script } from "node:vm"
 import * as StackTraces from "./StackTraces.ts"
@@ -29,7 +29,10 @@ const read = (cache: string, source: Uint8Array): Buffer | undefined => {
   }
 }
 
-/** Another version of Node may still be in use, so its code stays for 30 days. */
+/**
+ * The cache files of another version of Node are kept for 30 days after they were written, because
+ * that version may still be in use.
+ */
 const otherVersionMsMax = 30 * 24 * 3_600_000
 
 /**

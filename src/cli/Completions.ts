@@ -1,6 +1,7 @@
 /**
- * `titan --completions SHELL`: adds to the completions of `effect/cli` what `Setting.ts` knows
- * about values: which are files, directories, or one of a few words.
+ * `titan --completions SHELL`: extends the shell completions of `effect/cli`, so that a flag's
+ * value completes to a file, a directory, or one of a few words. `Setting.ts` says which of these a
+ * flag takes.
  */
 import * as CliConfig from "effect/cli/CliConfig"
 import * as Completions from "effect/cli/Completions"
@@ -50,8 +51,8 @@ const flag = GlobalFlag.Action({
 })
 
 /**
- * Installs these completions. Removes the global `--log-level`, because only `titan serve` has a
- * log, and has this flag itself.
+ * Replaces the built-in `--completions` by the one above. Also removes the global `--log-level`,
+ * because only `titan serve` has a log, and it declares its own `--log-level`.
  */
 export const layer = CliConfig.layer({
   builtIns: GlobalFlag.BuiltIns.filter((one) => one !== GlobalFlag.LogLevel)

@@ -31,8 +31,9 @@ const look = (path: string): Found => {
 const lineBytesMax = 256
 
 /**
- * Returns the program that a script names in its first line, or `undefined`. A carriage return at
- * the end belongs to the name, because systems read it like that.
+ * Returns the interpreter that a script names in its `#!` line, or `undefined`. If the line ends as
+ * on Windows, the carriage return stays in the name, because the operating system also takes it for
+ * part of the name.
  */
 const findInterpreter = (path: string): string | undefined => {
   try {

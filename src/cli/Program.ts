@@ -59,7 +59,10 @@ export type Load = (
 const presentMistake = (text: string): Effect.Effect<void> =>
   StandardError.print({ _tag: "Usage", message: text.replace(/^titan: /, ""), exitCode: usage }, text)
 
-/** Prints help on stderr. Help that the user didn't ask for is the message of a usage error. */
+/**
+ * Prints help that the user didn't ask for, as after a missing subcommand. Such help goes to stderr
+ * as the message of a usage error.
+ */
 const presentedAsError = (event: CliOutput.Presenter.Event): Effect.Effect<void> =>
   Effect.contextWith((context: Context.Context<never>) =>
     Effect.updateService(
@@ -112,8 +115,8 @@ const explained = (error: CommandFailed, sources: Sources.Opened): CommandFailed
   new CommandFailed({ ...error, message: EffectiveSettings.withOrigins(error.message, sources) })
 
 /**
- * Defaults for `titan` without a subcommand, unless `id`, `peer` or `join` is set. They start a
- * cluster of one server.
+ * Default settings for `titan` without a subcommand, which start a cluster of one server. They
+ * don't apply if the user has set `id`, `peer` or `join`.
  */
 const alone = { id: "n1", peer: ["n1=http://127.0.0.1:7100"] }
 
@@ -209,8 +212,9 @@ export const main = (
     Effect.provideService(Stopping, stopping),
     Effect.provideService(OnServing, onServing)
   )
-  // `runMain` removes its own listeners before the teardown. Without these, a signal during the
-  // teardown would kill the process, and the command's exit code would be lost.
+  // `runMain` removes its own signal listeners before the teardown. Without the listeners added
+  // here, a signal during the teardown would kill the process, and the command's exit code would be
+  // lost.
   process.on("SIGINT", ignoreSignal).on("SIGTERM", ignoreSignal)
   NodeRuntime.runMain(inFewTurns(running), {
     disableErrorReporting: true,

@@ -16,7 +16,10 @@ const marker = "TITAN_RELAUNCHED"
 
 const relayed = ["SIGINT", "SIGTERM", "SIGHUP", "SIGQUIT", "SIGUSR1", "SIGUSR2"] as const
 
-/** Starts this command again. Returns false if the clone around `mainUrl` has no Node. */
+/**
+ * Starts this command again with the Node in the repository's `node_modules`. `mainUrl` is the URL
+ * of Titan's entry script. Returns false if that Node is missing or can't be started.
+ */
 export const start = async (mainUrl: string): Promise<boolean> => {
   const { spawn } = await import("node:child_process")
   const { existsSync } = await import("node:fs")

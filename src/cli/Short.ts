@@ -18,8 +18,8 @@ import { command as put } from "./store/Put.ts"
 const commands: Readonly<Record<ShortCommands.Name, Commands.Subcommand>> = { put, get, delete: remove, list, lock }
 
 /**
- * Returns the environment without the settings of other commands, such as those of the server in
- * the same container.
+ * Returns the environment without the `TITAN_` variables that only other subcommands read. For
+ * example, a server's variables are set when `titan get` runs in that server's container.
  */
 const withoutOthers = (environment: NodeJS.ProcessEnv): NodeJS.ProcessEnv => {
   const own = new Set(Setting.all().map(({ variable }) => variable))

@@ -7,8 +7,8 @@ import * as Effect from "effect/Effect"
 import { failed } from "./ExitCodes.ts"
 
 /**
- * The exit codes after a signal: 130 for Ctrl-C or SIGTERM, and 129 for SIGHUP. SIGHUP gets here
- * only after `stopOnHangUps`. By default, it ends the process at once.
+ * The exit codes after a signal: 130 for Ctrl-C or SIGTERM, and 129 for SIGHUP. `hungUp` is used
+ * only once `stopOnHangUps` has run. By default, SIGHUP ends the process at once.
  */
 const interrupted = 130
 const hungUp = 129
@@ -40,8 +40,8 @@ export const replaceListeners = (name: NodeJS.Signals, listener: () => void): ()
 }
 
 /**
- * Makes SIGHUP stop this process like SIGTERM from now on, so that it leaves queues and ends its
- * child processes when its terminal closes.
+ * Makes SIGHUP stop this process like SIGTERM from now on. When its terminal closes, the process
+ * can then clean up, for example give up its place in a lock's queue and end its child processes.
  */
 export const stopOnHangUps: Effect.Effect<void> = Effect.map(Stopping, (stopping) => {
   replaceListeners("SIGHUP", () => {

@@ -46,8 +46,8 @@ export const toSources: Translate = (text) => shared[key]?.(text) ?? text
 /** Ends the process as Node would, but without printing the minified line that has thrown. */
 const reportUncaught = (error: unknown): void => {
   const isHandled = process.listenerCount("uncaughtException") > 0 || process.hasUncaughtExceptionCaptureCallback()
-  // Leave the error to Node if it has to write a diagnostic report, which it does only when it ends
-  // the process itself.
+  // Leave the error to Node if a handler exists, or if a diagnostic report is wanted. Node writes
+  // that report only if it ends the process itself.
   if (isHandled || process.report?.reportOnUncaughtException) return
   const trace = toSources(process.getBuiltinModule("node:util").inspect(error))
   process.stderr.write(`${trace}\n\nNode.js ${process.version}\n`)

@@ -8,9 +8,9 @@ import * as Sources from "./settings/Sources.ts"
 export { titan } from "./Program.ts"
 
 /**
- * Loads the subcommand that `args` name. Loads all of them where a list of all is needed: for help,
- * completions and suggestions, and to tell which variables and which entries of a settings file are
- * settings of another subcommand.
+ * Loads only the subcommand that `args` name, if that is enough. Help, completions and suggestions
+ * need all subcommands. So does a settings file or an unknown `TITAN_` variable, because it may
+ * hold a valid setting of another subcommand.
  */
 const load: Program.Load = async (args, environment) => {
   const [name = ""] = args
@@ -26,8 +26,8 @@ export const program = (args: ReadonlyArray<string>, environment = process.env):
 
 /** Runs the command and ends the process. */
 export const main = (args: ReadonlyArray<string>, onServing?: () => void): void => {
-  // With V8's defaults, the buffers of an import cause a full garbage collection every few
-  // megabytes.
+  // Tune V8 for `titan sql --import`. With V8's defaults, the buffers that hold the imported data
+  // cause a full garbage collection every few megabytes.
   if (args[0] === "sql" && args.some((arg) => /^--import\b/.test(arg))) configureV8()
   Program.main(args, process.env, load, onServing)
 }

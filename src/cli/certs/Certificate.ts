@@ -1,7 +1,7 @@
 /**
  * Creates X.509 v3 certificates (RFC 5280) for clusters that have no other CA: ECDSA with P-256 and
- * SHA-256. Node can read certificates but not create them. This module needs one page, whereas a
- * general library has some twenty packages (decisions/who-may-talk.md).
+ * SHA-256. Node can read certificates but not create them. Titan has this small module instead of a
+ * general library, which would add some twenty packages (decisions/who-may-talk.md).
  */
 import {
   createHash,
@@ -60,7 +60,8 @@ const keyUsage = (bits: number, unused: number): Uint8Array =>
 const authorityExtensions = [constraints(Der.sequence(Der.yes, Der.integer(0))), keyUsage(0b110, 1)]
 
 /**
- * The extensions of a server's certificate, which it uses both to accept and to open connections.
+ * The extensions of a server's certificate. They allow its use as both a TLS server and a TLS
+ * client, because a server also opens connections.
  */
 const serverExtensions = (names: ReadonlyArray<string>): ReadonlyArray<Uint8Array> => [
   constraints(Der.sequence()),

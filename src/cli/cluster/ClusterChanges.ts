@@ -111,10 +111,13 @@ export const leader = (flags: Client.Flags): Effect.Effect<ServerStatus, Command
   })
 
 /**
- * Says which refusals of a change are retried. `soon` retries only those that usually end within
- * moments. `any` also retries while a server catches up, which may take long. During that wait, a
- * voter may stall for an election timeout, so that the leader briefly refuses with `QuorumLost`.
- * `any` therefore retries that refusal too.
+ * Says which refusals of a change are retried.
+ *
+ * `soon` retries only refusals that usually end within moments.
+ *
+ * `any` also retries `NotCaughtUp`, which lasts until a new server has caught up. It retries
+ * `QuorumLost` too, because during such a long wait a voter may stall for an election timeout, and
+ * the leader then briefly lacks a quorum.
  */
 type Patience = "soon" | "any"
 

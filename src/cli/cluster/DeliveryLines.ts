@@ -1,4 +1,6 @@
-/** Describes the consumers and idempotency keys of users' machines for `titan status`. */
+/**
+ * Describes the consumers and idempotency keys of user-defined state machines for `titan status`.
+ */
 import type { ConsumerStatus, OwnMachine } from "../../services/status/OwnMachine.ts"
 import { visible } from "../../services/text/VisibleText.ts"
 import { byteSize, counted } from "../../services/text/Wording.ts"

@@ -48,8 +48,9 @@ const refusalReason = ({ peers = [] }: ServerStatus, id: string): string | undef
   peers.find((peer) => peer.id === id && peer.problem === "Unwanted")?.reason ?? undefined
 
 /**
- * Returns true if `id` belongs to a different cluster that has the same cluster id. Other refusals
- * may be temporary, but waiting never ends this one.
+ * Returns true if the server `id` belongs to a different cluster that has the same cluster id as
+ * the leader's. Unlike some other refusals between servers, this one is permanent, so callers need
+ * not wait for it to end.
  */
 export const isInOtherCluster = (leader: ServerStatus, id: string): boolean =>
   peerReason(refusalReason(leader, id) ?? "") === "SameClusterId"

@@ -84,8 +84,9 @@ const table = (status: ServerStatus, followers: ReadonlyArray<ServerStatus>): st
   ].join("\n")
 
 /**
- * Returns the statuses of the followers that answer within a second. They must be asked directly,
- * because a follower of an earlier version doesn't tell its leader that a peer refuses it.
+ * Returns the statuses of the voting followers that answer within a second, so that the caller can
+ * find pairs of voters that refuse each other's calls. The leader's status isn't enough, because a
+ * follower that runs an earlier version of Titan doesn't report such refusals to the leader.
  */
 const askFollowers = Effect.fnUntraced(function*(flags: Client.Flags, leader: ServerStatus) {
   const urls = leader.members.flatMap(({ id, role, url }) =>
@@ -208,8 +209,8 @@ const reportAdded = (flags: Flags, id: string, learner: boolean, server: ServerS
     const member = status.members.find((one) => one.id === id)
     if (member === undefined) return yield* removedAgain(id)
     const role = sparesIn(status).includes(id) ? "spare, which votes once a voter must be replaced" : member.role
-    // The id may have been a voter before it was added. If its server has lost its data, it counts
-    // as a voter but never answers the leader, so tell the operator.
+    // The operator may have added an id that was already a voter. If that server has lost its data,
+    // it still counts as a voter but never answers the leader, so tell the operator.
     const isSilent = JoinCheck.isVoter(status, id) && !ClusterChanges.isUp(status, id)
     const silence = isSilent
       ? `, but the leader does not hear from it: start it with its data directory. ${lostDataAdvice(id)}`

@@ -1,5 +1,6 @@
 /**
- * Asks every server of a cluster for its status: the endpoints, and all members that these know.
+ * Asks every server of a cluster for its status: first the servers of `--endpoint`, then the other
+ * members that their answers list.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -117,8 +118,8 @@ export const take = (flags: Client.Flags): Effect.Effect<Survey, CommandFailed> 
     for (let more = notYetAsked(endpoints); more.length > 0; more = notYetAsked(endpoints)) {
       const leftMs = untilMs - (yield* Clock.currentTimeMillis)
       const timeoutMs = Math.min(flags.timeoutMs, Math.max(leastMs, leftMs))
-      // Also ask the servers again that have already answered. If a newly found member hangs, their
-      // newer statuses can show that it has stopped answering them.
+      // Ask the servers that have already answered once more. If a newly found member hangs, their
+      // fresh statuses can show that this member doesn't answer its peers either.
       const again = endpoints.flatMap(({ _tag, url }) => _tag === "Up" ? [url] : [])
       const found = yield* Client.atMembers({ ...flags, timeoutMs }, [...again, ...more], statuses)
       endpoints = [

@@ -1,4 +1,7 @@
-/** Describes the versions of users' machines for `titan status`. */
+/**
+ * Describes the versions of user-defined state machines for `titan status`: which version runs, and
+ * which older ones the application must keep in its code.
+ */
 import type { VersionStatus } from "../../services/status/VersionStatus.ts"
 
 export interface Server {

@@ -1,4 +1,4 @@
-/** `titan lock`: runs a command while no other one runs under the same lock. */
+/** `titan lock`: runs a command while holding a lock in the cluster. */
 import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"

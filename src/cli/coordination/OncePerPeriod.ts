@@ -1,9 +1,11 @@
 /**
- * Runs a command once in each period of time, although cron starts it on several machines. The lock
- * alone is not enough: a short command may have ended on one machine before another one starts it.
+ * `titan lock --once-per`: runs a command once in each period of time, although cron starts it on
+ * several machines. The lock alone is not enough: a short command may have ended on one machine
+ * before another one starts it.
  *
- * Times are those of the leader's clock, so that machines need not agree. Runs are compared by the
- * times at which cron called `titan lock`, because the command may begin much later.
+ * A "call" is one start of `titan lock`. Runs are compared by the times of their calls, because a
+ * command may wait long for the lock. All times are those of the Raft leader's clock, so that the
+ * machines' clocks need not agree.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -32,8 +34,9 @@ export interface Call {
 
 /**
  * Returns the time by the leader's clock at which this program was started, which was `sinceMs`
- * ago. The time comes from a lease, whose renewals report the leader's time. That costs no extra
- * request, because the lock has the same time to live and therefore uses the same lease.
+ * ago. The leader's time comes from a lease, whose renewals report it. That costs no extra request,
+ * because `enter` shares one lease among users of the same `ttlMs`, and so returns the lock's
+ * lease.
  */
 const recordCall = Effect.fnUntraced(function*(ttlMs: number, periodMs: number, sinceMs: number) {
   const shared = yield* Effect.acquireRelease(enter(yield* KeyValueClient, ttlMs), ({ leave }) => leave)
@@ -64,11 +67,12 @@ const runKey = ({ name }: Held): string => prefixOf("runs", name)
 const canPass = (error: RequestError | RevisionMismatch): boolean => isPassing(error) || error._tag === "DiskFull"
 
 /**
- * Stores that the command has ended. Without this record, the next machine would run it again. If
- * no server answers or the store is full, this function therefore keeps the lock and retries.
+ * Writes a record that the command has ended. Without it, the next machine would run the command
+ * again. If no server answers or the store is full, this function therefore keeps the lock and
+ * retries, until a signal asks this program to stop.
  *
- * If the lock is lost meanwhile, the record is still written, unless a later run has changed it. A
- * signal that asks this program to stop ends the wait.
+ * If the lock is lost meanwhile, the record is still written, unless a later run has written its
+ * own.
  */
 const record = Effect.fnUntraced(function*(held: Held, call: Call, found: Option.Option<Value>) {
   const store = yield* KeyValueClient

@@ -1,7 +1,8 @@
 /**
- * Runs a command while this program holds a lock, a leadership or a job. If the program loses it,
- * the command is ended before another program can take over. A separate process, the watchdog
- * (`child/Watchdog.ts`), ends the command if this program is killed or paused.
+ * Runs a command while this program holds a lock, has won an election, or works on a job. The
+ * comments below say "lock" for all three. If the program loses the lock, the command is ended
+ * before another program can take over. A separate process, the watchdog (`child/Watchdog.ts`),
+ * ends the command if this program is killed or paused.
  */
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -36,7 +37,8 @@ export interface Command {
 const informPart = 1 / 20
 
 /**
- * The upper limit for the pause between two messages, because Node's timers have a maximum delay.
+ * The longest pause between two messages to the watchdog. With a very long time to live, the pause
+ * could otherwise exceed the maximum delay of Node's timers.
  */
 const informMsMax = 60_000
 
@@ -56,8 +58,8 @@ const lookMs = 20
 const jobLookMs = 200
 
 /**
- * The user is told that the lock is kept for background jobs once they have run for this long after
- * the command.
+ * If background jobs outlive the command by this time, a warning tells the user that the lock is
+ * kept for them.
  */
 const jobNoticeMs = 2000
 
@@ -142,8 +144,8 @@ export interface Outcome {
 }
 
 /**
- * Runs the command until it has ended by itself. An interruption ends the command before the lock's
- * deadline.
+ * Runs the command until it has ended by itself. If this effect is interrupted, as when the lock is
+ * lost, it ends the command before another program can get the lock.
  */
 export const runFor = (command: Command, purpose: Purpose): Effect.Effect<Outcome, CommandFailed> =>
   Effect.uninterruptibleMask((restore) =>
@@ -186,9 +188,9 @@ export const keepExitCode = (exitCode: number): Effect.Effect<void> =>
   Effect.map(Stopping, (stopping) => void (stopping.exitCode = exitCode))
 
 /**
- * Converts an error into the way in which this program ends. If `--wait` runs out because others
- * hold the lock, that is a normal outcome. It prints a message only on a terminal or with `--json`,
- * because cron sends a mail for any output.
+ * Converts an error into this program's exit code and message. If `--wait` runs out because others
+ * hold the lock, that is a normal outcome. Its message is printed only on a terminal or with
+ * `--json`, because cron sends a mail for any output.
  */
 const toFailure = (error: Client.Refusal, { json }: Client.Flags): CommandFailed | CommandExited => {
   if (!(error instanceof LockTimeout)) return Client.toFailed(error)
@@ -202,8 +204,9 @@ const toFailure = (error: Client.Refusal, { json }: Client.Flags): CommandFailed
 }
 
 /**
- * Adds to a `NoLeader` error why each server is unreachable. The client's own error lists these
- * reasons, but an error that was raised before the client gave up has none.
+ * Fills in a `NoLeader` error that doesn't say why each server is unreachable, by asking the
+ * servers for their status. The client lists these reasons only when it gives up itself, so an
+ * error that was raised earlier has none.
  */
 const withReasons = <E>(error: E): Effect.Effect<never, E | NoLeader, RaftClient> =>
   Effect.gen(function*() {

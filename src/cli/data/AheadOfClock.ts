@@ -1,7 +1,9 @@
 /**
- * A restored or recovered cluster derives its first revision from the time (`Succession.ts`). This
- * module warns if that revision belongs to a time in the future. If the cluster is replaced from
- * older data before that time, revisions and fencing tokens could go backwards.
+ * A restored or recovered cluster derives its first revision from the current time
+ * (`Succession.ts`), so that it begins above the revisions of the cluster that it replaces. This
+ * module warns if the first revision is so high that it corresponds to a time in the future. Until
+ * that time, a second restore from older data could begin at a lower revision, so revisions and
+ * fencing tokens could go backwards.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"

@@ -1,4 +1,8 @@
-/** `titan snapshot status LOCATION`: verifies an archive, and lists what it can restore. */
+/**
+ * `titan snapshot status LOCATION`: verifies an archive, and lists what it can restore. An archive
+ * holds the snapshots and logs that servers have uploaded, in one folder (a "history") for each
+ * cluster.
+ */
 import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"
 import type { Range } from "../../features/archive/formats/ObjectNames.ts"

@@ -20,7 +20,8 @@ const enough = { _tag: "Enough" } as const
 
 /**
  * Returns the names of a snapshot's state machines, and whether the snapshot has the key-value
- * store. It reads only up to the first bytes of the first state machine, which identify the store.
+ * store. It stops reading after the first bytes of the first machine's state, because these show
+ * whether that machine is the key-value store.
  */
 const peek = Effect.fnUntraced(function*({ content, path }: Source) {
   let names: ReadonlyArray<string> = []
@@ -58,9 +59,9 @@ const openedBy = ({ payload }: Entry): string | undefined => {
 }
 
 /**
- * Wraps a source so that it collects the names of the state machines in its snapshot and its log.
- * `machines` is complete only after the caller has read all entries. `hasStore` is false if the
- * state comes from a program without the key-value store.
+ * Wraps the source of a restore, a snapshot with an optional log, to collect the names of the state
+ * machines in both. `machines()` is complete only after the caller has read all log entries.
+ * `hasStore` is false if the state comes from a program without the key-value store.
  */
 export const observe = Effect.fnUntraced(function*(given: Source) {
   const { hasStore, names } = yield* peek(given)

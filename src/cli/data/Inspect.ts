@@ -1,6 +1,6 @@
 /**
  * `titan inspect log|snapshot|meta DIR`: shows the content of a data directory. It only reads
- * files. It reports damage and continues to read behind it.
+ * files. If a file is damaged, it reports the damage and goes on with the data after it.
  */
 import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
@@ -252,14 +252,15 @@ const snapshotsIn = (folder: string): Effect.Effect<ReadonlyArray<string>, Stora
   Effect.map(File.list(folder), (names) => names.filter((name) => /\.(?:snapshot|received)$/.test(name)))
 
 /**
- * A running server may delete a snapshot and reuse its pages while this command reads it. The
- * command then reads all snapshots again, up to this many times in total.
+ * The maximum number of passes over all snapshots. A running server may delete or replace a
+ * snapshot while this command reads it. That looks like damage, so the command starts over.
  */
 const attemptsMax = 3
 
 /**
- * Returns the file's inode and modification time, to detect that it was replaced. A server writes a
- * new file of the same name when it closes gaps between pages or repairs a page.
+ * Returns a snapshot file's inode and modification time, to detect that the file was replaced. A
+ * server writes a new file of the same name when it moves or repairs the stored pages that the
+ * snapshot refers to.
  */
 const versionOf = (path: string): Effect.Effect<string | undefined> =>
   Effect.try(() => statSync(path)).pipe(

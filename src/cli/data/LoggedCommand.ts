@@ -40,7 +40,7 @@ const keyText = (key: Uint8Array): string =>
 const keysText = ({ from, to }: Keys): string =>
   to === undefined ? keyText(from) : `from ${keyText(from)} to ${to.length === 0 ? "the end" : keyText(to)}`
 
-/** Formats the parts of a command that have no wording of their own, such as `ttlMs=5000`. */
+/** Formats fields generically as `name=value`, such as `ttlMs=5000`. */
 const fields = (given: object): ReadonlyArray<string> =>
   Object.entries(given).map(([name, value]) => name === "_tag" ? value : `${name}=${fieldText(value)}`)
 

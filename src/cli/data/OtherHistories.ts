@@ -17,9 +17,10 @@ import * as StandardError from "../text/StandardError.ts"
 import * as BackupSource from "./BackupSource.ts"
 
 /**
- * Returns the location of the archive that contains the opened history. If `location` is the
- * history's own folder, that is the parent folder. But if the folder isn't named after its cluster,
- * it is a renamed copy whose parent is probably no archive, and the result is `undefined`.
+ * Returns the location of the archive that contains the opened history. The user's `location` names
+ * either that archive or the history's own folder. In the second case, the archive is the parent
+ * folder. The result is `undefined` if the history's folder isn't named after its cluster, because
+ * it is then a renamed copy, whose parent is probably no archive.
  */
 export const archiveOf = (location: string, { folder, head, history }: Opened): string | undefined => {
   if (history !== "") return location
@@ -74,9 +75,9 @@ export const withAllHistories: typeof BackupSource.withArchive = (given, use) =>
   BackupSource.withArchive(given, (archive) => Effect.flatMap(refuseNested(archive), () => use(archive)))
 
 /**
- * Warns if a history has a gap, because the data after the gap may be another cluster's. That can
- * happen with earlier versions of Titan. They put no timeline into the folder's name, so a cluster
- * that starts again with empty disks writes into its predecessor's folder.
+ * Warns if revisions are missing in the middle of a history, because the data after that gap may be
+ * another cluster's. Earlier versions of Titan name the folder only after the cluster id. A cluster
+ * that starts again with empty disks has the same id, and so writes into its predecessor's folder.
  */
 const warnOfTakeover = Effect.fnUntraced(function*(archive: Archive["Service"], history: string) {
   const earlier = Periods.of(yield* Histories.list(archive, history)).slice(0, -1)
@@ -88,9 +89,9 @@ const warnOfTakeover = Effect.fnUntraced(function*(archive: Archive["Service"], 
 })
 
 /**
- * Warns if the user restores the end of a history, but later writes may be in a fork of it. A fork
- * is a new folder, to which a cluster moves when it finds that a copy of the cluster writes to its
- * folder too. No operator is involved in that, so the user may not know about it.
+ * Warns if the user restores the end of a history, but later writes may be in a fork of that
+ * history. When a cluster finds that a copy of itself writes to the same history, it moves to a new
+ * folder, the fork. It does so automatically, so the user may not know about the fork.
  */
 export const warnOfForks = Effect.fnUntraced(function*(
   location: string,
@@ -100,8 +101,9 @@ export const warnOfForks = Effect.fnUntraced(function*(
   const whole = archiveOf(location, opened)
   if (moment.index !== undefined || moment.timeMs !== undefined) return
   const own = Forks.parse(opened.folder).location
-  // Look for gaps only if the folder's name has no timeline (a dot and 16 hex digits). With a
-  // timeline, no other cluster can have continued this history.
+  // Look for gaps only if the folder's name lacks a timeline id (a dot and 16 hex digits). That id
+  // tells apart clusters with the same cluster id, so no other cluster can have continued a history
+  // that has one.
   if (!/\.[0-9a-f]{16}/.test(own)) {
     yield* Effect.catch(
       BackupSource.withArchive(location, (archive) => warnOfTakeover(archive, opened.history)),

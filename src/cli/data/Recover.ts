@@ -45,7 +45,10 @@ const describeRole = ({ configuration, identity: { nodeId } }: LostQuorum.Held):
     ? "learner"
     : "no longer a member"
 
-/** The machines whose state differed from the majority, or `null` if that can't be read. */
+/**
+ * The result of the last comparison of states between the servers: the state machines whose state
+ * on this server differed from the majority's. It is `null` if the result can't be read.
+ */
 type Verdict = ReadonlyArray<Difference> | null
 
 const toJson = (found: LostQuorum.Found, verdict: Verdict, isDone: boolean, clusterId: string | undefined) => {

@@ -48,11 +48,13 @@ interface Flags extends Moment.Flags {
 const dayMs = 86_400_000
 
 /**
- * Returns the time of the restore, which must be the same for all servers, because the new
- * cluster's first revision is derived from it. Without `--restored-at`, this machine's clock is
- * used for a single server, and for the first server that is restored from an archive. If several
- * servers are restored from a file, the result is `undefined` instead: existing scripts restore
- * each server separately, so the clock would give each another time.
+ * Returns the time of the restore. It must be the same for all servers, because the new cluster's
+ * first revision is derived from it.
+ *
+ * Without `--restored-at`, this machine's clock is used for a single server, and for a restore from
+ * an archive, which prints that time in the commands for the other servers. If several servers are
+ * restored from a file, the result is `undefined` instead. Existing scripts restore each server
+ * separately, so each server would get a different time.
  */
 const chooseTime = Effect.fnUntraced(function*({ restoredAt }: Flags, mayUseClock: boolean) {
   const nowMs = yield* Clock.currentTimeMillis
@@ -79,8 +81,9 @@ const parseCluster = ({ id, peers, skipRevisions }: Flags): Effect.Effect<Cluste
 }
 
 /**
- * The warning for a restore that has no time, so that revisions may repeat. It asks the operator
- * for `--restored-at`, because only the operator can give all servers the same time.
+ * The warning for several servers that are restored from a file without `--restored-at`. The new
+ * cluster may then repeat the revisions of an earlier restore. Only the operator can prevent that,
+ * by giving all servers the same time.
  */
 const repetition = Effect.map(
   Clock.currentTimeMillis,
@@ -101,9 +104,9 @@ const commandFor = (
     `titan snapshot restore ${source.arguments}`,
     ...(restoredAtMs === undefined ? [] : [`--restored-at ${timeText(restoredAtMs)}`]),
     `--id ${id} --data-dir DIR ${peers}`,
-    // Print `--skip-revisions` unless its value is the fixed default, because all servers need the
-    // same value. With another version of Titan or a changed archive, they could compute a
-    // different one.
+    // All servers must skip the same number of revisions, so print `--skip-revisions` unless the
+    // number is the fixed default. If each server computed the number itself, another version of
+    // Titan or a changed archive could give a different result.
     ...(source.kind === "file" && Option.isNone(skipRevisions) && skippedIndices === RestoreFiles.skippedIndicesDefault
       ? []
       : [`--skip-revisions ${skippedIndices}`])
@@ -186,8 +189,9 @@ const fromFile = Effect.fnUntraced(function*({ directory, file }: Flags, target:
 })
 
 /**
- * Lists the revisions that the archive's histories have used. A failure only causes a warning,
- * because the S3 access key may be limited to one history, and that must not prevent a restore.
+ * Lists the revisions that each cluster in the archive has used. Each cluster has its own folder
+ * there, called a history. A failure only causes a warning, because the S3 access key may be
+ * limited to one history, and that must not prevent a restore.
  */
 const usedRevisions = (location: string): Effect.Effect<ReadonlyArray<UsedRevisions.Used>> =>
   Effect.catch(BackupSource.withArchive(location, UsedRevisions.list), ({ message }) =>

@@ -1,4 +1,7 @@
-/** `titan snapshot`: backups, and `take`, which makes every server take a snapshot. */
+/**
+ * `titan snapshot`: groups the subcommands for backups and archives. Also defines
+ * `titan snapshot take`, which makes each server take a snapshot.
+ */
 import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
 import { type EndpointSnapshot, RaftClient } from "../../services/RaftClient.ts"

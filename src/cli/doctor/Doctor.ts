@@ -20,7 +20,10 @@ import * as MachineProbes from "./MachineProbes.ts"
 import * as ServerProbes from "./ServerProbes.ts"
 import * as Verdict from "./Verdict.ts"
 
-/** Limit for a disk test that should take a second. A slower disk fails the check. */
+/**
+ * The time limit for the disk test, which normally takes at most about a second. A disk that
+ * exceeds it fails the check.
+ */
 const diskTimeoutMs = 5000
 
 interface Conditions {
@@ -80,8 +83,8 @@ const cluster = (flags: Client.Flags, survey: Survey.Survey, { electionMs, statu
     if (statuses.length === 0) return found
     const places = survey.servers.flatMap(placeOf)
     const offsets = yield* Effect.forEach(places, (place) => ServerProbes.clockOffset(flags, place), all)
-    // Read metrics only from the servers that this machine reaches directly, because no server
-    // forwards such a request to another one.
+    // Read metrics only from the servers that this machine reaches directly. Unlike a status
+    // request, a request for `/metrics` can't be forwarded through another server.
     const near = places.filter(({ url }) => Client.isInside(flags, survey.endpoints) || flags.endpoints.includes(url))
     const delays = yield* Effect.forEach(near, (place) => ServerProbes.loopDelayMs(flags, place), all)
     const late = near.flatMap(({ id }, i): ReadonlyArray<Verdict.Delay> => {

@@ -1,7 +1,8 @@
 /**
- * Makes the rows of `titan doctor` from the problems of the cluster and from its own measurements.
- * Most thresholds here derive from the election timeout, because a slow machine or network causes
- * elections. `docs/operations/watch.md#check-for-problems` lists them in a table.
+ * Makes the rows that `titan doctor` prints, from the problems that the servers' statuses show and
+ * from the command's measurements. Most thresholds here derive from the election timeout, because a
+ * slow machine or network causes elections. `docs/operations/watch.md#check-for-problems` lists the
+ * thresholds in a table.
  */
 import * as ArchiveProgress from "../../server/health/ArchiveProgress.ts"
 import * as ClusterHealth from "../../server/health/ClusterHealth.ts"
@@ -21,8 +22,8 @@ export interface Finding {
 }
 
 /**
- * Compares a value for which higher is worse with its thresholds: a warning from `warn`, a failure
- * from `fail`.
+ * Judges a value for which higher is worse. The verdict is "fail" if `value` reaches `fail`, "warn"
+ * if it reaches only `warn`, and otherwise "ok".
  */
 const judged = (
   check: string,
@@ -71,7 +72,7 @@ export const fsync = ({ directory, tookMs }: Fsync, electionMs: number): Finding
   )
 }
 
-/** Returns the finding for a disk test that has failed with this message of the system. */
+/** Returns the finding for a failed disk test. `problem` is the error's message. */
 export const fsyncFailed = (directory: string, problem: string): Finding => ({
   check: "fsync",
   verdict: "fail",
@@ -86,8 +87,8 @@ export const fsyncFailed = (directory: string, problem: string): Finding => ({
 })
 
 /**
- * Checks the free space. `snapshotBytes` is the size of the latest snapshot; the disk may
- * temporarily need room for two more.
+ * Checks the free space. `snapshotBytes` estimates the room that the next snapshot takes. The disk
+ * may temporarily need room for two such snapshots.
  */
 export const space = (directory: string, freeBytes: number, snapshotBytes: number): Finding =>
   judged(
@@ -179,9 +180,11 @@ const roundTrips = (survey: Survey): ReadonlyArray<Finding> => {
 /**
  * Returns a row for each problem of the cluster, except those that the function `servers` reports.
  * A check without such a problem gets a row with its result, such as "no server is near a limit".
+ * `here` is the version of this program.
  *
  * Clocks are compared twice: by the servers themselves, and by this machine, whose result is
- * `measured`. The worse result is shown. Only `measured` covers servers of earlier versions.
+ * `measured`. The worse result is shown. Servers of earlier versions don't compare clocks, so only
+ * `measured` covers them.
  */
 export const cluster = (survey: Survey, here: string, measured: Finding): ReadonlyArray<Finding> => {
   const statuses = ClusterHealth.answeredStatuses(survey)

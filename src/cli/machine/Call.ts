@@ -1,4 +1,7 @@
-/** `titan machine call MACHINE PROCEDURE [JSON]`: calls a command or a query. */
+/**
+ * `titan machine call MACHINE PROCEDURE [JSON]`: calls a procedure of a user-defined state machine.
+ * A procedure is either a command, which may change the state, or a query.
+ */
 import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
@@ -86,8 +89,9 @@ const call = Effect.fnUntraced(function*(flags: Flags) {
   const path = yield* MachineRequests.pathOf(machine, procedure)
   const payload = yield* readPayload(flags)
   let isQuery = false
-  // Fetch the list of machines first. It tells whether the procedure is a query, which is safe to
-  // repeat, and it detects a dead server before a command's outcome can become unknown.
+  // Fetch the list of machines first, for two reasons. The list tells whether the procedure is a
+  // query, which is safe to repeat. And if the server is dead, this harmless request fails instead
+  // of the command, whose outcome would then be unknown.
   const ask = Effect.fnUntraced(function*(
     server: MachineRequests.Server
   ): Effect.fn.Return<MachineRequests.Answer, CommandFailed | FailedAttempt> {

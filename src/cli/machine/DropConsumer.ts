@@ -1,4 +1,7 @@
-/** `titan machine drop-consumer [MACHINE] CONSUMER`: removes a consumer and its backlog. */
+/**
+ * `titan machine drop-consumer [MACHINE] CONSUMER`: removes a consumer of a state machine's events,
+ * and gives up the events that the consumer has not handled yet.
+ */
 import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"

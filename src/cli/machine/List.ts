@@ -1,4 +1,7 @@
-/** `titan machine list [MACHINE]`: shows the machines, or the procedures of one. */
+/**
+ * `titan machine list [MACHINE]`: lists the user-defined state machines, or the commands and
+ * queries of one of them.
+ */
 import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"

@@ -93,9 +93,9 @@ export const askAny = <A>(
 const exitCodes: Readonly<Record<number, number>> = { 400: usage, 404: notMet, 500: failed }
 
 /**
- * Converts a server's error response to a request that has changed nothing. Returns a
- * `FailedAttempt` if the caller should try the next server, and a `CommandFailed` to end the
- * command.
+ * Converts a server's error response into an error. Call it only for a request that has changed
+ * nothing, and is therefore safe to repeat. Returns a `FailedAttempt` if the caller should try the
+ * next server, and a `CommandFailed` to end the command.
  */
 export const refusalOf = ({ json, status }: Answer): CommandFailed | FailedAttempt => {
   const { _tag: tag, message = tag } = propertiesOf(json)

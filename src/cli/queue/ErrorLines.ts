@@ -1,4 +1,7 @@
-/** Reads the standard error of a job's command: lines for its log, and when to try again. */
+/**
+ * Reads the standard error of the command that runs a job. Its lines may go to the job's log, and
+ * its last line may say when to retry the job.
+ */
 import type { Readable } from "node:stream"
 import { RetryLater } from "../../features/queue/client/JobErrors.ts"
 import * as Durations from "../../services/options/Durations.ts"
@@ -24,7 +27,8 @@ export const retryIn = (errors: string): RetryLater | string | undefined => {
 }
 
 /**
- * The most characters that are buffered of an unfinished line. A job's log cuts longer ones anyway.
+ * The maximum number of characters that are buffered while a line is incomplete. A job's log
+ * truncates longer lines anyway.
  */
 const lineMax = 8192
 

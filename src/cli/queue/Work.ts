@@ -41,7 +41,7 @@ import * as Payload from "./Payload.ts"
  */
 const dataError = 65
 
-/** An attempt's error keeps this many bytes from the end of the command's standard error. */
+/** The number of bytes from the end of a failed command's stderr that go into the job's error. */
 const errorBytesMax = 4096
 
 /** Buffers the output of a command up to a limit in bytes, keeping either its start or its end. */
@@ -130,15 +130,17 @@ const childrenVariable = Effect.fnUntraced(function*({ children }: RunningJob) {
 })
 
 /**
- * The fraction of the lease's time to live that a running worker can count on at any moment. It
- * renews the lease when a third has passed, so two thirds are left, and 0.6 leaves a margin.
+ * A worker holds its jobs with a lease. This is the fraction of the lease's time to live that is
+ * assumed to be left at any moment. The worker renews the lease when a third has passed, so two
+ * thirds are left, and 0.6 leaves a margin.
  */
 const certainPart = 0.6
 
 /**
- * Returns an Effect that tells how soon others could get the job if this program were paused now.
- * Once the program has been paused for longer than that, the result stays 0. Failed renewals don't
- * shorten the time, because jobs go on while the cluster is down.
+ * Returns an Effect that tells how soon another worker could get the job if this program were
+ * paused now. If the Effect isn't run again within that time, the program must have been paused,
+ * and the result stays 0. Failed renewals of the lease don't shorten the time, because jobs go on
+ * while the cluster is down.
  */
 const timeLeft = (ttlMs: number): Effect.Effect<number> => {
   let endMs = Infinity
@@ -157,8 +159,9 @@ const perform = Effect.fnUntraced(function*(flags: Flags, command: Run.Command, 
   const output = new Kept(valueBytesMax, false)
   const errors = new Kept(errorBytesMax, true)
   const fork = Effect.runForkWith(yield* Effect.context())
-  // Sends a line to the job's log without waiting for the write. The interruption ends only the
-  // wait, so that a command that prints very many lines doesn't leave a fiber waiting for each.
+  // Sends a line to the job's log without waiting for the write. Interrupting the fiber doesn't
+  // cancel the write, but only the wait for it. Otherwise a command that prints very many lines
+  // would leave a waiting fiber for each.
   const log = (line: string) => fork(job.log(line)).interruptUnsafe()
   let logRest: (() => void) | undefined
   const onStart = ({ stderr, stdin, stdout }: ChildProcess) => {

@@ -83,9 +83,9 @@ const portProblem = (flag: string, port: number): Effect.Effect<void, CommandFai
   })
 
 /**
- * Fails if a port cannot be used. If the servers of an earlier `titan dev` were killed, it first
- * waits until their directories are unlocked. It then retries each port briefly, because the system
- * frees a killed server's ports a moment later.
+ * Fails if a port cannot be used. The servers of an earlier `titan dev` may just have been killed,
+ * so this function first waits until their directories are unlocked. It then retries each port
+ * briefly, because the system frees a killed server's ports a moment later.
  */
 const checkPorts = Effect.fnUntraced(function*(directory: string, members: ReadonlyArray<Member>) {
   yield* Effect.forEach(members, ({ id }) => awaitKilled(resolve(directory, id)), {
@@ -185,8 +185,9 @@ interface Led {
 }
 
 /**
- * Polls until every server knows the leader, so that any of them takes requests. Servers that are
- * still starting are no error.
+ * Polls until every server knows the leader, so that any of them takes requests. A server that
+ * doesn't answer may still be starting, so polling goes on. If some servers still know no leader
+ * after `stragglerWaitMs`, the result lists them as `leaderless`.
  */
 export const awaitLeader = (members: ReadonlyArray<Pick<Member, "id">>): Effect.Effect<Led, never, RaftClient> =>
   Effect.gen(function*() {
@@ -207,8 +208,9 @@ export const awaitLeader = (members: ReadonlyArray<Pick<Member, "id">>): Effect.
   })
 
 /**
- * Returns the program as its user types it: `titan`, `npx titan`, or `node dist/main.js` in a
- * clone. npm sets `npm_command` for programs that it runs, which may not be on the terminal's path.
+ * Returns the words with which the user starts Titan: `titan`, `npx titan`, or `node dist/main.js`
+ * in a clone of the repository. If `npm_command` is set, npm has started this process. `titan` may
+ * then be missing from the terminal's `PATH`, so `npx` is put in front.
  */
 const asTyped = (nodeArgs: ReadonlyArray<string>, environment: NodeJS.ProcessEnv): string => {
   const words = basename(nodeArgs.at(-1) ?? "") === "titan" ? ["titan"] : ["node", ...nodeArgs]

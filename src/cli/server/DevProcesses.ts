@@ -1,7 +1,10 @@
 /**
- * Child processes of `titan dev`: one server each, with its id in front of every line of output.
- * `titan dev` stops them when it ends. If it is killed, their IPC channels close and they stop by
- * themselves (`--stop-with-parent`). A watchdog does that for copies of the user's program.
+ * The child processes of `titan dev`. Each runs one server, either as `titan serve` or inside a
+ * copy of the user's program. The server's id is printed in front of every line of its output.
+ *
+ * `titan dev` stops its children when it ends. If `titan dev` is killed, each `titan serve` sees
+ * its IPC channel close and stops by itself (`--stop-with-parent`). Copies of the user's program
+ * have no such channel, so a separate watchdog process stops them.
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -122,7 +125,8 @@ const attach = (child: ChildProcess, { id, pidFile }: Server, position: number):
 const spawnServer = (server: Server, position: number): ChildProcess => {
   const child = spawn(process.execPath, server.args, {
     detached: true,
-    // Log only warnings and errors by default, because the usual lines would bury the banner.
+    // Log only warnings and errors by default, because info lines would bury the welcome message of
+    // `titan dev`.
     env: { TITAN_LOG_LEVEL: "warn", ...inherited() },
     stdio: ["ignore", "pipe", "pipe", "ipc"]
   })

@@ -26,7 +26,7 @@ export interface Options {
   readonly copies: ReadonlyArray<Copy>
   /** The absolute path of the directory that holds the data and pid files of all copies. */
   readonly directory: string
-  /** True if `titan dev` created all data directories, so that it may offer to delete them. */
+  /** True if `titan dev` created all data directories. Only then does it offer to delete them. */
   readonly isOwnData: boolean
   /** Succeeds with the id of the leader once the servers know it. */
   readonly leader: Effect.Effect<string>

@@ -96,8 +96,9 @@ export const withOrigins = (message: string, { found }: Pick<Opened, "found">): 
     const one = found.get(name)
     if (one === undefined || one.source === "flag") return []
     if (one.source !== "default") return [`--${name} comes from ${one.from}`]
-    // Mention a default only if it is a number. A message that names any other unset flag either
-    // says that the flag is missing or recommends it, so its default explains nothing.
+    // Mention a default only if it is a number, because a message may complain about its value.
+    // Other unset flags appear in messages as missing or as advice, and "is the default" would
+    // explain nothing there.
     return /^\d/.test(String(one.value)) ? [`--${name} is the default`] : []
   })
   return origins.length === 0 ? message : `${message} (${origins.join("; ")})`

@@ -7,7 +7,10 @@
 import * as Effect from "effect/Effect"
 import * as Scheduler from "effect/Scheduler"
 
-/** The most rounds of tasks in one turn. A command passes through up to three fibers. */
+/**
+ * The maximum number of rounds of tasks in one turn. A client's write is handed through up to three
+ * fibers, and each handoff takes a round.
+ */
 const roundsMax = 4
 
 /**
@@ -38,8 +41,8 @@ export const makeSchedule = (nowMs = () => performance.now()): (run: () => void)
         for (const end = waiting.length; begun < end;) waiting[begun++]?.run?.()
       }
     } finally {
-      // Remove the tasks that have run all at once. Removing them one by one would move the rest of
-      // the array each time, which is slow with 100,000 tasks.
+      // Remove the finished tasks with a single `splice`. Removing them one by one would move the
+      // rest of the array each time, which is slow with 100,000 tasks.
       waiting.splice(0, begun)
       begun = 0
       isScheduled = waiting.length > 0

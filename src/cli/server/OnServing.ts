@@ -1,6 +1,6 @@
 /**
- * Tells `main.ts` that this process runs a server, so that it caches the code that V8 compiles for
- * the next start.
+ * A callback that tells `main.ts` that this process runs a server. `main.ts` then caches the code
+ * that V8 compiles in this run, so that the next server starts faster.
  */
 import * as Context from "effect/Context"
 

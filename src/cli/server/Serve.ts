@@ -118,8 +118,9 @@ const checkFiles = ({ cluster, values }: Startup.Checked, flags: Flags) =>
   )
 
 /**
- * Runs a server until it is interrupted, its parent process ends, or the server halts because its
- * disk has failed or its data is refused.
+ * Runs a server until it is interrupted or, with `--stop-with-parent`, until its parent process
+ * ends. Fails if the server halts, for example because its disk has failed, or because the other
+ * servers know its id with another disk and refuse it.
  */
 export const serve = Effect.fnUntraced(function*(flags: Flags) {
   if (flags.printConfig) yield* Console.log(EffectiveSettings.print(yield* Sources.Sources))

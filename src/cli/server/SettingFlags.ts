@@ -1,4 +1,4 @@
-/** The flags for the settings of a server, made from their table. */
+/** The flags for the settings of a server, generated from the table in `ServerSettings.ts`. */
 import * as Flag from "effect/cli/Flag"
 import * as Option from "effect/Option"
 import { deploymentKeys } from "../../server/settings/OptionNames.ts"

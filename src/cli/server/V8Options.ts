@@ -1,7 +1,10 @@
 /** Adapts V8's garbage collector and compiler to the work of a server. */
 import { setFlagsFromString } from "node:v8"
 
-/** Only the V8 of Node 24 gets the options, because a V8 that lacks one would print an error. */
+/**
+ * The options are set only on V8 13.6 (Node 24). Another version may lack one of them, and would
+ * then print an error.
+ */
 const isSupported = process.versions.v8.startsWith("13.6.")
 
 /** Pairs of V8 flags: the first sets an option, and the second restores V8's default. */
@@ -12,9 +15,9 @@ const options = [
   // collects the whole heap only when old objects and buffers together have grown by a certain
   // percentage.
   ["--external-memory-accounted-in-global-limit", "--no-external-memory-accounted-in-global-limit"],
-  // Limits the growth between two collections of the whole heap to 40 %. Otherwise a server with
-  // short values would take 550 instead of 340 MB, and be slower, because new memory costs more
-  // time than memory that was used before.
+  // Limits the heap's growth between two full collections to 40 %. Otherwise a server that stores
+  // small values would take 550 instead of 340 MB. It would also be slower, because getting new
+  // memory from the system takes longer than reusing memory.
   ["--heap-growing-percent=40", "--heap-growing-percent=0"],
   // The objects of requests in flight survive one collection. V8 would conclude that such objects
   // live long, and allocate later ones in the old generation, where they are expensive to free.

@@ -43,8 +43,8 @@ const valid = (token: Redacted.Redacted, from: string): Effect.Effect<Redacted.R
 }
 
 /**
- * Tokens that were read, by the flag that names their file. A command may need a token for several
- * clients, and a pipe can be read only once.
+ * Caches the token of each `--token-file`, keyed by the flag's parsed value. A command may need the
+ * token for several clients, and the file may be a pipe, which can be read only once.
  */
 const known = new WeakMap<Given["tokenFile"], Redacted.Redacted>()
 

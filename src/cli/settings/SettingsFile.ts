@@ -39,7 +39,8 @@ const parseJson = (text: string): unknown => {
  * Parses YAML. A file that has only comments gives no settings.
  *
  * `Yaml.parse` returns a `Result` in Effect 4.2, but in Effect 4.1 it returns the value itself and
- * throws errors. This handles both. The type annotation makes the compiler report a further change.
+ * throws errors. This function handles both. The type annotation on `parsed` causes a compile error
+ * if the return type changes again.
  */
 const parseYaml = (text: string): unknown => {
   const parsed: Result.Result<unknown, Error> = Yaml.parse(text)

@@ -1,9 +1,11 @@
 /**
  * Looks up settings: first on the command line, then in the environment, then in the file of
- * `--config`. Defaults come last. Names follow the flags: `--data-dir` is `TITAN_DATA_DIR` and
- * `data-dir = "…"`. Flags that may be repeated have plural names there: `TITAN_PEERS` and
- * `TITAN_ENDPOINTS`, separated by commas, and lists in a file. The origin of each value is kept for
- * the log, for errors and for `--print-config`.
+ * `--config`. Defaults come last. The origin of each value is kept for the log, for errors and for
+ * `--print-config`.
+ *
+ * Names follow the flags: `--data-dir` is the variable `TITAN_DATA_DIR`, and `data-dir` in a file.
+ * A flag that may be repeated has a plural name in both: `--peer` is `TITAN_PEERS`, whose items are
+ * separated by commas, and the list `peers` in a file.
  */
 import * as CliError from "effect/cli/CliError"
 import * as Flag from "effect/cli/Flag"
@@ -28,7 +30,7 @@ export interface Found {
   readonly from: string
 }
 
-/** The sources of one command. */
+/** The sources of settings for one run of `titan`, and what has been read from them. */
 export interface Opened {
   readonly environment: Readonly<Record<string, string | undefined>>
   readonly file: SettingsFile.SettingsFile | undefined

@@ -1,8 +1,10 @@
 /**
  * `titan sql NAME --export FILE --archive LOCATION`: saves a database of an archive as a SQLite
- * file. The work happens in a hidden folder beside FILE, because the temporary folder may be small.
+ * file.
  *
- * The export stores the archive's snapshot, its later log, and two copies of the database there.
+ * The export needs room for the archive's snapshot, the log after that snapshot, and two copies of
+ * the database. It stores them in a hidden folder beside FILE, because the system's temporary
+ * folder may be too small.
  */
 import * as Effect from "effect/Effect"
 import * as References from "effect/References"
@@ -77,9 +79,9 @@ const withProgram = "restore a server from the archive, start your program in th
 const refuseCall = (name: string) => ({ problem: `it needs your program's function ${name}(), so ${withProgram}` })
 
 /**
- * Copies a database into a plain SQLite file. SQLite needs a definition of each function in the
- * schema, although it calls none for a copy. So each function that it reports as missing gets a
- * stub, and the copy starts again.
+ * Copies a database into a plain SQLite file. The schema may use SQL functions of the user's
+ * program, which `titan` lacks. SQLite needs them to be defined, although it calls none for a copy.
+ * So each function that SQLite reports as missing gets a stub, and the copy starts again.
  */
 const copy = (from: string, to: string, missing: ReadonlyArray<string> = []): void => {
   const functions = missing.map((name) => ({ name, deterministic: true }))

@@ -72,7 +72,8 @@ export const publish = Effect.fnUntraced(function*(temporary: string, path: stri
 
 const notWritten = (file: string) => (error: Client.Refusal): CommandFailed => {
   const { message, ...others } = Client.toReadFailure(error)
-  // The error of an interrupted subscription has advice for programmers, so replace that advice.
+  // The export arrives through a subscription. If that is interrupted, the error has advice for
+  // programmers, so replace it with advice for users of this command.
   const problem = interruptionIn(message)
   const cause = problem === undefined ? message : `${problem}; run the command again`
   return new CommandFailed({ ...others, message: `${file} was not written: ${cause}` })

@@ -93,8 +93,9 @@ export const run = Effect.fnUntraced(
   function*(client: Access.Client, name: string, opened: Opened, mayOverwrite: boolean) {
     const { extensions, file, path } = opened
     const byRows = Effect.gen(function*() {
-      // An upload is also refused if the database doesn't exist. So check that with a query before
-      // reading the file, or the user might get a misleading error about the file.
+      // This fallback for old servers also runs if the database doesn't exist, because the upload
+      // is then refused in the same way. Check with a query that the database exists before reading
+      // the file, or the user might get a misleading error about the file.
       yield* Effect.mapError(Database.make(client, name).all("select 1"), ResultFormats.toFailed)
       const source = yield* RowImport.open(file, path, extensions)
       yield* LocalFile.checkQuotes(opened, path)
@@ -143,7 +144,8 @@ export const runDump = Effect.fnUntraced(function*(client: Access.Client, name: 
   if (dump.needsImport) return yield* Effect.as(run(client, name, dump, false), true)
   const present = yield* Database.make(client, name).all<{ name: string }>("select name from sqlite_schema")
   // If the database already has a table or another object with a name that the dump uses, run the
-  // dump as a script. A script that says `if not exists` then adds to the existing tables.
+  // dump as a script. If it says `create table if not exists`, its rows are then added to the
+  // existing tables.
   if (present.some((one) => dump.names.has(one.name.toLowerCase()))) return false
   // Upload only a dump that turns foreign keys off. Any other must run as a script, which checks
   // the foreign keys of each statement and prints its results.

@@ -190,8 +190,9 @@ export const load = Effect.fnUntraced(
 )
 
 /**
- * Fails if a definition in the schema uses double quotes for a string. Call it if the file isn't
- * uploaded as a whole, because the leader then doesn't check the file.
+ * Fails if a definition in the schema uses double quotes for a string, which the servers' SQLite
+ * doesn't accept. The leader checks an uploaded file for that, so call this function only if the
+ * content is sent as statements or rows instead.
  */
 export const checkQuotes = Effect.fnUntraced(function*(origin: Origin, path: string) {
   const lenient = yield* connect(origin, path, { readOnly: true, enableDoubleQuotedStringLiterals: true })

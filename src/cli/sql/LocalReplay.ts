@@ -1,7 +1,8 @@
 /**
- * Replays the state and the entries of a cluster in this process, without a node, to get the file
- * of one database. The store and the other databases run too, because they decide whether a
- * transaction with keys or jobs takes effect.
+ * Restores a cluster's snapshot and applies the log entries after it, in this process and without
+ * Raft, to get the SQLite file of one database. The key-value store and the other databases are
+ * replayed too. A SQL transaction may also use keys or jobs, so whether it takes effect can depend
+ * on those state machines.
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -53,8 +54,9 @@ const skipping = Layer.succeed(StateMachine)({
 })
 
 /**
- * Wraps a database whose file isn't needed. A database can apply commands without its file, and
- * builds the file only once it is attached to a node, so this disables `attach`.
+ * Wraps a database's state machine so that it doesn't build its SQLite file, which isn't needed.
+ * The machine can apply commands without the file, and builds the file only after its `attach` hook
+ * was called, so this layer disables that hook.
  */
 const withoutFile = Layer.effect(
   StateMachine,

@@ -1,4 +1,7 @@
-/** Runs more statements than one request can carry, as one transaction with the write lock. */
+/**
+ * Runs a SQL script that is too long for one request. It sends the statements in several requests,
+ * within one transaction that holds the database's write lock.
+ */
 import * as Effect from "effect/Effect"
 import { type Access, unexpected } from "../../features/sql/client/Access.ts"
 import { conflict, fromFailure, type SqlFailure } from "../../features/sql/client/DatabaseError.ts"

@@ -1,5 +1,7 @@
 /**
- * Starts a command together with its watchdog, and passes signals on to it. No shell is involved.
+ * Starts a command without a shell, and passes this program's signals on to it. Also registers the
+ * command with the watchdog, a separate process that ends the command before its lock expires if
+ * this program is killed or paused.
  */
 import { type ChildProcess, spawn } from "node:child_process"
 import { closeSync, openSync } from "node:fs"
@@ -56,7 +58,7 @@ export type Ended = { readonly exitCode: number } | { readonly problem: string }
 /** A command that runs with its watchdog. */
 export class Child implements SignalRelay.Recipient {
   readonly isLeader: boolean = !hasTerminal()
-  /** True if the command has got a signal that asks this program to stop. */
+  /** True if this program has received a stop signal, and the command has got that signal too. */
   isAskedToStop = false
   #order: Watchdog.Order
   #process: ChildProcess | undefined

@@ -1,12 +1,15 @@
 /**
- * Finds the processes of a command that `titan lock` runs, and sends signals to all of them.
+ * Finds the processes of a command that `titan lock` runs, and sends signals to all of them. The
+ * "first process" is the one that `titan lock` has started.
  *
  * Without a terminal, the command has a session of its own, and everything in it belongs to the
  * command. On a terminal, it shares the session and the process group of `titan lock`, because only
- * then do Ctrl-C, editors and shells work as usual. Its processes are then the descendants of the
- * first one and, on Linux, those whose environment names the lock.
+ * then do Ctrl-C, editors and shells work as usual. The command's processes are then the first
+ * process, its descendants and, on Linux, the session's processes that have `Target.mark` in their
+ * environment.
  *
- * The watchdog uses this module too, so it imports nothing but Node.
+ * The watchdog (`Watchdog.ts`) uses this module too and has to start fast, so this module imports
+ * only Node's own modules.
  */
 import { readdirSync, readFileSync } from "node:fs"
 
@@ -73,7 +76,8 @@ const all = (): ReadonlyArray<Process> => {
     const text = execFileSync("ps", ["-A", "-o", "pid=,ppid=,pgid=,state="], { encoding: "utf8" })
     return text.split("\n").flatMap(ofPs)
   } catch {
-    // Go on without the list, because a signal to the command's process group doesn't need it.
+    // If the processes can't be listed, return none. `signal` can still reach a command that has
+    // its own process group.
     return []
   }
 }

@@ -39,8 +39,9 @@ let mustStop = false
 
 /**
  * Returns true if the terminal sends this signal to the commands, too. SIGHUP is a special case: a
- * terminal that closes sends it only to the first process of its session. If that is a shell, the
- * shell passes it on to all. If it is this process, the commands haven't got it.
+ * terminal that closes sends it only to its session leader. A shell in that role passes the signal
+ * on to all its jobs. But if this process is the session leader, the commands haven't got the
+ * signal.
  */
 const isSentToAll = (name: NodeJS.Signals): boolean =>
   shared.some((one) => one === name) && !(name === "SIGHUP" && ownSession() === process.pid)
@@ -56,7 +57,7 @@ const receive = (name: NodeJS.Signals): void => {
   for (const resume of waiting) resume()
 }
 
-/** Sends signals to a command until the returned function is called. */
+/** Forwards this program's signals to a command until the returned function is called. */
 export const add = (recipient: Recipient): () => void => {
   if (recipients.size === 0) {
     latest = undefined

@@ -1,12 +1,13 @@
 /**
- * The watchdog of commands that run under a lock or for a job: a process that ends them in time if
- * `titan lock` or `titan queue work` is killed or paused.
+ * The watchdog is a separate process for commands that run under a lock or for a job. If its
+ * parent, such as `titan lock` or `titan queue work`, is killed or paused, the watchdog ends the
+ * commands before another program can get the lock or the job.
  *
- * `titan lock` writes a line to the watchdog's standard input whenever the lock has been renewed.
- * If no line arrives in time, the watchdog sends SIGTERM, and SIGKILL before others can get the
- * lock. If its input ends, it sends SIGTERM at once, and SIGKILL within the grace period. It has a
+ * The parent regularly writes the lock's new deadline to the watchdog's standard input. If no such
+ * line arrives in time, the watchdog sends SIGTERM, and then SIGKILL before the deadline. If the
+ * input ends, it sends SIGTERM at once, and SIGKILL within the grace period. The watchdog has a
  * session of its own, so it survives its parent and the terminal. `WatchdogStarter.ts` starts it,
- * and kills it when no command is left.
+ * and kills it when it is no longer needed.
  */
 import { bootTimeMs } from "../../../services/time/BootTime.ts"
 import * as ProcessTree from "./ProcessTree.ts"

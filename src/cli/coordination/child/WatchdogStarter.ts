@@ -1,4 +1,7 @@
-/** Starts the watchdog for the commands of this process, and tells it about them. */
+/**
+ * Starts the watchdog process, and tells it about the commands that this program runs. The watchdog
+ * ends these commands if this program is killed or paused.
+ */
 import { type ChildProcess, spawn } from "node:child_process"
 import * as Watchdog from "./Watchdog.ts"
 
@@ -48,8 +51,9 @@ export const forget = ({ target: { mark } }: Watchdog.Order): void => {
 }
 
 /**
- * Keeps the watchdog running even without a command, until the returned function is called. This
- * saves a new watchdog for each command, whose start takes longer than many commands run.
+ * Keeps the watchdog running even without a command, until the returned function is called.
+ * Otherwise each command would need a new watchdog, and starting one takes longer than many
+ * commands run.
  */
 export const keep = (): () => void => {
   keepers++
