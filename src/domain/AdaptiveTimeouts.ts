@@ -1,7 +1,7 @@
 /**
  * Grace: the time that a server adds to its timeouts while it observes delays, so that a busy
- * machine causes no elections. The driver measures the delays
- * (`services/node/stalls/DelayMonitor.ts`).
+ * machine causes no elections. The driver, which is the code that runs this pure core, measures the
+ * delays (`services/node/stalls/DelayMonitor.ts`).
  *
  * Grace only postpones timeouts and denies pre-votes, which a slow clock and a lossy network may
  * also do. So safety does not depend on it, and the servers need not agree on it. Read leases, and

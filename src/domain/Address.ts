@@ -8,7 +8,7 @@ const unspecified: ReadonlySet<string | undefined> = new Set(["0.0.0.0", "[::]",
 
 /**
  * Returns why other servers cannot call this address, or `undefined` if they can. A server may
- * listen on an unspecified address, but other machines cannot call it there.
+ * listen on a wildcard address, but other machines cannot call it there.
  */
 export const addressProblem = (address: string): string | undefined => {
   if (!unspecified.has(URL.parse(address)?.hostname)) return undefined

@@ -14,7 +14,8 @@ export const moved = (before: Configuration, addresses: ReadonlyMap<NodeId, stri
 /**
  * Returns the members of both configurations that also belong to every configuration in between.
  * These ids were never removed and added again, so each still means the same server, even if its
- * address has changed. If a snapshot has replaced the log in between, the result may be empty.
+ * address has changed. The result may be empty if a snapshot has replaced the log, because the
+ * configurations in between are then unknown.
  */
 export const membersThroughout = (before: InForce, after: InForce): ReadonlyArray<NodeId> => {
   const common = before.along.findLastIndex((one) => after.along.includes(one))

@@ -1,7 +1,8 @@
 /**
  * Before a cluster takes its first request, its log skips ahead to an index S that no other cluster
  * has used (`Numbering.ts`). This is called *moving* the log. It happens in a new cluster, and in
- * one that `titan recover` has made. A snapshot that ends at S replaces the entries so far.
+ * one that `titan recover` has made. A snapshot that ends at S replaces the entries so far. "To
+ * begin the log" means to make this move.
  *
  * ## New clusters
  *
@@ -26,24 +27,26 @@
  * and the first no-op is committed. A later leader with a blank log got its votes from blank logs
  * only. At least one of those voters held the committed no-ops, so the leader holds them too.
  *
- * **No command is lost.** The logs that have begun are those of ordinary Raft with S as the origin,
- * and a blank log is the empty log there. A majority that holds a command therefore elects no
- * server without it.
+ * **No command is lost.** The logs that have begun behave like ordinary Raft logs that start at S
+ * instead of 0, and a blank log counts as an empty one among them. A majority that holds a command
+ * therefore elects no server without it.
  *
- * **Every majority can elect a leader and go on.** If all its logs are blank, it does so as in
- * ordinary Raft. Otherwise the server with the latest log that has begun gets every vote. If a
- * leader with a blank log was elected before, the others that have begun count for its majority
- * (`boundMatchIndex`), so that it begins too.
+ * **Every majority can elect a leader and go on.** If all logs of the majority are blank, the
+ * election is that of ordinary Raft. Otherwise the server with the most up-to-date log that has
+ * begun gets every vote. A leader with a blank log may have been elected before that. Followers
+ * whose logs have begun then count as holding its no-ops (`boundMatchIndex`), so that it can commit
+ * them and begin its log too.
  *
- * All servers can follow such a leader, including those that never move a log themselves: to them
- * it is a leader whose log is compacted. If one of those leads first, it accepts commands at once,
- * and the indices of that cluster count from 1. With servers of both kinds, two of these arguments
- * fail if servers crash during the beginning:
+ * Some servers never move a log themselves, such as those with `Numbering.countingFromOne`. They
+ * can still follow a leader that has moved its log, which looks like a compacted log to them. If
+ * such a server leads first, it accepts commands at once, and the cluster's indices count from 1.
+ * In a cluster with servers of both kinds, two of the arguments above fail if servers crash during
+ * the move:
  *
  * - A majority may wait for another server to return.
- * - A server that leads without a beginning may follow a leader that had begun. Its commands never
- *   reach the servers that have begun too. These refuse linearizable reads (`FollowerReads.ts`) and
- *   count for no majority, until they are replaced.
+ * - A server that never moves its log may become leader after an earlier leader has begun the log.
+ *   The new leader's commands never reach the servers whose logs have begun. Those servers refuse
+ *   linearizable reads (`FollowerReads.ts`) and count for no majority, until they are replaced.
  *
  * ## Recovered clusters
  *
@@ -72,9 +75,9 @@
  *   the lost servers   snapshot   x y z … … … … … …
  * ```
  *
- * So before the state is written, each index after the last snapshot gets a number halfway to S,
- * which nobody has used (`findRenumbering`). The server takes no other snapshot meanwhile. After a
- * crash, the numbers are therefore the same.
+ * So before the snapshot at S is written, the indices after the last snapshot are shifted halfway
+ * to S, into a range that no server has used (`findRenumbering`). The server takes no other
+ * snapshot meanwhile, so it computes the same shift again after a crash.
  */
 import * as Compaction from "./Compaction.ts"
 import * as Configuration from "./Configuration.ts"

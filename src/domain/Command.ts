@@ -1,6 +1,6 @@
 /**
- * The commands that a node gives its driver, in order. The set is closed: `Interpreter.ts` handles
- * each command in one place.
+ * The commands that the pure Raft core (the node) returns from a step. The driver, which is the
+ * code that does the I/O, executes them in order. `Interpreter.ts` has one handler for each kind.
  */
 import type { Configuration } from "./Configuration.ts"
 import type { Entry, EntryId, LogIndex, Term } from "./Entry.ts"
@@ -11,7 +11,8 @@ import type { Role } from "./Role.ts"
 import type { Snapshot } from "./Snapshot.ts"
 
 /**
- * The persistent vote of Figure 2, as one atomic record (rule V1).
+ * The current term and the vote (Raft paper, Figure 2), which are stored as one atomic record (rule
+ * V1).
  *
  * @category models
  * @since 0.1.0
@@ -42,8 +43,9 @@ export interface Install {
  *
  * **Details**
  *
- * Entries are contiguous and continue the log. If they overlap the log, it is cut at the first of
- * them. An empty write is a barrier: it is durable once every earlier write is.
+ * Entries are contiguous and continue the log. If they overlap the log, they replace everything
+ * from their first index on. An empty write is a barrier: it is durable once every earlier write
+ * is.
  *
  * @category models
  * @since 0.1.0
@@ -52,7 +54,8 @@ export interface Write {
   readonly hardState: HardState | undefined
   /**
    * A received snapshot to install. It is part of a write because it replaces the log, and so must
-   * stay in order with the other writes. Its acknowledgement waits until the write is durable.
+   * stay in order with the other writes. The follower acknowledges the snapshot only once the write
+   * is durable.
    */
   readonly install: Install | undefined
   readonly entries: ReadonlyArray<Entry>
@@ -83,10 +86,10 @@ export type Refusal =
   | { readonly _tag: "OutcomeUnknown" }
 
 /**
- * The reason why a change or a transfer is refused. The caller can retry later after `NotReady` (a
- * new leader must first commit an entry of its own, rule M1), `Pending` (another change or transfer
- * is in progress) and `NotCaughtUp`. Retrying alone does not help after `QuorumLost` (too few of
- * the remaining voters answer) and `Invalid`.
+ * The reason why a configuration change or a leadership transfer is refused. The caller can retry
+ * later after `NotReady` (a new leader must first commit an entry of its own, rule M1), `Pending`
+ * (another change or transfer is in progress) and `NotCaughtUp`. Retrying alone does not help after
+ * `QuorumLost` (too few of the remaining voters answer) and `Invalid`.
  */
 export type Impossible = "NotReady" | "Pending" | "NotCaughtUp" | "QuorumLost" | "Invalid"
 
@@ -128,9 +131,10 @@ export type Command =
   /**
    * Takes a snapshot of the state machine. `SnapshotTaken` reports when it is durable.
    *
-   * With `standsFor`, a new or recovered cluster begins with this state. The snapshot then gets
-   * `standsFor` as its last entry and is stored beside the log, as if a leader had sent it.
-   * `SnapshotReceived` from this server itself reports when it is durable.
+   * `standsFor` is set when the log of a new or recovered cluster skips ahead to its first index
+   * (`Bootstrap.ts`). The snapshot then records `standsFor` as its last entry, and is stored like a
+   * snapshot from a leader. The driver reports that it is durable with `SnapshotReceived`, and
+   * names this server as the sender.
    */
   | { readonly _tag: "TakeSnapshot"; readonly standsFor?: EntryId }
   /**
@@ -147,9 +151,7 @@ export type Command =
    * answers a proposal when exactly its entry, with this term and index, is applied.
    */
   | { readonly _tag: "Accept"; readonly requestIds: ReadonlyArray<RequestId>; readonly first: EntryId }
-  /**
-   * The reads are confirmed. Answers each from the state machine, once that has applied `index`.
-   */
+  /** The reads are confirmed. Answers each read once the state machine has applied `index`. */
   | { readonly _tag: "ServeRead"; readonly requestIds: ReadonlyArray<RequestId>; readonly index: LogIndex }
   | { readonly _tag: "Refuse"; readonly requestIds: ReadonlyArray<RequestId>; readonly refusal: Refusal }
   /** The requested configuration change or transfer is complete. */
@@ -160,8 +162,8 @@ export type Command =
    */
   | { readonly _tag: "HandedOver"; readonly requestId: RequestId }
   /**
-   * A learner that should be promoted has not caught up for a long time. Either it does not run, or
-   * entries arrive faster than it takes them.
+   * A learner that should be promoted has not caught up for a long time, and lacks `missing`
+   * entries. Either it does not run, or the log grows faster than the learner stores it.
    */
   | { readonly _tag: "ReportLearner"; readonly id: NodeId; readonly missing: number }
   /**

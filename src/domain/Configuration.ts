@@ -19,8 +19,8 @@ type Given = Pick<Configuration, "voters"> & Partial<Configuration>
  *
  * **Gotchas**
  *
- * This function checks nothing. `problem` returns what is wrong with a configuration, and
- * `RaftNode.layer` calls it.
+ * This function checks nothing. Use `problem` to validate a configuration, as `RaftNode.layer`
+ * does.
  *
  * **Example** (One voter and one learner)
  *
@@ -49,8 +49,8 @@ export const make = (given: Given): Configuration => ({
  *
  * **Details**
  *
- * `addresses` holds the URL of each server. Transports that find servers by name, like the one in
- * memory, need none.
+ * `addresses` holds the URL of each server. Transports that find servers by name, like the
+ * in-memory transport, need no addresses.
  *
  * **Example** (Three voters)
  *
@@ -131,8 +131,8 @@ export const isUnknown = (configuration: Configuration): boolean => configuratio
 export const isJoint = (configuration: Configuration): boolean => configuration.outgoing.length > 0
 
 /**
- * Returns true if the vote and the acknowledgements of this server count. During a joint change it
- * is enough that they count in one of the two majorities.
+ * Returns true if the vote and the acknowledgements of the server `id` count. In a joint
+ * configuration, that holds for both the old and the new voters.
  *
  * **Example** (A server that is being replaced still votes)
  *
@@ -334,9 +334,9 @@ export const changesMax = 64
  *
  * **Gotchas**
  *
- * An id is free again once its removal is committed and its server has stopped. Start the new
- * server with `Configuration.unknown`. If its configuration lists its own id, it takes itself for
- * one of the cluster's first members.
+ * A new server may reuse the id of a removed one, once the removal is committed and the old server
+ * has stopped. Start the new server with `Configuration.unknown`. A server that starts with its own
+ * id in its configuration assumes that it is one of the cluster's first members.
  *
  * @category models
  * @since 0.1.0
@@ -442,7 +442,8 @@ export const after = (before: Configuration, changes: ReadonlyArray<Change>): Co
  *
  * **Details**
  *
- * A simple change moves at most one voter (thesis §4.1). Moving more requires joint consensus.
+ * A simple change adds or removes at most one voter (thesis §4.1). A larger change requires joint
+ * consensus.
  *
  * **Example** (Remove a voter, and replace one)
  *
@@ -464,7 +465,7 @@ export const votersMoved = (before: Configuration, next: Configuration): number 
 
 /**
  * Returns C_old,new (paper §6): `next`, with the voters of `before` as a second group that must
- * agree. Their addresses stay known for that time.
+ * agree. The result keeps the addresses of those outgoing voters.
  *
  * **Example** (Move a cluster from one voter to another)
  *

@@ -15,7 +15,7 @@ import type { NodeId } from "./NodeId.ts"
 export interface Configuration {
   /**
    * Servers whose votes and acknowledgements count, without duplicates. Empty on a server that
-   * waits to be added (`unknown`).
+   * waits to be added (`Configuration.unknown`).
    */
   readonly voters: ReadonlyArray<NodeId>
   /**

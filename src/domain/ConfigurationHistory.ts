@@ -1,6 +1,6 @@
 /**
- * The configurations along a log. They determine which one is in force after every append,
- * truncation and restart.
+ * Tracks the configurations in a log, to know which one is in force after an append, a truncation
+ * or a restart.
  */
 import type { Configuration } from "./ConfigurationData.ts"
 import type { LogIndex } from "./Entry.ts"
@@ -24,7 +24,8 @@ export interface Situated {
  * **Details**
  *
  * The active configuration therefore depends only on the configuration of a snapshot and on the
- * log. It is active on append, is rolled back on truncation, and is the same after a restart.
+ * log. A configuration takes effect when its entry is appended, and is rolled back if that entry is
+ * truncated. A restart doesn't change which one is active.
  *
  * @category models
  * @since 0.1.0

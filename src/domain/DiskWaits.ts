@@ -1,10 +1,12 @@
 /**
  * Measures how long entries wait until each server has stored them, the leader included. A server
- * with a hung disk still answers heartbeats, so only this measure shows whether it helps a majority
- * (rules L12, L13). It needs nothing but `matchIndex`, and safety doesn't depend on it.
+ * with a hung disk still answers heartbeats, so only these waits show whether the server helps to
+ * commit entries (rules L12, L13). The measurement uses only each server's `matchIndex`, and safety
+ * doesn't depend on it.
  *
- * The leader times one entry for each server. Once the server has stored it, the leader times the
- * last entry of its log.
+ * For each server, the leader times one entry at a time, called the timed entry. Once the server
+ * has stored that entry, the leader starts timing the entry that is then the last in the leader's
+ * log.
  */
 import type { LogIndex } from "./Entry.ts"
 import type { NodeId } from "./NodeId.ts"
@@ -31,8 +33,8 @@ const noiseMs = 10
 
 /**
  * A slow spell (`SlowSpell`) is a period in which a majority stores entries much faster than the
- * leader. It counts only once it has `slowWritesMin` slow writes. It ends when the share of slow
- * writes falls below `slowShareMin`.
+ * leader. The leader counts as slow only once the spell has `slowWritesMin` slow writes. The spell
+ * ends when the share of slow writes falls below `slowShareMin`.
  */
 const slowWritesMin = 5
 const slowShareMin = 2 / 3
@@ -51,7 +53,7 @@ export const waitedMs = ({ role }: LeaderState, id: NodeId, nowMs: number): numb
   return Math.max(nowMs - wait.sinceMs, wait.hasBacklog ? wait.tookMs : 0)
 }
 
-/** Returns true if entries wait so long for this server that it counts as storing none. */
+/** Returns true if the server `id` takes so long to store entries that it counts as stalled. */
 export const isStalled = (state: LeaderState, id: NodeId, nowMs: number): boolean =>
   waitedMs(state, id, nowMs) >= stalledAfterMs(state)
 
@@ -75,8 +77,8 @@ const isOutpaced = (state: LeaderState, index: LogIndex, ownMs: number): boolean
 
 /**
  * Returns true if the leader's disk keeps commits waiting, and a majority of others is faster. This
- * counts only completed writes. Rule L9 handles a write that never ends, and allows extra time for
- * pauses of the process.
+ * counts only completed writes. A write that never ends is detected separately (the event
+ * `DiskStalled`, rule L9), with extra time for pauses of the process.
  */
 export const delaysCommits = ({ role }: LeaderState): boolean => role.slowSpell?.hasLasted === true
 

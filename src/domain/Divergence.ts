@@ -1,5 +1,6 @@
 /**
- * The reaction to a comparison of the servers' states (`services/node/comparisons/Comparisons.ts`).
+ * Handles the result of the leader's check that all servers' state machines hold the same state
+ * (`services/node/comparisons/Comparisons.ts`).
  *
  * A server whose state differs from the majority's has diverged. Its log is intact, so it still
  * votes and stores entries. It takes no requests, and gives its snapshot to no other server.
@@ -27,9 +28,10 @@ export const leavesElection = (state: NodeState, nowMs: number): boolean =>
   && nowMs - (state.leaderContactMs ?? -Infinity) < 2 * state.settings.electionTimeoutMsMax + state.graceMs
 
 /**
- * Returns true while a follower waits to replace its state by its leader's snapshot. The follower
- * commits nothing meanwhile, so that the snapshot is ahead of its state and is installed like any
- * other.
+ * Returns true while a follower waits to replace its state by its leader's snapshot. It does so if
+ * a comparison has found that its state has the same items as the leader's, but in another order.
+ * The follower doesn't advance its commit index meanwhile, because it installs only a snapshot that
+ * is ahead of that index.
  */
 export const isReplacing = ({ commitIndex, replacing, term }: NodeState, nowMs: number): boolean =>
   replacing !== undefined && replacing.term === term && replacing.commitIndex === commitIndex

@@ -6,7 +6,8 @@
 import { type Configuration, configurationBytes } from "./ConfigurationData.ts"
 
 /**
- * A term: 0 before the first election, then 1, 2, … (paper §5.1).
+ * A term (paper §5.1). It is 0 before the first election, and increases with each election. A new
+ * cluster usually takes its first term from the clock (`Numbering.ts`).
  *
  * @category models
  * @since 0.1.0
@@ -22,7 +23,7 @@ export type Term = number
 export type LogIndex = number
 
 /**
- * Identifies an entry for good. Two logs that hold the same `EntryId` agree on everything up to it
+ * Identifies an entry uniquely. Two logs that hold the same `EntryId` agree on everything up to it
  * (Log Matching).
  *
  * @category models
@@ -67,12 +68,14 @@ export interface Sequenced {
  * - `Noop` starts a leadership (paper §8).
  * - `Command` holds opaque bytes for the state machine.
  * - `Configuration` changes the members of the cluster.
- * - `OpenSession` holds the leader's limits, so that all servers apply the same ones (rule R5).
- *   `owner` is the name of the token that opened the session, if that token is limited.
+ * - `OpenSession` holds the leader's limits for sessions, so that all servers apply the same ones
+ *   (rule R5). `owner` is the name of the access token that opened the session, if that token has
+ *   limited rights.
  * - `SessionCommand` is applied once, however often the client retries it.
  * - `Level` raises the feature level (`Levels.ts`).
  *
- * `timeMs` is the log time, as the leader stamps it.
+ * `timeMs` is the leader's timestamp. Sessions expire by these timestamps (the log time), so that
+ * they expire at the same entry on all servers.
  *
  * @category models
  * @since 0.1.0
@@ -130,8 +133,8 @@ export const sessionOverheadBytes = 24
 
 /**
  * Bytes that each entry takes in memory in addition to its payload: its objects, its view of the
- * payload, and its place in the log. Node 24 uses 200 (decoded) to 320 (proposed) bytes of heap,
- * and up to 90 more for the block or the buffer of the payload.
+ * payload, and its place in the log. On Node 24, a decoded entry takes 200 bytes of heap, and an
+ * entry proposed on this server takes 320. The memory that backs the payload adds up to 90 more.
  */
 const entryMemoryBytes = 350
 

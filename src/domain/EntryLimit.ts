@@ -1,6 +1,7 @@
 /**
  * The size limit of new entries. No setting changes it, so every server can pass on the entries of
- * every other. Only commands can reach it: `Configuration.problem` keeps configurations far below.
+ * every other. Only commands can reach the limit, because `Configuration.problem` refuses a
+ * configuration at a much smaller size.
  */
 import { entryOverheadBytes, sessionOverheadBytes } from "./Entry.ts"
 import { messageBytesMax } from "./Settings.ts"

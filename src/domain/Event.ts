@@ -1,6 +1,7 @@
 /**
- * The events that drive a node. Events that report something are in the past tense, and events that
- * request something are verbs.
+ * The inputs of the pure Raft core (the node). They come from the driver, which is the code that
+ * does the I/O. Events that report something are in the past tense, and events that request
+ * something are verbs.
  */
 import type { Change, Configuration } from "./Configuration.ts"
 import type { LogIndex, Sequenced, Term } from "./Entry.ts"
@@ -25,8 +26,8 @@ export interface Proposal {
   /**
    * Marks a small entry that the leader puts before the clients' commands, such as one that tells a
    * state machine the time. A leader with no uncommitted entries accepts one command even if it
-   * exceeds `uncommittedBytesMax`. A prefix doesn't count as that command, so a large command after
-   * it is still accepted.
+   * exceeds `uncommittedBytesMax`. An entry with `isPrefix` doesn't count as that one command, so a
+   * large command after it is still accepted.
    */
   readonly isPrefix?: true
 }
@@ -70,8 +71,8 @@ export type Event =
    */
   | { readonly _tag: "PeerLost"; readonly peer: NodeId }
   /**
-   * This server is new and does not know its cluster yet. It does not stand for election before
-   * `Begins` arrives.
+   * This server is new and does not know its cluster yet. It does not stand for election before the
+   * event `Begins` arrives.
    */
   | { readonly _tag: "AwaitBeginning" }
   /**
@@ -88,7 +89,7 @@ export type Event =
   | { readonly _tag: "DiskStalled" }
   /**
    * The state machine has worked on one batch or query for too long (`ApplyMonitor` has the limit).
-   * The driver repeats this event in every turn until the stall ends.
+   * The driver repeats this event in every iteration of its loop until the stall ends.
    */
   | { readonly _tag: "ApplyStalled" }
   /** The leader of `term` has compared the servers' states at `index` (`Divergence.ts`). */
@@ -109,8 +110,8 @@ export type Event =
     readonly patienceMs: number
   }
   /**
-   * The disk is short of room. Of the entries that the snapshot already includes, the log should
-   * keep at most `tailBytesMax` bytes.
+   * The disk is almost full. The log should keep at most `tailBytesMax` bytes of the entries that
+   * the snapshot already includes.
    */
   | { readonly _tag: "TrimLog"; readonly tailBytesMax: number }
   /** This server's own snapshot is durable. */
@@ -128,8 +129,8 @@ export type Event =
    */
   | { readonly _tag: "SnapshotPieceReceived"; readonly from: NodeId; readonly term: Term }
   /**
-   * A complete snapshot from the leader of `term` has arrived. It was verified, and is durable
-   * beside the present one.
+   * A complete snapshot from the leader of `term` has arrived. It is verified and durable, but has
+   * not replaced this server's current snapshot yet.
    */
   | { readonly _tag: "SnapshotReceived"; readonly from: NodeId; readonly term: Term; readonly snapshot: Snapshot }
   /**

@@ -1,11 +1,13 @@
 /**
  * Finds a follower that lacks entries which it has acknowledged, for example because it runs on an
- * old copy of its disk (rule L11). It may have forgotten votes too, so it must not take part.
+ * old copy of its disk (rule L11). Such a follower may have forgotten votes too, so it must not
+ * take part in the cluster.
  *
- * One rejection proves nothing, because it may be older than the acknowledgement. So the leader
- * notes the follower's `matchIndex`, and its next heartbeat begins a new round. An answer that
- * echoes this round was written after the acknowledgement. Within a term, a follower never gives up
- * an entry of its leader, so it has forgotten the entry if that answer denies it too.
+ * One rejected AppendEntries proves nothing, because the follower may have sent the rejection
+ * before the acknowledgement. So the leader notes the follower's `matchIndex`, and gives the next
+ * heartbeat a new round number. An answer that echoes this number was sent after the
+ * acknowledgement. Within a term, a follower never deletes an entry of its leader. So if that
+ * answer also says that an acknowledged entry is missing, the follower has forgotten the entry.
  */
 import * as Configuration from "./Configuration.ts"
 import type { LogIndex } from "./Entry.ts"

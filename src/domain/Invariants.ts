@@ -1,7 +1,7 @@
 /**
  * Properties of every state of a server, and of every step between two states. Tests and
- * simulations check them on every step. A finding names the rule, or the property of the paper's
- * Figure 3, that does not hold.
+ * simulations check them on every step. Each violation is reported as a string that names what does
+ * not hold: a rule of `docs/PROOF.md`, or a property of the Raft paper's Figure 3.
  *
  * @since 0.1.0
  */
@@ -28,9 +28,9 @@ import { hasForgotten } from "./Progress.ts"
  *
  * **Details**
  *
- * The node's `halted` dies with this error, and `property` says what does not hold. The likely
- * cause is a server that has forgotten its promises, because it runs on an emptied disk or on an
- * old copy of its own disk. Replace that server.
+ * The effect `halted` of the `RaftNode` dies with this error, and `property` says what does not
+ * hold. The likely cause is a server that has forgotten its votes or acknowledged entries, because
+ * it runs on an emptied disk or on an old copy of its own disk. Replace that server.
  *
  * @category errors
  * @since 0.1.0
@@ -49,7 +49,8 @@ export class BrokenPromise extends Error {
  *
  * **When to use**
  *
- * Use it in a core of your own, for `RaftNode.Core`. Throwing the error there stops the node.
+ * Use it if you replace or wrap the Raft algorithm through `RaftNode.Core`. Throwing the error from
+ * that code stops the node.
  *
  * **Example** (The error message)
  *
@@ -72,8 +73,8 @@ const expect = (findings: Findings, holds: boolean, property: string): void => {
 }
 
 /**
- * Checks a property of one follower. It builds the text only if needed, because it runs for every
- * follower on every step.
+ * Checks a property of one follower. Builds the message only if the check fails, because this runs
+ * for every follower on every step.
  */
 const checkThat = (findings: Findings, holds: boolean, property: string, id: NodeId): void => {
   if (!holds) findings.push(`${property} (${id})`)

@@ -1,9 +1,9 @@
 /**
- * Raises the feature level (`Levels.ts`) by an entry of the log.
+ * Raises the cluster's feature level (`Levels.ts`) by appending an entry to the log.
  *
  * A server that does not support a level can read neither that entry nor what follows it. So the
  * leader appends the entry only when every server that it sends entries to has announced that it
- * supports the level. From then on, the transport refuses servers that do not.
+ * supports the level. From then on, the transport refuses servers that don't support the level.
  */
 import type { Install } from "./Command.ts"
 import type { Entry } from "./Entry.ts"
@@ -46,7 +46,10 @@ const installed = (levels: Levels.Levels, { keepsLog, snapshot: { last, level } 
   ...(keepsLog ? levels.filter(({ index }) => index > last.index) : [])
 ]
 
-/** Returns the state with the levels of its log after this step. */
+/**
+ * Updates `state.levels` for the snapshot that this step has installed, and the entries that it has
+ * appended.
+ */
 export const follow = (state: NodeState, { appended, install }: Turn.Turn): NodeState => {
   const before = install === undefined ? state.levels : installed(state.levels, install)
   const levels = appended.length === 0 ? before : Levels.appended(before, appended)

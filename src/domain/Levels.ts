@@ -1,7 +1,8 @@
 /**
- * The feature levels along the log. A level counts from the entry that raises it, as soon as that
- * entry is in the log. If another leader's entries replace it before it is committed, the previous
- * level is in force again.
+ * Tracks the feature level along the log. The level is a number that says which features the
+ * cluster may use. A new level is in force as soon as the entry that raises it is in the log. If
+ * another leader overwrites that entry before it is committed, the previous level is in force
+ * again.
  */
 import type { Entry, LogIndex } from "./Entry.ts"
 
@@ -20,9 +21,9 @@ export interface Raised {
 export type Levels = ReadonlyArray<Raised>
 
 /**
- * A user's machine that runs without the store has feature levels of its own. The log then stores
- * both levels in one number: the machine's level, plus Titan's level times this unit. The number is
- * so high that every earlier version of Titan refuses such a log.
+ * A user's state machine that runs without Titan's key-value store has feature levels of its own.
+ * The log then stores both levels in one number: the machine's level, plus Titan's level times this
+ * unit. The number is so high that every earlier version of Titan refuses such a log.
  */
 const titanUnit = 2 ** 40
 

@@ -1,7 +1,8 @@
 /**
  * Configuration changes (paper §6, thesis §4). A change is an entry in the log and is in force on
- * append: `Pipeline.appendAndReplicate` and `Replication.store` put it in force and roll it back. A
- * change of one server takes one entry. A change of several at once takes two, C_old,new and C_new:
+ * append: `Pipeline.appendAndReplicate` and `Replication.store` put it in force, and the latter
+ * rolls it back if the entry is truncated. A change of one server takes one entry. A change of
+ * several at once takes two, C_old,new and C_new:
  *
  * ```
  *   C_old ── append C_old,new ──► joint: both majorities ── committed ──► append C_new ── committed ──► done
@@ -31,13 +32,13 @@ import type * as Turn from "./Turn.ts"
 
 const impossible = (reason: Impossible, message: string): Refusal => ({ _tag: "Impossible", reason, message })
 
-/** Returns how many entries of the leader's log this server has not acknowledged. */
+/** Returns how many entries of the leader's log a follower has not acknowledged. */
 const missing = ({ log }: LeaderState, { matchIndex }: Progress): number =>
   entriesAfter(matchIndex, log.prev.index, log.lastIndex)
 
 /**
- * Returns true if this server receives entries. A learner that receives a snapshot, or waits for
- * one, does not replicate yet, however short the log is.
+ * Returns true if the leader is streaming entries to a follower. A learner that receives a
+ * snapshot, or waits for one, does not replicate yet, however short the log is.
  */
 const isReplicating = (progress: Progress): boolean => progress._tag === "Replicate" && !progress.needsState
 
@@ -53,8 +54,9 @@ const lagsTooFar = (state: LeaderState, progress: Progress): boolean =>
 
 /**
  * Returns true if a learner would not delay commits as a voter (thesis §4.2.1). A learner catches
- * up in rounds, and each round replicates what the log held when it began. Its last round must have
- * taken less than an election timeout, and the present one must not have taken longer so far.
+ * up in rounds, and each round replicates what the log held when it began. The learner's previous
+ * round must have taken less than an election timeout, and the current round must still be within
+ * that time.
  */
 export const hasCaughtUp = (state: LeaderState, id: NodeId, nowMs: number): boolean => {
   const progress = state.role.progress.get(id)
@@ -67,8 +69,9 @@ const isShort = ({ settings }: LeaderState, { beganMs }: CatchUp, nowMs: number)
   nowMs - beganMs < settings.electionTimeoutMsMax
 
 /**
- * Returns whether a server is up, as far as this leader knows: heard within the longest election
- * timeout, silent, or unknown because there was no time yet to hear it.
+ * Returns whether a server is up, as far as this leader knows. It is `heard` if it has answered
+ * within the longest election timeout, `unknown` if the leader has waited less than that for its
+ * first answer, and `silent` otherwise.
  */
 const judgeContact = (state: LeaderState, id: NodeId, nowMs: number): "heard" | "silent" | "unknown" => {
   const progress = state.role.progress.get(id)
@@ -157,8 +160,8 @@ const notCaughtUp = (state: LeaderState, next: Configuration.Configuration, nowM
  * Returns the configuration after the changes, or the reason why they are refused:
  *
  * - Another change is in progress.
- * - The leader has committed no entry of its own term yet (rule M1). An earlier leader's change may
- *   be in another log.
+ * - The leader has committed no entry of its own term yet (rule M1). Another server's log may still
+ *   hold an uncommitted change of an earlier leader.
  * - The result is not a valid configuration.
  * - A new voter has not caught up.
  * - The quorum would be lost.
@@ -318,8 +321,8 @@ export const onProgress = (state: LeaderState, from: NodeId, turn: Turn.Turn): N
 }
 
 /**
- * Ends the leadership of a server that is no longer a voter, once the remaining voters have
- * committed that. It tells the best successor to stand for election, and does not stand again
+ * Ends the leadership of a server that is no longer a voter, once the configuration without it is
+ * committed. The leader tells the best successor to stand for election, and does not stand again
  * itself (thesis §4.2.2; rule M6).
  */
 const retire = (state: LeaderState, turn: Turn.Turn): NodeState =>
@@ -346,8 +349,8 @@ const withCatchUp = (state: LeaderState, from: NodeId, turn: Turn.Turn): LeaderS
 }
 
 /**
- * The interval between reports of a learner that still waits for its promotion, counted in longest
- * election timeouts.
+ * The interval between reports of a learner that still waits for its promotion, as a multiple of
+ * `electionTimeoutMsMax`.
  */
 const reportTimeouts = 100
 
@@ -373,7 +376,7 @@ export const reportLearners = (state: LeaderState, turn: Turn.Turn): LeaderState
   return { ...state, role: { ...state.role, catchUps } }
 }
 
-/** Starts a catch-up round, which ends at the present end of the log. */
+/** Starts a catch-up round, in which a learner must reach the current end of the leader's log. */
 const catchUp = ({ log, role }: LeaderState, nowMs: number): CatchUp => ({
   target: log.lastIndex,
   round: role.round + 1,
@@ -432,8 +435,8 @@ const isGone = (state: LeaderState, id: NodeId): boolean =>
   id !== state.id && !Configuration.isMember(state.configuration.latest, id)
 
 /**
- * Confirms to a removed server that its removal is committed, once it holds that entry, and stops
- * sending to it. The server then no longer stands for election.
+ * Once a removed server holds the entry that removes it and that entry is committed, sends the
+ * server the commit index as a last message. The server then no longer stands for election.
  */
 const withoutInformed = (state: LeaderState, from: NodeId, turn: Turn.Turn): LeaderState => {
   const { commitIndex, configuration: { latestIndex } } = state
@@ -445,7 +448,8 @@ const withoutInformed = (state: LeaderState, from: NodeId, turn: Turn.Turn): Lea
 }
 
 /**
- * How long a leader tries to tell a removed server of its removal, in longest election timeouts.
+ * How long a leader tries to tell a removed server of its removal, as a multiple of
+ * `electionTimeoutMsMax`.
  */
 const informTimeouts = 10
 

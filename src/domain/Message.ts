@@ -24,7 +24,7 @@ export interface RequestVoteResponse {
 
 export interface RequestPreVote {
   readonly _tag: "RequestPreVote"
-  /** The term in which the sender *would* stand for election: its own plus one. */
+  /** The term in which the sender *would* stand for election, usually its own term plus one. */
   readonly term: Term
   readonly last: EntryId
 }
@@ -47,7 +47,10 @@ export interface AppendEntries {
   readonly prev: EntryId
   readonly entries: ReadonlyArray<Entry>
   readonly leaderCommit: LogIndex
-  /** The leader's latest read round at the time of sending. The answer echoes it (rule R2). */
+  /**
+   * The number of the leader's latest round of heartbeats. The answer echoes it, so that the leader
+   * knows which reads the answer confirms (rule R2).
+   */
   readonly round: number
 }
 
@@ -73,7 +76,7 @@ export type AppendEntriesResult =
    */
   | { readonly _tag: "NeedsSnapshot"; readonly prevIndex: LogIndex }
   /**
-   * The request was of an older term than this answer, which tells the sender the new term and
+   * The request had an outdated term. This answer only tells the old leader the new term, and
    * confirms nothing.
    */
   | { readonly _tag: "Stale" }
@@ -85,13 +88,17 @@ export interface AppendEntriesResponse {
   readonly result: AppendEntriesResult
 }
 
-/** Asks the leader for the read index that the sender's own readers must see (thesis §6.4). */
+/**
+ * Asks the leader for a read index, which the sender must apply before it answers its own clients'
+ * reads (thesis §6.4).
+ */
 export interface RequestReadIndex {
   readonly _tag: "RequestReadIndex"
   readonly term: Term
   /**
-   * Increases with every request of a server. Each start draws a new first number, so that answers
-   * to requests from before a restart are not mistaken for current ones.
+   * The request's number, which increases with every request of a server. A server picks a random
+   * first number at startup, so that answers to requests from before a restart are not mistaken for
+   * current ones.
    */
   readonly ask: number
 }

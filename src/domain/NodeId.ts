@@ -5,7 +5,7 @@
  *
  * Names are checked where they enter the program (flags, configuration files, peers). The core
  * checks them only when they become part of a configuration (`Configuration.problem`), because a
- * configuration is stored for good.
+ * configuration is stored permanently.
  *
  * @category models
  * @since 0.1.0

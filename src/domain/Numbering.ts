@@ -20,9 +20,9 @@
 import type { LogIndex, Term } from "./Entry.ts"
 
 /**
- * Determines how a server numbers a new cluster. `clockTermMin` and `indicesPerTerm` must be the
- * same on all servers, also of different versions, because each leader must begin the log at the
- * same index.
+ * Determines the first term and the first index of a new cluster. `clockTermMin` and
+ * `indicesPerTerm` must be the same on all servers, even across versions of Titan, because each
+ * leader must begin the log at the same index.
  */
 export interface Numbering {
   /** A server with an empty log stands for election in this term, or a later one. */

@@ -1,7 +1,7 @@
 /**
  * Messages from a leader to its followers: entries, through a window of AppendEntries for each
- * follower (thesis §10.2), and heartbeats. The leader sends them in parallel with its own write
- * (thesis §10.2.1).
+ * follower (thesis §10.2), and heartbeats. The leader sends entries while it is still writing them
+ * to its own disk (thesis §10.2.1).
  */
 import * as Configuration from "./Configuration.ts"
 import { type Entry, type LogIndex, memoryBytes, sizeBytes, type Term } from "./Entry.ts"
@@ -171,9 +171,10 @@ const fillWindow = (
 }
 
 /**
- * Sends an empty AppendEntries to every follower, placed after the last entry that was sent to it.
- * Heartbeats prevent elections, carry the commit index and the read round, and detect losses: a
- * follower that misses earlier entries rejects the heartbeat (rule L7).
+ * Sends an empty AppendEntries to every follower, with the entry before the follower's `nextIndex`
+ * as `prev`. Heartbeats prevent elections, carry the commit index and the round number that
+ * confirms reads, and detect losses: a follower that misses earlier entries rejects the heartbeat
+ * (rule L7).
  */
 export const sendHeartbeats = (state: LeaderState, turn: Turn.Turn): LeaderState => {
   for (const peer of followerIds(state)) sendHeartbeat(state, peer, turn)
@@ -199,7 +200,9 @@ const announcementsPerHeartbeat = 25
 export const announcementDelayMs = ({ heartbeatIntervalMs }: LeaderState["settings"]): number =>
   Math.ceil(heartbeatIntervalMs / announcementsPerHeartbeat)
 
-/** Sends the commit index to `to`, which holds everything up to there. */
+/**
+ * Sends the commit index to the server `to`, which must already hold all entries up to that index.
+ */
 export const sendCommitIndex = (state: LeaderState, to: NodeId, turn: Turn.Turn): void => {
   const progress = state.role.progress.get(to)
   if (progress === undefined) return

@@ -1,6 +1,6 @@
 /**
- * A leader's knowledge of one follower (paper Figure 2: nextIndex, matchIndex), with one shape for
- * each state. The diagram follows etcd's:
+ * A leader's knowledge of one follower (paper Figure 2: nextIndex, matchIndex), with one type for
+ * each state of the replication. The diagram follows etcd's:
  *
  * ```
  *            rejected, or the peer was lost
@@ -42,11 +42,15 @@ export interface Known {
   readonly lastContactMs: number
   /** True if the follower has answered in this leadership. */
   readonly hasAnswered: boolean
-  /** The latest read round that the follower has acknowledged (rule R2). */
+  /**
+   * The number of the latest round of heartbeats that the follower has answered. These rounds
+   * confirm reads (rule R2).
+   */
   readonly ackedRound: number
   /**
-   * True if the follower has lost its state but not its log. It receives entries as usual, and the
-   * latest snapshot at the same time.
+   * True if the follower needs a snapshot for its state machine, such as after losing its state,
+   * although its log is intact. It receives entries as usual, and the latest snapshot at the same
+   * time.
    */
   readonly needsState: boolean
   readonly doubt?: Doubt | undefined
@@ -83,8 +87,8 @@ export interface Snapshot extends Known {
 export type Progress = Probe | Replicate | Snapshot
 
 /**
- * Returns the progress that a new leader assumes (paper Figure 2: initialized to last log index +
- * 1, and 0).
+ * Returns the progress that a new leader assumes: `nextIndex` is the last log index + 1, and
+ * `matchIndex` is 0 (paper Figure 2).
  */
 export const initial = (lastIndex: LogIndex, nowMs: number): Progress => ({
   _tag: "Probe",

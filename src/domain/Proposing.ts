@@ -1,6 +1,6 @@
 /**
- * Appends client commands to the log (paper §5.3, §8): in batches, within a limit, and not while
- * leadership is handed over.
+ * Appends client commands to the log in batches (paper §5.3, §8). The leader refuses commands while
+ * it has too many uncommitted bytes, or is transferring the leadership.
  */
 import { firstLevel } from "../support/Features.ts"
 import * as Compaction from "./Compaction.ts"
@@ -37,13 +37,16 @@ const withOwnMemory = (entries: ReadonlyArray<Entry>): ReadonlyArray<Entry> =>
 
 /**
  * Returns true if this leadership is about to end. Either it is being handed over (rule M7), or it
- * ends once a configuration without this leader is committed. The leader would not learn the
- * outcome of any later entry (rule M6).
+ * ends once a configuration without this leader is committed. The leader must then accept no more
+ * requests, because it would not learn their outcome (rule M6).
  */
 const isEnding = ({ configuration: { latest }, id, role }: LeaderState): boolean =>
   role.transfer !== undefined || !(isJoint(latest) || latest.voters.includes(id))
 
-/** Refuses requests without naming a leader, because the next leader does not lead yet. */
+/**
+ * Refuses requests because this leadership is ending. The refusal names no leader, because the
+ * successor is not elected yet.
+ */
 const refuseAtTheEnd = (state: NodeState, requestIds: ReadonlyArray<RequestId>, turn: Turn.Turn): NodeState => {
   turn.commands.push({ _tag: "Refuse", requestIds, refusal: { _tag: "NotLeader", leaderId: undefined } })
   return state
@@ -125,10 +128,11 @@ export const onPropose = (state: NodeState, proposals: ReadonlyArray<Proposal>, 
 }
 
 /**
- * Opens a session, whose id is the index of the new entry. These entries are small, and the number
- * of waiting requests limits how many there are. A session with an owner is refused until the log
- * has reached the feature level `sessionOwners`, because servers without that level can't read its
- * entry.
+ * Opens a session, whose id is the index of the new entry. The entry's own size isn't checked
+ * against `uncommittedBytesMax`, because such entries are small, and the limit on waiting requests
+ * bounds their number. A session with an owner, which is the name of an access token, is refused
+ * until the log has reached the feature level `sessionOwners`, because servers without that level
+ * can't read its entry.
  */
 export const onOpenSession = (state: NodeState, requestId: RequestId, turn: Turn.Turn, owner?: string): NodeState => {
   if (!isLeader(state)) {

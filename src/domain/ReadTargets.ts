@@ -16,7 +16,7 @@ const withTargets = (state: LeaderState, readTargets: ReadTargets): LeaderState 
   role: { ...state.role, readTargets }
 })
 
-/** Sends the round that has just been registered. */
+/** Sends the heartbeats of the round that `ReadIndex.registerRound` has just begun. */
 export const sendRound = (state: LeaderState, turn: Turn.Turn): LeaderState => {
   const { announceMs, pendingReads, readTargets } = state.role
   // Send to all followers if a commit has yet to be announced, or if a follower's read is waiting.
@@ -40,9 +40,10 @@ export const onConfirmed = (state: LeaderState, nowMs: number): ReadTargets | un
   if (readTargets?._tag === "AskedSome") return { _tag: "Chosen", followers: readTargets.followers }
   if (readTargets?._tag !== "AskedAll") return undefined
   const tookMs = nowMs - readTargets.sentMs
-  // Keep asking all followers if the round was slow, or if the clock stands still, as in a test.
-  // The leader turns to the other followers only after a delay. Without a running clock, that delay
-  // never ends, so one silent follower would block the reads for ever.
+  // Keep asking all followers if the round was slow, or if the clock stands still, as in a test. If
+  // a chosen follower doesn't answer, the leader asks the other followers only after a delay.
+  // Without a running clock, that delay never ends, so the silent follower would block the reads
+  // for ever.
   if (tookMs === 0 || tookMs >= Pipeline.announcementDelayMs(state.settings)) return undefined
   const followers = Pipeline.followerIds(state).filter((id) => progress.get(id)?.ackedRound === round)
   return { _tag: "Chosen", followers }

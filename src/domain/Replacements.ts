@@ -1,7 +1,8 @@
 /**
- * Keeps the number of voters, if `Settings.keepVoters` is set. A server that joins beyond that
- * number stays a learner, called a spare. The leader gives a spare the place of a voter that has
- * been silent for `replaceAfterMs`, and removes a learner that has been silent for as long.
+ * Keeps the cluster at `Settings.keepVoters` voters, if that option is set. A server that joins
+ * beyond that number stays a learner, called a spare. The leader gives a spare the place of a voter
+ * that has been silent for `replaceAfterMs`, and removes a learner that has been silent for as
+ * long.
  *
  * This file says which changes are due. `Membership.ts` makes them, with the same checks as for an
  * operator's changes. No voter is removed without a replacement.
@@ -11,9 +12,10 @@ import type { NodeId } from "./NodeId.ts"
 import { hasDiverged, type LeaderState, type NodeState } from "./NodeState.ts"
 
 /**
- * Updates for how long each member has been silent. Called when a heartbeat is due. A pause of the
- * leader counts as one election timeout at most, because the leader could hear no member meanwhile.
- * A new leader begins at 0, because it doesn't know whom its predecessor has heard.
+ * Updates for how long each member has been silent. Called when a heartbeat is due. If the leader's
+ * own process has paused, the pause adds at most one election timeout, because the leader could
+ * hear no member meanwhile. A new leader counts all silences from 0, because it doesn't know which
+ * members its predecessor has heard.
  */
 export const measureSilences = (state: LeaderState, nowMs: number): LeaderState => {
   const { configuration: { latest }, role, settings: { electionTimeoutMsMax, heartbeatIntervalMs, keepVoters } } = state
@@ -45,8 +47,9 @@ export const hasAllVoters = ({ configuration, settings: { keepVoters } }: NodeSt
   keepVoters > 0 && configuration.latest.voters.length >= keepVoters
 
 /**
- * Returns true if a learner that has caught up becomes an additional voter. Replacing a dead voter
- * comes first, because the cluster then tolerates more failures than with one more voter.
+ * Returns true if a learner that has caught up may become an additional voter. It may not while a
+ * silent voter is due to be replaced, because replacing that voter lets the cluster tolerate more
+ * failures than adding one does.
  */
 export const mayAddVoter = (state: LeaderState): boolean =>
   !hasAllVoters(state) && overdue(state, state.configuration.latest.voters).length === 0

@@ -11,7 +11,10 @@ export interface Follower {
   readonly leaderId: NodeId | undefined
 }
 
-/** Asks the voters whether it could win before it raises its term (thesis §9.6). */
+/**
+ * A server that asks the voters whether it could win an election, before it raises its term (thesis
+ * §9.6).
+ */
 export interface PreCandidate {
   readonly _tag: "PreCandidate"
   readonly votes: Votes
@@ -108,7 +111,8 @@ export type ReadTargets =
   | { readonly _tag: "AskedSome"; readonly followers: ReadonlyArray<NodeId>; readonly lateMs: number }
 
 /**
- * The leader's state: the third box of the paper's Figure 2, and the state behind reads and limits.
+ * The leader's state: the "volatile state on leaders" of the paper's Figure 2, and the state for
+ * reads, back-pressure, membership changes and leadership transfers.
  */
 export interface Leader {
   readonly _tag: "Leader"
@@ -119,19 +123,22 @@ export interface Leader {
    */
   readonly progress: ReadonlyMap<NodeId, Progress>
   /**
-   * The index of the no-op that this leader appended when it was elected. Until it is committed,
-   * the leader doesn't know which earlier entries are, even if a majority stores them (rules L1,
-   * R1).
+   * The index of the no-op that this leader appended when it was elected. Until the no-op is
+   * committed, the leader doesn't know which earlier entries are committed, even if a majority
+   * stores them (rules L1, R1).
    */
   readonly termStartIndex: LogIndex
-  /** The latest read round that this leader has sent. */
+  /**
+   * The number of the latest round of heartbeats that this leader has sent. A majority's answers to
+   * a round confirm reads (`ReadIndex.ts`).
+   */
   readonly round: number
   /** Reads whose round has been sent but not confirmed yet, in ascending order of `round`. */
   readonly pendingReads: ReadonlyArray<PendingRead>
   /** Reads that arrived after the latest round was sent. They wait for the next round (rule R2). */
   readonly waitingReads: ReadonlyArray<RequestId>
   readonly waitingAsks: ReadonlyArray<Ask>
-  /** Absent if the next round asks all followers. */
+  /** The followers to which the rounds for reads go. Absent if the next round goes to all. */
   readonly readTargets?: ReadTargets | undefined
   /**
    * Send times of the rounds that no majority has acknowledged yet, ascending. Kept only if leases
@@ -144,8 +151,8 @@ export interface Leader {
    */
   readonly readLeaseUntilMs: number
   /**
-   * Memory size of this leadership's own uncommitted entries. Inherited entries don't count against
-   * the limit (rule L10).
+   * Memory size of this leadership's own uncommitted entries. Entries of earlier leaders don't
+   * count against `uncommittedBytesMax` (rule L10).
    */
   readonly uncommittedBytes: number
   /**

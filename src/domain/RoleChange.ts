@@ -65,9 +65,10 @@ export const adoptTerm = (
 })
 
 /**
- * "Upon election: send initial empty AppendEntries RPCs to each server" (Figure 2). Here they carry
- * a no-op of the new term, because without it no older entry could be known to be committed (paper
- * §5.4.2, §8). The no-op is appended whatever the limits (rule L10).
+ * Makes this server the leader. Figure 2 says: "Upon election: send initial empty AppendEntries
+ * RPCs to each server". Here these messages carry a no-op of the new term, because without it no
+ * older entry could be known to be committed (paper §5.4.2, §8). The limit for uncommitted bytes
+ * does not apply to the no-op (rule L10).
  */
 export const becomeLeader = (state: NodeState, turn: Turn.Turn): LeaderState => {
   const lastIndex = state.log.lastIndex

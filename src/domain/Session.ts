@@ -17,18 +17,20 @@
  * A command whose answer was dropped is not executed again either: a command below
  * `firstUnanswered`, or of a session that is not in the table, is refused.
  *
- * A session may have an owner, which never changes. The leader checks it before it appends a
- * command (`services/node/requests/SessionOwners.ts`).
+ * A session may have an owner, which is the name of the access token that opened it. The owner
+ * never changes, and the leader checks it before appending a command
+ * (`services/node/requests/SessionOwners.ts`).
  *
- * The log determines when sessions expire. They expire by time, as the leaders have stamped it and
- * this table has made it monotonic. They also expire by their number and by the size of their
- * answers, the least recently used first. Limits that each server can configure come with the
- * entries that open sessions. All other limits are constants, the same on every server.
+ * The log alone determines when sessions expire. An unused session times out by the log time, which
+ * is the highest timestamp that leaders have put on the applied entries. If there are too many
+ * sessions, or their answers are too large, the least recently used sessions are dropped too. The
+ * entry that opens a session carries the leader's values of the configurable limits, so that all
+ * servers use the same values. All other limits are constants, the same on every server.
  *
- * Unlike the other state of the core, this is one object that changes in place: copying thousands
- * of sessions for each command would cost more than everything else. It belongs to the code that
- * applies entries, and no other code sees it. A session that a snapshot has captured does not
- * change: the first use after the capture copies it.
+ * Unlike the other state of the core, the table is one object that changes in place: copying
+ * thousands of sessions for each command would cost more than everything else. It belongs to the
+ * code that applies entries, and no other code sees it. Sessions are copied on write: the first use
+ * of a session after `capture` copies it, so that the snapshot still sees the old state.
  */
 import { LinkedMap } from "../support/LinkedMap.ts"
 import { NumberedMap } from "../support/NumberedMap.ts"
@@ -68,8 +70,9 @@ interface Session {
 export const answersMax = 1024
 
 /**
- * Maximum size of the answers of one session, and of all sessions, in bytes. Beyond that, the
- * answers with the lowest numbers and the least recently used sessions are dropped.
+ * Maximum size of the answers of one session, and of all sessions, in bytes. A session over its
+ * limit loses the answers with the lowest sequence numbers. A table over its limit loses the least
+ * recently used sessions.
  */
 export const sessionBytesMax = 16 << 20
 export const tableBytesMax = 64 << 20
@@ -85,10 +88,11 @@ const activeMsMax = 2000
 const examinedMax = 1024
 
 /**
- * The size limits are applied after every entry whose index is a multiple of this, and nowhere
- * else, so that all servers drop the same answers. They can't be applied after each entry, because
- * the sizes of results are known only after a batch. Nor can they be applied after each batch,
- * because servers choose their batches freely. No batch may extend past such an entry.
+ * The size limits are enforced after every entry whose index is a multiple of this, and nowhere
+ * else, so that all servers drop the same answers. The state machine executes entries in batches.
+ * The limits can't be enforced after each entry, because the sizes of results are known only after
+ * a batch. Nor can they be enforced after each batch, because each server forms its own batches. So
+ * a batch must end at every multiple of this number.
  */
 export const trimEvery = 256
 
@@ -171,7 +175,7 @@ export class Sessions {
     for (const session of sessions) this.restore(session)
   }
 
-  /** Adds a session of a snapshot. They must be in the order of their last use. */
+  /** Adds a session from a snapshot. Call it for the least recently used session first. */
   restore({ answers, firstKept, id, lastUsedMs, owner }: SavedSession): void {
     const bytes = answers.reduce((sum, { result }) => sum + answerBytes(result), 0)
     const known = new NumberedMap<Answer>(answers.map(({ result, sequence }) => [sequence, result]))
@@ -190,8 +194,8 @@ export class Sessions {
   }
 
   /**
-   * The number of sessions that were active at the log time. Only inactive sessions are evicted to
-   * make room for new ones.
+   * The number of sessions that were used shortly before the current log time (`activeMsMax`). Only
+   * inactive sessions are evicted to make room for new ones.
    */
   get active(): number {
     const activeMs = Math.min(activeMsMax, this.#timeoutMs / 4)
@@ -257,8 +261,8 @@ export class Sessions {
   }
 
   /**
-   * Drops the sessions that were opened after entry `index`. In a recovered cluster, clients of the
-   * lost servers may have sessions with the same ids.
+   * Drops the sessions that were opened after entry `index`, for a cluster that `titan recover` has
+   * made from one surviving server. The lost servers may have given the same ids to other clients.
    */
   dropAfter(index: LogIndex): void {
     for (const { bytes, id } of this.#sessions.toArray()) {
@@ -299,8 +303,8 @@ export class Sessions {
   }
 
   /**
-   * Applies the size limits. Call this when everything up to a multiple of `trimEvery` was applied,
-   * and nothing beyond.
+   * Enforces the size limits. Call this when the index of the last applied entry is a multiple of
+   * `trimEvery`.
    */
   trim(): void {
     for (const id of this.#oversized) {

@@ -1,4 +1,4 @@
-/** Runs statements that a person types. */
+/** The interactive prompt of `titan sql`, which runs statements as a person types them. */
 import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -22,8 +22,9 @@ It reads a snapshot. From its first write, or from begin immediate, other writes
 Ctrl-C drops the input, or stops waiting for a statement.`
 
 /**
- * Matches a command of the prompt. It includes those of other SQL shells, such as `\q` and `exit`,
- * which would otherwise be taken for the start of a statement and wait for a semicolon.
+ * Matches a line that is a command such as `.tables`, and not SQL. It also matches the commands of
+ * other SQL shells, such as `\q` and `exit`, which would otherwise be taken for the start of a
+ * statement and wait for a semicolon.
  */
 const command = /^[.\\]|^(?:help|quit|exit);?$/
 
@@ -159,8 +160,8 @@ export const run = Effect.fnUntraced(function*(database: Database, options: Opti
     if (Queue.sizeUnsafe(lines) === 0) prompt()
     const line = yield* Queue.take(lines)
     if (line === undefined) break
-    // Clear the prompt while the statements run. Otherwise the editor would show it again for keys
-    // that are typed ahead.
+    // Clear the prompt while the statements run. Otherwise readline would show the prompt again if
+    // the user types in the meantime.
     editor.setPrompt("")
     running = yield* Effect.forkChild(
       Effect.catch(session.take(line), (error) => Console.error(`error: ${ResultFormats.toFailed(error).message}`))

@@ -13,8 +13,8 @@ export { visible }
 export type Format = "table" | "json" | "csv"
 
 /**
- * Returns the error that ends a command. Escapes control characters in its message, because
- * SQLite's messages can quote stored text.
+ * Converts a client's error into the error with which `titan sql` fails. Escapes control characters
+ * in the message, because SQLite's messages can quote stored text.
  */
 export const toFailed = (error: Client.Refusal, reword = (message: string) => message): CommandFailed => {
   const failed = Client.toFailed(error)

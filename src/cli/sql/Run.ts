@@ -1,8 +1,10 @@
 /**
- * Runs the statements of an argument or a file, all or none.
+ * Runs the SQL statements that `titan sql` gets as an argument or in a file. Their changes take
+ * effect together or not at all.
  *
- * A file may exceed the limit of a request if each statement is smaller. With
- * `pragma foreign_keys = off`, as in a dump of `sqlite3`, it runs like a migration.
+ * A script may exceed the size limit of one request, as long as each statement is within that
+ * limit. A script that has `pragma foreign_keys = off`, as dumps of `sqlite3` do, runs as a
+ * migration: foreign keys are checked only at the end.
  */
 import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"
@@ -58,7 +60,10 @@ export const parse = (
   return statements.length > 0 ? Effect.succeed(statements) : Effect.fail(usageError(`${name} has no statement`))
 }
 
-/** Names the line of the statement that has failed. */
+/**
+ * Converts a SQL failure into the command's error, with the line number of the failed statement if
+ * that is known.
+ */
 const located = (pieces: ReadonlyArray<StatementSplitter.Piece>) => (error: Database.SqlFailure): CommandFailed =>
   ResultFormats.toFailed(error, (message) => {
     if (error._tag === "TooLarge") {
@@ -99,8 +104,9 @@ export const run = Effect.fnUntraced(function*(
   if (reading.consistency !== "linearizable") return yield* usageError("--consistency: only for statements that read")
   const isMigration = pieces.some(turnsOffKeys)
   const requests = LongScript.toRequests(pieces.map(({ sql }) => ({ sql, values: [], isScript: isMigration })))
-  // Check the statements of a long script here, because SQLite would not report these mistakes. It
-  // cuts a statement off at a zero byte, and treats a parameter without a value as null.
+  // If the script needs several requests, check its statements here for zero bytes and for
+  // parameters without a value. SQLite would report neither: it cuts a statement off at a zero
+  // byte, and treats such a parameter as null.
   const problem = requests.length > 1 ? pieces.map(problemOf).find(Boolean) : undefined
   if (problem !== undefined) return yield* usageError(`${problem}; nothing was run`)
   const ran = requests.length > 1

@@ -1,8 +1,8 @@
 /**
- * Finds out whether a database can be replayed correctly without the user's own state machines,
- * whose code `titan` doesn't have.
+ * Finds out whether replaying the log rebuilds a SQL database correctly. The replay has to skip the
+ * commands of the user's own state machines, because `titan` doesn't have their code.
  *
- * Such a machine can affect a database in one way only. It may write to the store
+ * Such a machine can affect a database in one way only. It may write to the key-value store
  * (`storeCommandOf`), and that write may make the store refuse the keys, jobs or conditions of a
  * later SQL transaction. The transaction's rows are then refused too, but a replay that skips the
  * machine would keep them.
@@ -21,15 +21,19 @@ export interface Doubt {
   readonly machine: string
   readonly index: LogIndex
   /**
-   * True if the machine has a schema. The risk is then lower, because such a machine writes to the
-   * store only if the user's program has wrapped it for that purpose.
+   * True if the machine was opened with a schema for its commands. The risk is then lower, because
+   * such a machine writes to the store only if the user's program has added a `storeCommandOf` to
+   * it.
    */
   readonly hasSchema: boolean
 }
 
 export class SkippedMachines {
   readonly #database: string
-  /** Tells for each open machine, including databases, whether it has a schema. */
+  /**
+   * Maps the name of each opened machine, including databases, to true if the machine has a schema
+   * for its commands.
+   */
   readonly opened = new Map<string, boolean>()
   /** The skipped machines that have had a command after the snapshot. */
   readonly #used = new Set<string>()

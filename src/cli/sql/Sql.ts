@@ -149,7 +149,10 @@ const connected = <A, E, R>(flags: Flags, use: (client: RaftClient["Service"]) =
 /** Loads the import code on demand, because only an import needs SQLite in this process. */
 const loadImport = Effect.promise(() => import("./Import.ts"))
 
-/** Returns true if the text is a dump, and was imported. */
+/**
+ * Tries to import the script as a dump, that is, a script that only creates and fills its own
+ * tables. Returns false if the caller must run it as ordinary statements instead.
+ */
 const runAsDump = Effect.fnUntraced(function*(flags: Flags, file: string, input: DumpText.Input, options: Run.Options) {
   const isPlain = options.values === undefined && flags.consistency === "linearizable"
   if (!isPlain || orUndefined(() => DumpText.beginsLikeDump(input)) !== true) return false

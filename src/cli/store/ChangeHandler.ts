@@ -33,8 +33,8 @@ const changeCommandFailed = (command: string, change: Change, problem: string): 
   })
 
 /**
- * Runs the command and waits until it has ended. It gets `input`, or else the new value, on its
- * standard input.
+ * Runs the command and waits until it has ended. The command's standard input is `input` if that is
+ * given, and otherwise the key's new value.
  */
 export const run = Effect.fnUntraced(function*(
   [command = "", ...args]: ReadonlyArray<string>,

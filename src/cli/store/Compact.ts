@@ -1,4 +1,4 @@
-/** `titan compact`: deletes old history. */
+/** `titan compact`: deletes old revisions from the history of the key-value store. */
 import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"

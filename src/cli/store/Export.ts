@@ -19,7 +19,10 @@ const encoder = new TextEncoder()
 const formatEntries = (entries: ReadonlyArray<Entry>): Uint8Array =>
   encoder.encode(entries.map((entry) => `${ExportLine.format(entry)}\n`).join(""))
 
-/** Explains that the history which a long export needs was deleted meanwhile. */
+/**
+ * Adds advice to the error `Compacted`. An export reads all keys at one revision, and fails if the
+ * store deletes that revision from its history before the export ends.
+ */
 const withAdvice = (error: CommandFailed): CommandFailed =>
   error.tag === "Compacted"
     ? new CommandFailed({

@@ -6,8 +6,8 @@
  * {"key":"photo","value":"/9j/4AAQ"}
  * ```
  *
- * Values that are text have the field `text`, and all others are in base64. `lease` says that the
- * key was attached to a lease.
+ * A value that is valid UTF-8 is in the field `text`. Any other value is in the field `value`, in
+ * base64. `lease` says that the key was attached to a lease.
  */
 import * as Predicate from "effect/Predicate"
 import * as Result from "effect/Result"
@@ -45,7 +45,10 @@ export const incomplete = (reason: string): string => JSON.stringify({ incomplet
 
 const Ignored = Schema.optionalKey(Schema.Unknown)
 
-/** Also accepts the items of `titan list --json` and of the HTTP API, which have more fields. */
+/**
+ * The schema of a line. It also accepts the items of `titan list --json` and of the HTTP API, which
+ * have more fields.
+ */
 const Line = Schema.Struct({
   key: Schema.optionalKey(Schema.String),
   keyBase64: Schema.optionalKey(Base64),
@@ -72,7 +75,7 @@ export interface Item {
 
 const formAdvice = ". Each line needs one complete JSON object, as titan export and jq -c write them"
 
-/** Returns the key of a line, or the problem with the line. */
+/** Returns the key and value that a line holds, or the problem with the line. */
 export const parse = (line: string): Result.Result<Item, string> => {
   const json = JsonText.parse(line, formAdvice)
   if (Result.isFailure(json)) return Result.fail(json.failure)

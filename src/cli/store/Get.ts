@@ -27,7 +27,7 @@ const past = Effect.fnUntraced(function*(flags: Flags) {
 
 const lineBreak = new TextEncoder().encode("\n")
 
-/** Returns the key and its unchanged value, each with a line break. */
+/** Returns the key and the raw bytes of its value, each followed by a line break. */
 const formatEntry = (item: Entry): Uint8Array =>
   Buffer.concat([new TextEncoder().encode(KeyFormatting.key(item)), lineBreak, item.value, lineBreak])
 

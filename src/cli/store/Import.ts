@@ -23,7 +23,10 @@ const concurrency = 16
 
 const progressMs = 2000
 
-/** Fails if a key exists with another value, before anything is written. */
+/**
+ * Fails if the store has one of the keys with another value than the file. Runs before the import
+ * writes anything.
+ */
 const refuseExisting = Effect.fnUntraced(function*(
   store: Store,
   batches: ReadonlyArray<ReadonlyArray<ImportFile.Item>>

@@ -1,6 +1,4 @@
-/**
- * Writes the keys of `titan import` in transactions, and leaves those alone that need no change.
- */
+/** Writes the keys of `titan import` in transactions, and skips keys that need no change. */
 import * as Effect from "effect/Effect"
 import * as Txn from "../../layers/kv/client/Txn.ts"
 import type { KeyValueClient } from "../../layers/kv/KeyValueClient.ts"
@@ -82,8 +80,8 @@ export const findOther = (store: Store, items: ReadonlyArray<Item>) =>
   Effect.map(compare(store, items), (states) => items.find((_, i) => states[i] === "other"))
 
 /**
- * Writes the keys atomically. Unless `mayReplace` is set, it writes nothing and returns false if
- * one of them exists, because another client has created it since `compare` ran.
+ * Writes the keys atomically. Without `mayReplace`, all keys must still be missing. If another
+ * client has created one since `compare` ran, this writes nothing and returns false.
  */
 const put = Effect.fnUntraced(function*(store: Store, items: ReadonlyArray<Item>, mayReplace: boolean) {
   const [first] = items

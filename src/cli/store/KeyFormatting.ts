@@ -7,8 +7,8 @@ const shownMax = 60
 const isPrintable = (text: string): boolean => !/\p{Cc}/u.test(text)
 
 /**
- * Returns printable text on one line, shortened if it is long. Anything else is shown as its
- * length.
+ * Formats a value for one line of output. Printable text is shown, and shortened if it is long. Any
+ * other value is shown as its number of bytes.
  */
 export const value = (bytes: Uint8Array): string => {
   try {
@@ -34,7 +34,10 @@ export const key = ({ key, keyBytes }: Pick<Entry, "key" | "keyBytes">): string 
 const argument = (given: string): string =>
   isPrintable(given) && /[$`\\!"]/.test(given) ? `'${given.replaceAll("'", "'\\''")}'` : JSON.stringify(given)
 
-/** Tells how to list the keys after `last`. */
+/**
+ * Returns the hint at the end of a partial list, which tells the user how to list the keys after
+ * `last`.
+ */
 export const more = (last: string): string =>
   last === ""
     ? "more keys; the last one here is not text, so use titan export or the HTTP API to get those after it"

@@ -2,7 +2,7 @@
 import * as Effect from "effect/Effect"
 import { type CommandFailed, usageError } from "../ExitCodes.ts"
 
-/** `name` is the name of the argument or flag in error messages. */
+/** Parses a lease id. Error messages call the argument or flag `name`. */
 export const parse = (name: string, text: string): Effect.Effect<number, CommandFailed> =>
   /^[1-9]\d{0,15}$/.test(text) && Number.isSafeInteger(Number(text))
     ? Effect.succeed(Number(text))

@@ -26,8 +26,8 @@ const toFlag = ({ parameter, text, type }: Options.Option): Flag.Flag<unknown> =
 }
 
 /**
- * The options of a range read. `titan list` handles those that are named here individually. Each of
- * the rest (`selection`) becomes a flag whose value is passed to the store unchanged.
+ * The options of a range read. `titan list` has its own code for the five that are picked out here.
+ * Each remaining option (`selection`) becomes a flag whose value is passed to the store unchanged.
  */
 const { after, countOnly: _, keysOnly, limit, revision: __, ...selection } = Options.range
 

@@ -3,7 +3,7 @@ import type { Change, Entry } from "../../layers/kv/KeyValueClient.ts"
 import { type Item, toItem } from "../../server/api/store/Items.ts"
 import { keyJson } from "../../server/api/store/KeyRanges.ts"
 
-/** `keysOnly` leaves out the value. */
+/** Returns a key with its value and metadata as JSON. With `keysOnly`, the value is left out. */
 export const entry = ({ keyBytes, ...others }: Entry, keysOnly = false): Item =>
   toItem({ ...others, key: keyBytes }, keysOnly)
 

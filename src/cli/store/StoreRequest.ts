@@ -1,6 +1,6 @@
 /**
- * Runs the operations of the key-value store that commands share: reads of several keys, now or at
- * an earlier revision.
+ * Helpers for the CLI commands that read from the key-value store, at the current or an earlier
+ * revision.
  */
 import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
@@ -14,7 +14,10 @@ import * as WholeNumber from "../text/WholeNumber.ts"
 
 type Store = KeyValueClient["Service"]
 
-/** Runs a read or a watch. Its errors are worded for a read, without a write's "not applied". */
+/**
+ * Runs a read or a watch. Its error messages lack the prefix "not applied", which makes sense only
+ * for a write.
+ */
 export const read = <A, E extends Client.Refusal, R = never>(
   given: Client.Flags,
   ask: (store: Store) => Effect.Effect<A, E, R>
@@ -43,7 +46,10 @@ export const parseReading = Effect.fnUntraced(function*(
   }
 })
 
-/** Refuses a prefix that was not valid UTF-8 on the command line, because Node has altered it. */
+/**
+ * Refuses a prefix that was not valid UTF-8 on the command line, because Node has replaced the
+ * invalid bytes, so the prefix differs from what was typed.
+ */
 export const validPrefix = (prefix: string): Effect.Effect<string, CommandFailed> => {
   const problem = Client.argumentProblem(prefix)
   return problem === undefined ? Effect.succeed(prefix) : Effect.fail(usageError(`the prefix ${problem}`))

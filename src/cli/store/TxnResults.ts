@@ -16,7 +16,7 @@ const entry = ({ key = "", keyBase64, revision, value }: Item): string => {
 const before = (entries: ReadonlyArray<Item>): string =>
   entries.length === 0 ? "" : `; before: ${entries.map(entry).join(", ")}`
 
-/** Returns the lines of one result. Those after the first are indented. */
+/** Formats the result of one operation. All lines but the first are indented. */
 const lines = (result: ResultJson): ReadonlyArray<string> => {
   if ("items" in result) {
     const { count, items, more } = result

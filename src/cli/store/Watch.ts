@@ -65,9 +65,9 @@ const watch = Effect.fnUntraced(function*(flags: Flags) {
   }
   const problem = command[0] === undefined ? undefined : Executable.executableProblem(command[0])
   if (problem !== undefined) {
-    // If the user left out PREFIX, the parser took the command's first word for it. Report that
-    // only if the remaining words can't be run, because a user may also put PREFIX after `--` on
-    // purpose, when it begins with a dash.
+    // In `titan watch -- COMMAND`, PREFIX is missing, so the parser takes the command's first word
+    // as PREFIX. Report a missing PREFIX only if the remaining words can't be run as a command,
+    // because a user may put a PREFIX that begins with a dash after `--` on purpose.
     const missing = Executable.missingArgument("watch", ["PREFIX"], flags, yield* Sources.Sources)
     return yield* missing ?? new CommandFailed({ ...problem, message: problem.message, exitCode: failed })
   }

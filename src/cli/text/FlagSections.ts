@@ -6,12 +6,17 @@ import * as Console from "effect/Console"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 
-/** An annotation of a command, which returns the title of a flag's section. */
+/**
+ * An annotation for a command. Its value is a function that maps a flag's name to the title of the
+ * flag's section.
+ */
 export const SectionOf = Context.Reference<(flag: string) => string>("titan/cli/SectionOf", {
   defaultValue: () => () => "Flags"
 })
 
-/** Returns the sections in the order of their first flags. */
+/**
+ * Groups the flags by section. The sections are in the order in which they first occur in `flags`.
+ */
 export const divide = <F extends { readonly name: string }>(
   flags: ReadonlyArray<F>,
   sectionOf: (flag: string) => string

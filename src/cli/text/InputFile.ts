@@ -16,8 +16,8 @@ const fromStdin = Effect.gen(function*() {
 })
 
 /**
- * Reads the whole file. It fails if it would have to read standard input from a terminal. `content`
- * describes the expected input for that error.
+ * Reads the whole file. Fails if `file` is `-` and standard input is a terminal. That error message
+ * uses `content` to say which input was expected.
  */
 export const read = (file: string, content: string): Effect.Effect<Buffer, CommandFailed, Stdio.Stdio> => {
   if (!isStdin(file)) {

@@ -1,7 +1,8 @@
 /**
- * Keeps the process alive when standard output or standard error fails. Their reader may end, as
- * when a log shipper restarts, or their file may be on a full disk. An error of a stream without a
- * listener would end the process.
+ * Keeps the process alive when standard output or standard error fails. A write fails if the
+ * process that reads the pipe has ended, as when a log shipper restarts, or if the output goes to a
+ * file on a full disk. Node ends the process on such an error, unless the stream has an error
+ * listener.
  */
 import * as Effect from "effect/Effect"
 
@@ -25,7 +26,10 @@ export const lost = (): string | undefined =>
     ? undefined
     : `the output could not be written: ${problem.message}. The command itself was completed`
 
-/** Succeeds when nobody reads the output any more, as after `titan watch a | head -1`. */
+/**
+ * Succeeds when a write to standard output fails, for example because `head` has exited in
+ * `titan watch a | head -1`.
+ */
 export const closed = Effect.callback<void>((resume) => {
   const close = () => resume(Effect.void)
   process.stdout.once("error", close)

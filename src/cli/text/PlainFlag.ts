@@ -1,4 +1,7 @@
-/** Flags that can only be given on the command line. `Sources.ts` has those that are settings. */
+/**
+ * Flags that can only be given on the command line. Flags that can also come from the environment
+ * or a file are in `settings/Sources.ts`.
+ */
 import * as Flag from "effect/cli/Flag"
 import type * as Option from "effect/Option"
 

@@ -14,7 +14,9 @@ export const print = (value: object, text: string): Effect.Effect<void> =>
 export const warn = (message: string): Effect.Effect<void> =>
   print({ _tag: "Warning", message }, `titan: warning: ${message}`)
 
-/** Formats log lines like the messages of `warn`. */
+/**
+ * The logger for `--json`. It prints each log line as a JSON object, in the same form as `warn`.
+ */
 export const jsonLogger = Logger.withConsoleError(Logger.make<unknown, string>((options) => {
   const { cause, message } = Logger.formatStructured.log(options)
   const words = [message].flat().map((one) => typeof one === "string" ? one : JSON.stringify(one))

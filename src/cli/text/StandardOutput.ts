@@ -4,8 +4,8 @@ import * as Stdio from "effect/Stdio"
 import * as Stream from "effect/Stream"
 
 /**
- * Returns false if the output has failed or its reader, such as `head`, has ended early.
- * `OutputErrors.ts` reports failures when the command ends.
+ * Writes the stream. Returns false if a write has failed or the reading process, such as `head`,
+ * has ended early. `OutputErrors.ts` reports failures when the command ends.
  */
 export const write = Effect.fnUntraced(function*<E, R>(bytes: Stream.Stream<Uint8Array, E, R>) {
   const { stdout } = yield* Stdio.Stdio

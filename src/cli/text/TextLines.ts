@@ -12,8 +12,8 @@ const endOfLine = (bytes: Buffer, from: number, lineBreak: Buffer): number => {
 }
 
 /**
- * Returns the lines one by one, because the text of a whole file may exceed the longest string. A
- * line is `undefined` if some of its bytes are invalid.
+ * Returns the lines one by one, because the text of a whole file may exceed the maximum length of a
+ * JavaScript string. A line is `undefined` if it has bytes that are invalid in the file's encoding.
  */
 export function* split(bytes: Buffer): Generator<string | undefined> {
   const encoding = TextFile.detectEncoding(bytes)

@@ -5,7 +5,10 @@ import * as Primitive from "effect/cli/Primitive"
 import * as Effect from "effect/Effect"
 import * as Setting from "../settings/Setting.ts"
 
-/** Parses like `Flag.Int`, with the error message of the flags in `Sources.ts`. */
+/**
+ * Parses like `Flag.Int`, but reports an invalid number in the same words as Titan's other numeric
+ * flags (`settings/Sources.ts`).
+ */
 export const flag = (name: string): Flag.Flag<number> =>
   Flag.String(name).pipe(
     Flag.mapEffect((value) =>

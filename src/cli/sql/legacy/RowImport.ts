@@ -88,7 +88,8 @@ export class RowImport {
   })
 
   /**
-   * Makes the leader create the whole schema and roll it back. Fails if it refuses a definition.
+   * Makes the leader create the whole schema and roll it back. Fails if the leader refuses a
+   * definition.
    */
   readonly #checkSchema = Effect.fnUntraced(function*(this: RowImport, drops: ReadonlyArray<Statement>) {
     const definitions = (["table", "index", "view", "trigger"] as const).flatMap((type) => this.#source.ofType(type))
@@ -105,7 +106,8 @@ export class RowImport {
 
   /**
    * Checks that the largest rows fit into a command. Only the leader knows the size limit, so this
-   * sends it an insert of each table's largest row, which is rolled back.
+   * sends the leader a trial insert of a table's largest row, which is rolled back. Tables with
+   * only small rows are skipped.
    */
   readonly #checkSizes = Effect.fnUntraced(function*(this: RowImport) {
     let acceptedBytes = 0
@@ -124,7 +126,10 @@ export class RowImport {
     }
   })
 
-  /** Reads the next rows while the servers apply the previous ones. */
+  /**
+   * Copies the rows of a table. Reads the next rows from the file while the servers apply the
+   * previous ones.
+   */
   readonly #copy = Effect.fnUntraced(function*(this: RowImport, table: Definition) {
     this.#step = `the rows of ${table.name}`
     const inserts = this.#source.inserts(table)

@@ -17,7 +17,10 @@ export const plain = (sql: string, ...values: ReadonlyArray<Value>): Statement =
 export const insertBytes = 256 << 10
 export const insertValues = 8000
 
-/** Modules whose virtual tables have no rows of their own, so that there is nothing to copy. */
+/**
+ * Matches the SQLite modules whose virtual tables have no rows of their own, so that there is
+ * nothing to copy.
+ */
 const withoutRows = /^(?:fts5vocab|fts4aux|fts3tokenize|dbstat)$/
 
 /** Returns a SQL sum as a balanced tree, because SQLite limits the depth of an expression. */
@@ -31,8 +34,8 @@ const namesOf = (database: DatabaseSync, table: string): ReadonlySet<unknown> =>
 
 /**
  * Leaves out shadow tables, which an extension creates by itself for a virtual table. Some
- * extensions don't declare them, so this creates the virtual tables in a scratch database to see
- * which other tables appear.
+ * extensions don't mark these tables as shadow tables, so this creates the virtual tables in a
+ * scratch database to see which other tables appear.
  */
 const withoutShadows = (all: ReadonlyArray<Definition>, extensions: ReadonlyArray<string>) => {
   using plainSqlite = opened(":memory:", {}, [])
@@ -78,9 +81,9 @@ class Insert {
 export class SourceFile {
   readonly #database: DatabaseSync
   /**
-   * True if text is read as a blob, and a blob as hexadecimal text. This keeps the exact bytes of
-   * text, in which Node would replace invalid UTF-8. It is false for a UTF-16 file, whose text
-   * needs a conversion.
+   * True if `inserts` reads text values as blobs, and blobs as hexadecimal text to tell the two
+   * apart. This keeps the exact bytes of a text, because Node would replace invalid UTF-8 in a
+   * string. It is false for a UTF-16 file, whose text must be converted to UTF-8.
    */
   readonly #isSwapped: boolean
   /**
@@ -128,7 +131,10 @@ export class SourceFile {
     return this.definitions.filter((one) => one.type === type)
   }
 
-  /** Returns why the file can't be imported. It reads the whole file. */
+  /**
+   * Returns why the file can't be imported, or `undefined` if it can. The check reads the whole
+   * file.
+   */
   problem(): string | undefined {
     if (this.definitions.length === 0) return "it has no tables"
     const modules = namesOf(this.#database, "pragma_module_list")
@@ -173,8 +179,9 @@ export class SourceFile {
   }
 
   /**
-   * Returns the inserts of a table, each with its number of rows. With `isLargest`, it returns only
-   * the largest row.
+   * Yields the `insert` statements that copy a table, each with its number of rows and its size.
+   * With `isLargest`, it yields only an insert of the largest row, and nothing if no row exceeds
+   * `insertBytes`.
    */
   *inserts(table: Definition, isLargest = false): Generator<readonly [Statement, rows: number, bytes: number]> {
     const columns = this.#columns(table)
