@@ -1,6 +1,6 @@
 /**
  * Tuning options of a node, with their defaults. `make` refuses combinations that cannot work, and
- * names both values.
+ * names the settings that conflict.
  *
  * @since 0.1.0
  */
@@ -25,8 +25,8 @@ export interface Settings {
   readonly electionTimeoutMsMin: number
   readonly electionTimeoutMsMax: number
   /**
-   * The most that a server adds to its election timeouts while it observes delays, in milliseconds.
-   * With 0, the timeouts are fixed.
+   * The most time that a server adds to its election timeouts, in milliseconds. It adds time while
+   * it observes delays, so that a busy machine causes no elections. With 0, the timeouts are fixed.
    */
   readonly electionGraceMsMax?: number
   /**
@@ -38,8 +38,9 @@ export interface Settings {
   readonly heartbeatIntervalMs: number
   /**
    * Pre-vote, check-quorum and leader stickiness (thesis §9.6, §6.2, §4.2.3). Use them together,
-   * because each alone leaves a gap (rule V8). If you turn them off, stop a server as soon as its
-   * removal begins. Otherwise it can keep starting elections and depose every leader.
+   * because none of them alone prevents every kind of disruption (rule V8). If you turn them off,
+   * stop a server as soon as its removal begins. Otherwise it can keep starting elections and
+   * depose every leader.
    */
   readonly preVote: boolean
   readonly checkQuorum: boolean
@@ -101,8 +102,8 @@ export interface Settings {
   readonly clockDriftPercentMax: number
   /**
    * A learner becomes a voter only while it lacks at most this many committed entries. It must also
-   * receive the leader's log within the longest election timeout (thesis §4.2.1). By default, only
-   * that time counts.
+   * receive the leader's log within the longest election timeout (thesis §4.2.1). By default, the
+   * number of entries has no limit, so only the time limit applies.
    */
   readonly promotionLagEntriesMax: number
   /**
@@ -126,11 +127,15 @@ export interface Settings {
    * recently used session expire (thesis §6.3).
    */
   readonly sessionsMax: number
-  /** A session expires if it was not used for this long, in milliseconds of log time. */
+  /**
+   * A session expires if it was not used for this long, in milliseconds. It is measured by the
+   * timestamps in the log, so that all servers agree.
+   */
   readonly sessionTimeoutMs: number
   /**
-   * The shortest time between two comparisons of the servers' states, in milliseconds. Large states
-   * are compared less often. With 0, this server takes no part in comparisons.
+   * The shortest time between two checks that all servers have the same replicated state, in
+   * milliseconds. Large states are compared less often. With 0, this server takes no part in
+   * comparisons.
    */
   readonly compareIntervalMs?: number
 }
@@ -276,8 +281,8 @@ const replacementProblems = (s: Required<Settings>, nameOf: (name: keyof Setting
  *
  * **When to use**
  *
- * Use it for complete settings. `make` also adds the defaults to incomplete ones. `nameOf` returns
- * other names for the settings in the messages.
+ * Use it for complete settings. `make` also adds the defaults to incomplete ones. Pass `nameOf` if
+ * the messages should call the settings by other names, such as command-line flags.
  *
  * **Example** (A limit that allows no members)
  *

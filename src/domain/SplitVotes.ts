@@ -3,13 +3,15 @@
  * server that wants to lead the same term.
  *
  * Two servers whose timeouts end within one message delay grant each other's pre-votes, and would
- * both stand. So one of them yields: it ignores the grants for its own pre-vote. A lossy network
- * may also withhold grants, so safety does not depend on this. A server yields only once while it
- * stays a pre-candidate. So a rival that cannot win, as in a partial partition, delays the election
- * only by one election timeout plus the grace, which is the time that a server adds while it
- * observes delays.
+ * both become candidates. So one of them yields: it ignores the grants for its own pre-vote. That
+ * is safe, because a lossy network could drop those grants too.
  *
- * If the vote is split all the same, the candidates give up their grace (`AdaptiveTimeouts.ts`).
+ * A server yields only once while it stays a pre-candidate. So a rival that cannot win, as in a
+ * partial partition, delays the election only by one election timeout plus the grace, which is the
+ * time that a server adds while it observes delays.
+ *
+ * If the vote is split all the same, the candidates stop adding the grace (`AdaptiveTimeouts.ts`),
+ * so that the next election starts sooner.
  */
 import * as Configuration from "./Configuration.ts"
 import { type EntryId, isUpToDate } from "./Entry.ts"
@@ -18,8 +20,8 @@ import type { NodeId } from "./NodeId.ts"
 import { listPeers, type NodeState } from "./NodeState.ts"
 
 /**
- * Handles a rival that got this server's pre-vote, and whose log ends with `last`. The rival goes
- * first if its log is ahead, or else if its id is lower.
+ * Handles a rival that got this server's pre-vote, and whose log ends with `last`. This server
+ * yields if the rival's log is ahead of its own, or if the rival's id is lower.
  */
 export const onPreCandidate = (state: NodeState, id: NodeId, last: EntryId, nowMs: number): NodeState => {
   if (state.role._tag !== "PreCandidate" || state.rival !== undefined) return state

@@ -1,4 +1,7 @@
-/** The first state of a server, for programs that drive `step` themselves. */
+/**
+ * Creates a server's state at its first start or after a restart, for programs that drive `step`
+ * themselves.
+ */
 import type { HardState } from "./Command.ts"
 import * as Configuration from "./Configuration.ts"
 import type { Entry, EntryId } from "./Entry.ts"
@@ -27,7 +30,10 @@ export interface Stored {
   readonly entries: ReadonlyArray<Entry>
   /** The snapshot that the state machine has restored, with its `level` if it had one. */
   readonly snapshot?: Snapshot | undefined
-  /** The log time of the snapshot, which only sessions need. Default: 0. */
+  /**
+   * The time that the log's timestamps had reached at the snapshot. It is needed only to expire
+   * sessions. Default: 0.
+   */
   readonly logTimeMs?: number | undefined
 }
 
@@ -76,9 +82,9 @@ export const initial = (options: Options): NodeState =>
   restart({ ...options, hardState: { term: 0, votedFor: undefined }, entries: [] })
 
 /**
- * Returns the state of a server after a crash: a follower with the data of its `Persist` commands.
- * `Apply` then repeats the log after the snapshot. Throws a `RangeError` for invalid options, and
- * for a log with a gap.
+ * Returns the state of a server after a crash: a follower with the term, vote and log that its
+ * `Persist` commands have stored. Later `Apply` commands deliver the committed entries after the
+ * snapshot again. Throws a `RangeError` for invalid options, and for a log with a gap.
  *
  * **Example** (Remember a vote)
  *

@@ -3,9 +3,9 @@
  * changes. For a message it first applies the term rule of the paper's Figure 2 ("Rules for
  * Servers"). Each event and each message then has one handler.
  *
- * The handlers decide which messages promise durability (`Turn.sendAfterSync`). This file collects
- * all changes that a step makes to the term, the vote and the log into one `Persist` command. The
- * messages wait in its `then` field.
+ * This file collects all changes that a step makes to the term, the vote and the log into one
+ * `Persist` command. Some messages, such as a vote, may leave only once that write is durable. The
+ * handlers send those with `Turn.sendAfterSync`, and they wait in the command's `then` field.
  *
  * Comments in this folder cite Titan's rules by names such as "V4" or "L6". The table "The rules"
  * in `docs/PROOF.md` has them all. "The paper" is "In Search of an Understandable Consensus
@@ -120,8 +120,8 @@ export const nextDeadlineMs = (state: NodeState): number =>
  * **Gotchas**
  *
  * The driver must carry out the commands in order. Messages in the `then` of a `Persist` may leave
- * only after that write and all earlier writes are durable. Deliver those that a server sends to
- * itself too, because they count its own vote and its own copy.
+ * only after that write and all earlier writes are durable. Also deliver the messages that a server
+ * sends to itself, because that is how it counts its own vote and its own copy of an entry.
  *
  * **Example** (Print every change of role)
  *
@@ -256,8 +256,8 @@ const onSnapshotFailed = (state: NodeState, turn: Turn.Turn): NodeState => {
 
 /**
  * Handles a snapshot that arrives from a leader (InstallSnapshot, Figure 13), as reported by the
- * driver. The term rule applies as for any other message. A snapshot from this server itself is the
- * one that a new cluster begins with (`Bootstrap.ts`).
+ * driver. Its term is checked as for any other message. If the sender is this server itself, the
+ * snapshot is the initial one that it has prepared for a new cluster (`Bootstrap.ts`).
  */
 const onInstallSnapshot = (
   state: NodeState,
@@ -369,8 +369,8 @@ const onCurrent = (state: NodeState, event: EventOf<"Received">, turn: Turn.Turn
 }
 
 /**
- * Answers an old request with the current term, so that its sender steps down. Ignores old
- * responses and an old `TimeoutNow`.
+ * Handles a message of an older term. Answers a request with the current term, so that its sender
+ * steps down. Ignores responses and `TimeoutNow`.
  */
 const onStale = (state: NodeState, from: NodeId, message: Message, turn: Turn.Turn): NodeState => {
   switch (message._tag) {

@@ -25,8 +25,9 @@ import { becomeFollower } from "./RoleChange.ts"
 import * as Turn from "./Turn.ts"
 
 /**
- * Returns true if this server could lead, as far as the leader knows: it is a voter, its state is
- * neither lost nor different from the majority's, it stores entries, and it was heard recently.
+ * Returns true if the server `id` could take over, as far as the leader knows. It must be another
+ * voter that was heard recently and needs no snapshot. Its disk must not be stalled, and its state
+ * must not differ from the majority's.
  */
 const isFit = (state: LeaderState, id: NodeId, nowMs: number): boolean => {
   if (hasDiverged(state, id)) return false
@@ -98,8 +99,9 @@ export const onTransferLeadership = (
 }
 
 /**
- * Tells the successor to stand for election. From then on no lease is valid in this leadership: the
- * successor may stand at any later time, and can win even while the voters still hear this leader.
+ * Tells the successor to stand for election. This leader then has no read lease for the rest of its
+ * term: the successor may stand at any later time, and can win even while the voters still hear
+ * this leader.
  */
 const tell = (state: LeaderState, to: NodeId, transfer: Transfer | undefined, turn: Turn.Turn): LeaderState => {
   Turn.send(turn, to, { _tag: "TimeoutNow", term: state.term })

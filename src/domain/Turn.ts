@@ -1,6 +1,6 @@
 /**
- * Collects the results of one `step` while its handlers run. It never leaves `step`, which turns it
- * into one list of commands.
+ * A `Turn` collects the results of one call of `step` while the handlers run. It exists only during
+ * that call, which finally converts it into one list of commands.
  */
 import type { Command, Install, Send } from "./Command.ts"
 import type { Entry } from "./Entry.ts"
@@ -23,7 +23,7 @@ export interface Turn {
 
 export const make = (nowMs: number): Turn => ({ nowMs, commands: [], afterSync: [], appended: [], install: undefined })
 
-/** Sends a message that promises no durability, so that it may leave at once. */
+/** Sends a message at once. Use it only if the message doesn't depend on a write being durable. */
 export const send = (turn: Turn, to: NodeId, message: Message): void => {
   turn.commands.push({ _tag: "Send", to, message })
 }

@@ -1,10 +1,12 @@
 /**
  * Lets a follower catch up by a snapshot if its program can't read a command in the leader's log.
  *
- * The leader refuses such commands once it knows this program, but may have taken some while the
- * server was away. The server would stop at them. So it stores no message with such an entry, waits
- * until the others have committed the entry, and asks for a snapshot that includes it. The driver
- * says which entry is unreadable (`services/node/upgrades/MissedCommands.ts`).
+ * The leader refuses such commands once it knows which commands the follower's program can read.
+ * But it may have accepted some while the follower was away, and the follower would have to stop
+ * when it reached one. So the follower stores nothing from an AppendEntries with such an entry. It
+ * waits until the other servers have committed the entry, and then asks for a snapshot that
+ * includes it. The driver says which entry is unreadable
+ * (`services/node/upgrades/MissedCommands.ts`).
  */
 import type { LogIndex } from "./Entry.ts"
 import type { AppendEntries } from "./Message.ts"

@@ -57,7 +57,8 @@ export const wire: StateMachine.Protocol<Command, Result, Query, Answer> = Proto
  *
  * **When to use**
  *
- * Use to send these operations as they are. `KeyValueClient` is more convenient.
+ * Use to send these operations directly to a `RaftNode` or a `RaftClient`. `KeyValueClient` is more
+ * convenient.
  *
  * **Details**
  *

@@ -31,7 +31,7 @@ import { queues } from "./queue/server/QueueExtension.ts"
 export type { Machines } from "../layers/kv/machine/NamedLayers.ts"
 
 /**
- * The default limit on the history, in bytes.
+ * The default limit on the history, which holds the past changes of keys, in bytes.
  *
  * @category constants
  * @since 0.2.0
@@ -143,9 +143,10 @@ export const layerWithLimits = (limits: Limits): Layer.Layer<StateMachine> => la
  *
  * **Details**
  *
- * All share one log and one snapshot. A program reaches a machine by its name:
- * `Orders.on(client, "orders")`. A new machine takes commands once every member of the cluster has
- * it. It then stays part of the cluster: a server whose program lacks it refuses to start.
+ * The store and the machines share one log and one snapshot. A program reaches a machine by its
+ * name: `Orders.on(client, "orders")`. A new machine takes commands once every member of the
+ * cluster has it. It then stays part of the cluster: a server whose program lacks it refuses to
+ * start.
  *
  * **Example** (A counter beside the store)
  *

@@ -1,6 +1,6 @@
 /**
- * A place outside of the cluster that keeps its snapshots and its committed log, so that an
- * operator can restore any moment. The service only stores named objects, as S3 does.
+ * An archive is external storage for a cluster's snapshots and committed log, so that an operator
+ * can restore any moment. The service only stores named objects, as S3 does.
  *
  * @since 0.3.0
  */
@@ -46,8 +46,9 @@ export interface Listed {
 /**
  * Stores objects by name. A name has parts of `A-Z a-z 0-9 . _ -`, separated by `/`.
  *
- * Several servers use one archive at the same time. Every operation ends, even if the archive
- * hangs, and can be interrupted. The option `archive` of `Server.layer` takes a Layer of it.
+ * Several servers use one archive at the same time. Every operation can be interrupted, and fails
+ * after a time limit if the archive hangs. The option `archive` of `Server.layer` takes a Layer of
+ * this service.
  *
  * **Example** (Adding up the sizes of the objects in a folder)
  *

@@ -14,9 +14,9 @@ export const uploadEveryMs = 800
 export const followerEveryMs = 60_000
 
 /**
- * The number of times after its start that a leading server lists the archive before an upload. The
- * listings detect a copy of the cluster that has started at the same time and writes to the same
- * folder.
+ * After a server starts, it lists the archive before each of its first uploads as the leader, up to
+ * this many times. The listings detect a copy of the cluster that has started at the same time and
+ * writes to the same folder.
  */
 export const earlyLists = 8
 
@@ -58,8 +58,8 @@ export const stopMsMax = 2000
 export const keptBytesMax = 128 << 20
 
 /**
- * The most entries that a server scans for a timestamp when it dates a batch of entries. The search
- * needs a limit, because a log may have no timestamps at all.
+ * The most entries that a server scans for a timestamp, to find out when the entries of an upload
+ * were written. The search needs a limit, because a log may have no timestamps at all.
  */
 export const timeSearchMax = 1 << 18
 

@@ -1,4 +1,4 @@
-/** The rules and errors that all layers of the archive share. */
+/** Checks of object names and sizes, and errors, shared by the implementations of `Archive`. */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { Buffer } from "node:buffer"

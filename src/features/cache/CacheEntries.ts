@@ -1,7 +1,7 @@
 /**
  * The entries of a cache in the key-value store. An entry is a JSON array of its value, the time at
  * which it expires, and the time at which it was written. Earlier versions of Titan leave out the
- * last one.
+ * time of the write.
  *
  * Before a program looks up a missing value, it writes a placeholder to the key. It later stores
  * the value only if the placeholder is still there. So if any program, of any version, invalidates
@@ -72,8 +72,8 @@ export interface Hit {
 /** The requirements that a reader has for an entry. An entry that fails them counts as missing. */
 export interface Reader {
   /**
-   * The greatest age of an entry that the reader accepts, which is its own time to live. The writer
-   * may have stored the entry with a longer one.
+   * The greatest age of an entry that the reader accepts, which is the time to live that the reader
+   * is configured with. The writer may have stored the entry with a longer time to live.
    */
   readonly ageMsMax?: number
   readonly accepts?: (value: object) => boolean

@@ -1,7 +1,8 @@
 /**
- * One program's side of a cache: the values in its memory, and the lookups that its callers share.
- * This replaces Effect's `PersistedCache`, which can't tell that a lookup hangs, or that its value
- * is out of date.
+ * The local part of a cache that several programs share. It keeps values in this program's memory,
+ * and lets concurrent callers share one *lookup*, which fetches or computes a key's value. This
+ * replaces Effect's `PersistedCache`, which can't tell that a lookup hangs, or that its value is
+ * out of date.
  */
 import type * as Clock from "effect/Clock"
 import * as Duration from "effect/Duration"
@@ -18,9 +19,9 @@ import { report } from "../expiring-state/ErrorMessages.ts"
 import type { CacheEntries, Claim } from "./CacheEntries.ts"
 
 /**
- * Counts a client's invalidations per key, so that all its cache objects with the same name notice
- * them. Keys share a fixed number of counters, so an invalidation sometimes makes the cache read
- * another key again too.
+ * Counts a client's invalidations per key, so that all of that client's cache objects with the same
+ * name notice them. Keys are hashed to a fixed number of counters, so invalidating one key
+ * sometimes makes the cache read an unrelated key again.
  */
 export class Invalidations {
   readonly #counts = new Uint32Array(1 << 14)
@@ -62,7 +63,7 @@ interface Counted {
 
 interface Remembered extends Value, Counted {
   /**
-   * When the value expires from memory, as the time since the machine started. Setting the wall
+   * When the value expires from memory, in milliseconds since the computer booted. Setting the wall
    * clock back doesn't affect it.
    */
   readonly untilMs: number

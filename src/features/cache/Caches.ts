@@ -35,7 +35,9 @@ const backingOf = (adapt: (entries: CacheEntries) => Effect.Effect<Backing, neve
  */
 const withClaims = Effect.fnUntraced(function*(entries: CacheEntries) {
   const inBackground = yield* FiberSet.makeRuntime<never, void>()
-  /** The claims of each fiber's latest miss, until their values are stored. */
+  /**
+   * Holds, for each fiber, the claims from its latest cache miss, until their values are stored.
+   */
   const misses = new WeakMap<Fiber.Fiber<unknown, unknown>, Map<string, Claim>>()
   const release = (claims: ReadonlyMap<string, Claim> | undefined): void => {
     if (claims !== undefined && claims.size > 0) inBackground(entries.release(claims.values()))
@@ -131,9 +133,10 @@ export const layerBacking: Layer.Layer<EffectPersistence.BackingPersistence, nev
  *
  * **Details**
  *
- * A lookup doesn't store its result if any program has removed, cleared or set the key meanwhile.
- * A lookup is a read that finds nothing, followed by a write of that key in the same fiber, as in
- * `PersistedCache` and `RequestResolver.persisted`. Such a read costs a write.
+ * A lookup doesn't store its result if any program has removed, cleared or set the key meanwhile. A
+ * lookup is a read that finds nothing, followed by a write of that key in the same fiber, as in
+ * `PersistedCache` and `RequestResolver.persisted`. Such a read also costs a write, which reserves
+ * the key.
  *
  * A hit costs a read. An entry has at most 1 MiB of JSON (`--value-bytes-max`), and keeps its
  * original time to live.

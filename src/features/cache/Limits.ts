@@ -1,6 +1,6 @@
 /** The defaults and limits of caches. */
 
-/** The options of a cache in programs without Effect. */
+/** The default options of a cache in programs without Effect. */
 export const defaults = { inMemoryCapacity: 1024, inMemoryTTL: "10 seconds", shareLookupFor: "10 seconds" } as const
 
 /** The most requests that are in flight at the same time when a cache reads several keys. */

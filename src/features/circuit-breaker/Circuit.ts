@@ -3,7 +3,7 @@
  * admits all calls, and an open one refuses them. A half-open circuit admits a *probe*: a trial
  * call whose outcome closes the circuit or opens it again.
  *
- * A change that leaves the state as it is writes nothing. So successful calls through a closed
+ * The state is written to the store only if it changes. So successful calls through a closed
  * circuit cost no writes, except one now and then that keeps the state from expiring.
  */
 import type { TripPolicy } from "effect/persistence/CircuitBreaker"
@@ -113,8 +113,8 @@ const admitClosed = (circuit: Closed, present: Present<Circuit>, times: Times): 
 const openMsOf = ({ openForMs }: Circuit, { openMsMax = Infinity }: Times): number => Math.min(openForMs, openMsMax)
 
 /**
- * Returns the time at which another call may probe, even if the first probe is still running. So a
- * service that never answers is probed as often as one that fails.
+ * Returns the time at which another call may probe, even if the probe that began at `sinceMs` is
+ * still running. So a service that never answers is probed as often as one that fails.
  */
 const probeEndMs = (circuit: Circuit, sinceMs: number, times: Times): number =>
   sinceMs + Math.max(probeMsMin, openMsOf(circuit, times))
@@ -138,8 +138,8 @@ export const admit = (times: Times) => (present: Present<Circuit>): Step<Circuit
   if (remainingMs > 0) {
     if (state.is === "Open") return { result: { _tag: "Open", remainingMs } }
     // An earlier version of Titan doesn't write `probeSinceMs`, and renews its probe without a time
-    // limit. So add the field here. That version's renewals preserve it, which lets this version
-    // tell when another call may probe.
+    // limit. So add the field here. That version preserves the field when it renews, so this
+    // version can tell when another call may probe.
     const next = { state: { ...state, probeSinceMs: nowMs }, expiresMs }
     return { result: { _tag: "Probing" }, ...(state.probeSinceMs === undefined ? { next } : {}) }
   }
@@ -195,7 +195,8 @@ const endProbe = (
 ): Step<Circuit, Moved> => {
   if (outcome === "Failure") return open("HalfOpen", circuit, openForMs, present, times)
   const { nowMs } = present
-  // Begin a new generation, so that a renewal of the probe that is still under way has no effect.
+  // Begin a new generation, so that a call of `renew` that is still in flight for this probe has no
+  // effect.
   const generation = nextGeneration(present)
   const { openForMs: lastMs, openings } = circuit
   return outcome === "Ignored"

@@ -25,8 +25,8 @@ export interface CircuitBreakerStoreOptions {
    */
   readonly prefix?: string | undefined
   /**
-   * The time after which another call may take over from a probe whose program has died. Default:
-   * 10 seconds.
+   * A half-open circuit admits one trial call, the probe. If the probing program dies, another call
+   * may probe after this time. Default: 10 seconds.
    */
   readonly probeLease?: Durations.Input | undefined
   /** The time after which an unused circuit is forgotten. Default: 1 hour. */
@@ -43,8 +43,9 @@ export interface CircuitBreakerStoreOptions {
  * With the policy `consecutive`, that is each failure, and the first success after a failure. With
  * `rate`, it is every outcome until the last `size` calls have all succeeded.
  *
- * A probe keeps other calls out for as long as the circuit was open, and at least for a second.
- * Then another call may probe too, and the first success closes the circuit.
+ * A probe is the trial call that a half-open circuit admits. While it runs, other calls are refused
+ * for as long as the circuit was open before, and at least for a second. Then another call may
+ * probe too, and the first success closes the circuit.
  *
  * Times are those of the programs' clocks. If clocks differ by a second, a circuit can be open for
  * up to a second less or more. Clocks that differ by more than `probeLease` allow two probes at a
@@ -52,8 +53,9 @@ export interface CircuitBreakerStoreOptions {
  *
  * **Gotchas**
  *
- * If no server answers, a call waits for the client's deadline before it runs unrecorded. Set a
- * shorter one in the options of `RaftClientHttp.layer` if that is too long.
+ * If no server answers, a call waits for the client's deadline and then runs without its outcome
+ * being recorded. Set a shorter deadline in the options of `RaftClientHttp.layer` if that is too
+ * long.
  *
  * A new `openDuration` applies from the next opening.
  *

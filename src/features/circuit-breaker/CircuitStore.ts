@@ -1,4 +1,4 @@
-/** Circuits under a prefix of the key-value store. */
+/** Implements Effect's `CircuitBreakerStore`. Each circuit is one key in the key-value store. */
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as CircuitBreaker from "effect/persistence/CircuitBreaker"

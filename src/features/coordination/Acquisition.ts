@@ -1,7 +1,7 @@
 /**
- * Acquires a lock, a leadership or permits. A program takes a *place* in a queue, which is a key on
- * its lease, and waits until that place is the first one. If the place is lost in an outage, the
- * program makes another attempt at the end of the queue.
+ * Acquires a lock, a leadership or permits. A program takes a *place* in a queue by writing a key
+ * that is attached to its lease. It then waits until that place is the first one. If the place is
+ * lost in an outage, the program makes another attempt at the end of the queue.
  */
 import * as Clock from "effect/Clock"
 import * as Data from "effect/Data"
@@ -36,7 +36,7 @@ export const inBackground = (store: Service, effect: Effect.Effect<void>): Effec
     return raceFiber(Effect.flatMap(Effect.sleep(duration), orElse), running, () => Effect.void)
   })
 
-/** A place that an attempt has taken. */
+/** A place in the queue, with the lease that its key is attached to. */
 export interface Taken {
   readonly place: Place
   readonly shared: SharedLease
@@ -156,10 +156,10 @@ export const transitMsMax = 2000
 const transitMs = 100
 
 /**
- * Waits until no rival is ahead of the place, and returns the place's token. When the caller's time
- * is up, it normally fails with `LockTimeout`. It waits up to `transitMsMax` longer if `isServed`
- * says that there are enough permits for this place and all ahead of it, because those programs are
- * about to leave the queue.
+ * Waits until no conflicting place is ahead of this one, and returns this place's fencing token.
+ * When the caller's time is up, it normally fails with `LockTimeout`. It waits up to `transitMsMax`
+ * longer if `isServed` says that there are enough permits for this place and all ahead of it,
+ * because those programs are about to leave the queue.
  */
 export const awaitTurn = Effect.fnUntraced(function*<E>(
   { place, view: first }: Taken,
@@ -203,8 +203,8 @@ export interface Way<out E> {
 }
 
 /**
- * Waits until the place has got the lock or the permits, and until the lease has more than the
- * grace period left.
+ * Waits until the place has got the lock or the permits, and until the lease has more than
+ * `graceMs` left, which is the time that a holder needs to stop its work.
  */
 const awaitSeat = Effect.fnUntraced(function*<E>({ request, seat }: Way<E>, taken: Taken) {
   const { graceMs, name, store } = request

@@ -1,7 +1,7 @@
 /**
  * Checks that all users of a semaphore or a barrier agree on its *size*: the number of permits or
- * parties. The size is part of each user's key, so a program can see whether anybody uses another
- * one.
+ * parties. The size is part of each user's key, so a program can see whether another program uses a
+ * different size.
  */
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
@@ -40,8 +40,10 @@ export const sizeProblem = (what: string, given: unknown, max: number): string |
     : `${what} must be a whole number from 1 to ${max}`
 
 /**
- * Returns the two key ranges below the prefix `all` that hold all other sizes: before and after
- * `SIZE/`. In key order, `0` follows `/`, and `:` follows all digits, with which sizes begin.
+ * Returns the two key ranges below the prefix `all` that hold the keys of all other sizes: the
+ * range before `SIZE/`, and the range after it. The second range begins at `SIZE0`, because `0` is
+ * the character after `/`. It ends at `:`, the character after `9`, because every size begins with
+ * a digit.
  */
 const others = (all: string, size: number) =>
   [{ from: all, to: `${all}${size}/` }, { from: `${all}${size}0`, to: `${all}:` }] as const

@@ -1,8 +1,8 @@
 /**
  * Barriers at which programs wait for each other.
  *
- * A barrier opens when enough programs have arrived, and can then be used again. All programs of
- * one opening pass, or none of them.
+ * A barrier opens when enough programs have arrived, and can then be used again. The programs that
+ * are counted for one opening either all pass, or none of them does.
  *
  * @since 0.2.0
  */
@@ -70,12 +70,12 @@ const optionNames: KnownOptions.Names<Omit<Request.Options, "grace">> = { ttl: t
  * **Details**
  *
  * The barrier can be used again at once. If more programs arrive than it needs, the last ones wait
- * for the next time.
+ * for its next opening.
  *
- * The call fails with `OutcomeUnknown` if it can't tell whether the others have counted it and
- * passed. This happens if it gives up waiting and the cluster doesn't confirm that it has left. It
- * also happens if the program was cut off for over 20 minutes, and the key history of that time is
- * compacted.
+ * The call fails with `OutcomeUnknown` if this program can't tell whether the others have counted
+ * it and passed. This happens if the program gives up waiting, and the cluster doesn't confirm that
+ * it has left. It also happens if the program was cut off for over 20 minutes, and the key history
+ * of that time is compacted.
  *
  * **Example** (Starting a load test on three machines at the same time)
  *
@@ -123,8 +123,8 @@ export const wait = Effect.fnUntraced(function*(
     const taken = yield* take(request, patience, join, Effect.succeed)
     const { place, shared, view: { token } } = taken
     // To open the barrier, a program first writes a key below `opening/` (`BarrierGate.ts`). If
-    // another program opens the barrier first, that key can stay behind. Ending the lease deletes
-    // it.
+    // another program opens the barrier first, that key can stay behind. So end the shared lease
+    // once nothing uses it, which deletes the key.
     shared.endWithUsers()
     if (token === undefined) {
       arrivals = before

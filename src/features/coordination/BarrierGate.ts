@@ -5,7 +5,7 @@
  * Each program *arrives* by writing a key. The value of `…/gate` is a revision: every program that
  * arrived up to that revision may pass. Before a program counts the arrivals, it writes a key below
  * `…/opening/`, and it opens the gate only if that key is unchanged. A program that gives up
- * deletes all those keys, so a count that included it can't open the gate.
+ * deletes all keys below `…/opening/`, so a count that included it can't open the gate.
  *
  * `…/passed` lists the arrivals that passed most recently, so that a program whose own key is gone
  * can find out whether it passed. It lists ids and not revisions, because recovering a cluster
@@ -25,8 +25,9 @@ import type { Patience } from "./WaitLimit.ts"
 import { nextChange } from "./WaitQueue.ts"
 
 /**
- * A waiting program reads the gate at least this often. If it loses its arrival more than three
- * intervals after its last read, the gate's keys may have expired, so it searches the key history.
+ * A waiting program reads the gate at least this often. If its own key is lost and its last read is
+ * more than three intervals ago, `…/gate` and `…/passed` may have expired. The program then
+ * searches the store's history of changes to learn whether it passed.
  */
 const lookMs = barrierGateMs / 6
 
@@ -265,8 +266,8 @@ export class Gate {
     const counted = waiting.slice(0, this.#parties)
     const last = counted[this.#parties - 1]?.createRevision
     if (last === undefined || claim === undefined) return
-    // The gate must outlast the arrivals' keys. Otherwise, the key of a program that has passed and
-    // then died would count again.
+    // The gate's key must outlast the arrivals' keys. Otherwise, the key of a program that has
+    // passed and then died would count again.
     const gateLease = yield* patience.untilAnswered(store.leases.grant({ ttl: Math.max(barrierGateMs, 2 * ttlMs) }))
     const openings = JSON.stringify(withOpening(before, [opened, last, counted.map(({ key }) => lastPart(key))]))
     const opening = Txn.if(Txn.revision(own).is(claim.revision), Txn.revision(this.#key).is(gate?.revision ?? 0))
@@ -280,7 +281,8 @@ export class Gate {
     // If the condition failed but the gate has this call's lease, an earlier attempt of the same
     // request has opened it.
     const isOpen = done.succeeded || done.results[0]?.lease === gateLease.id
-    // Revoke the lease that the gate doesn't use, or a busy barrier would pile up leases.
+    // Revoke the gate's previous lease if this call has opened the gate, and otherwise the new
+    // lease. Without this, a busy barrier would pile up leases.
     const unused = isOpen ? gate?.lease : gateLease.id
     if (unused !== undefined && unused !== 0) yield* Effect.ignore(store.leases.revoke(unused))
   })

@@ -6,8 +6,8 @@
  * mark   = index u48 · timeMs u48 · isLate u8                                               (big-endian)
  * ```
  *
- * A block has the format of the log (`wire/EntryCodec.ts`). The marks give each entry its time of
- * day (`uploading/Marks.ts`).
+ * A block is a batch of entries, encoded as in the Raft log (`wire/EntryCodec.ts`). A mark records
+ * the wall-clock time by which a range of entries was written (`uploading/Marks.ts`).
  */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"

@@ -1,6 +1,7 @@
 /**
  * The names of the objects in an archive. They sort by index, and say enough to plan a restore from
- * a list alone. A snapshot in the archive is called a base.
+ * a list alone. A *base* is a snapshot in the archive, a *log* is an object with committed entries,
+ * and a *history* is the folder with one cluster's objects.
  *
  * ```
  * HISTORY/base/INDEX-TIME.snapshot                         a backup, as `titan snapshot save` writes it
@@ -8,12 +9,14 @@
  * HISTORY/moved/next                                       servers go on in HISTORY-2, then HISTORY-3
  * ```
  *
- * HISTORY is the cluster's id and its timeline, so a restored or recreated cluster has a folder of
- * its own. Times are milliseconds since 1970. Logs may overlap, because several servers upload.
+ * HISTORY is the cluster's id and its *timeline*: a random id that changes when the cluster is
+ * created, restored or recovered. So a restored or recreated cluster has a folder of its own. Times
+ * are milliseconds since 1970. Logs may overlap, because several servers upload.
  *
- * From the feature `archiveProofs` on, a base's name ends with `-CHAIN-HASH`, and a log's name with
- * `-CHAIN-BEFORE-AFTER` (`Proof.ts`). With that feature, servers that find another cluster's
- * entries in their folder move to `HISTORY-fork-ID`, and write no `moved/next`.
+ * Once the cluster has the feature `archiveProofs`, names also contain hashes of the entries: a
+ * base's name ends with `-CHAIN-HASH`, and a log's name with `-CHAIN-BEFORE-AFTER` (`Proof.ts`).
+ * With that feature, servers that find another cluster's entries in their folder move to
+ * `HISTORY-fork-ID`, and write no `moved/next`.
  */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
@@ -146,7 +149,7 @@ const parseLog = (listed: Listed): LogPart | undefined => {
   }
 }
 
-/** Returns true for a folder of bases or logs, whose names begin with an index. */
+/** Returns true for a `base` or `log` folder, in which each object's name begins with an index. */
 export const isIndexed = (name: string): boolean => /(?:^|\/)(?:base|log)$/.test(name)
 
 export const hasProof = (name: string): boolean => {
@@ -176,6 +179,9 @@ export const covered = (ranges: ReadonlyArray<Range>): ReadonlyArray<Range> => {
   return joined
 }
 
-/** Returns the last index that the ranges reach from `index` without a gap. */
+/**
+ * Returns the last index up to which the ranges cover all entries after `index`. Returns `index`
+ * itself if they lack the next entry.
+ */
 export const reach = (ranges: ReadonlyArray<Range>, index: LogIndex): LogIndex =>
   covered(ranges).find(({ first, last }) => first <= index + 1 && index < last)?.last ?? index

@@ -1,6 +1,8 @@
 /**
- * Stores and reads `HISTORY/origin/TIME.json`, the archive's copy of a restored server's file
- * `origin`. Several servers may each store a copy, and all copies have the same content.
+ * Stores and reads a restored cluster's *origin*: the archive folder and the revision from which it
+ * was restored. A restored server has this record in its file `origin`, and copies it to
+ * `HISTORY/origin/TIME.json`, where HISTORY is the cluster's folder in the archive. Several servers
+ * may each store a copy, and all copies have the same content.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -11,7 +13,7 @@ import type { Archive, ArchiveError } from "../Archive.ts"
 
 const folderOf = (history: string): string => history === "" ? "origin" : `${history}/origin`
 
-/** Stores the origin, unless the history has one. */
+/** Stores the origin, unless the folder `history` already has a copy. */
 export const put = Effect.fnUntraced(function*(
   archive: Archive["Service"],
   history: string,

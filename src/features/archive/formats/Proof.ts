@@ -1,12 +1,13 @@
 /**
- * The hashes with which an object proves what came before it. A copy of a server has the same
- * cluster id, timeline and terms as the original, so only the entries tell them apart.
+ * Running hashes of the log's entries, which show whether two objects in an archive come from the
+ * same log. A server that runs on a copy of another's data directory has the same ids and terms as
+ * the original, so only the entries tell their uploads apart.
  *
  * A chain is a sequence of entries without a gap. The hash at an index is the sum of the hashes of
- * the chain's entries up to that index, so it doesn't depend on where logs are cut. To compute it,
- * a server starts from the hash of an archived object that adjoins or overlaps its own log, and
- * adds or subtracts the hashes of the entries in between. The hash detects accidents, and is no
- * signature.
+ * the chain's entries up to that index, so it doesn't depend on how the entries are divided into
+ * objects. To compute it, a server starts from the hash of an archived object that adjoins or
+ * overlaps its own log, and adds or subtracts the hashes of the entries in between. The hash
+ * detects accidents, and is no signature.
  */
 import { crc32 } from "node:zlib"
 import { type Entry, type LogIndex, noop } from "../../../domain/Entry.ts"
@@ -17,7 +18,7 @@ export interface Proof {
    * Identifies the chain: the hash of its first entry, or 0 if unknown. A gap begins a new chain.
    */
   readonly chain: number
-  /** The hashes before and after the entries of an object. They are equal for a base. */
+  /** The hashes before and after the entries of an object. They are equal for a snapshot. */
   readonly before: number
   readonly after: number
 }
@@ -33,7 +34,10 @@ const modulus = 2 ** 48
 
 export const add = (a: number, b: number): number => (a + b + modulus) % modulus
 
-/** Returns an entry's CRC. It omits a configuration, whose JSON may differ between versions. */
+/**
+ * Returns an entry's CRC. The payload of a configuration entry is left out, because its JSON may
+ * differ between versions of Titan.
+ */
 export const crcOf = (entry: Entry): number =>
   crc32(EntryCodec.encodeEntries([entry.payload._tag === "Configuration" ? { ...entry, payload: noop } : entry]))
 

@@ -2,9 +2,9 @@
  * An archive in a directory, which several servers may share. An object is a file, which may be in
  * a subfolder (`Subfolders.ts`).
  *
- * It is written as `NAME~RANDOM.partial`, synced and renamed, and then its folder is synced. No
- * object has a `~` in its name, so lists leave out the files that a crash has left. A later write
- * to the same folder deletes them.
+ * Each file is written as `NAME~RANDOM.partial`, synced and renamed, and then its folder is synced.
+ * A crash can leave such a partial file behind. Lists skip it, because a valid object name has no
+ * `~`, and a later write to the same folder deletes it.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -121,8 +121,8 @@ interface Place {
   readonly location: string
   readonly calls: DirectoryCalls.DirectoryCalls
   /**
-   * Runs system calls one after another. `doing` is the verb for the error message, as in "could
-   * not list".
+   * Calls `run` once the earlier operations on this directory have ended. `doing` is the verb for
+   * the error message, as in "could not list".
    */
   readonly call: <A>(doing: string, path: string, run: () => Promise<A>) => Effect.Effect<A, ArchiveError>
 }
@@ -186,8 +186,9 @@ const makePut = (place: Place, { dataDirectory }: Options): Archive["Service"]["
     yield* Effect.ignore(deleteLeftovers(place, folder, nowMs))
   })
 
-  // The disk must keep room for the server's next snapshot. The size of a small log object says
-  // nothing about that snapshot, so estimate it from the data directory.
+  // The disk must keep room for the server's next snapshot. The object being uploaded may be far
+  // smaller than that snapshot, so estimate the snapshot's size from the size of the data
+  // directory.
   const dataBytes = Effect.runSync(Effect.cachedWithTTL(
     Effect.promise(() =>
       dataDirectory === undefined ? Promise.resolve(0) : sizeOf(Path.resolve(dataDirectory), location).catch(() => 0)
@@ -319,8 +320,8 @@ const list = Effect.fnUntraced(function*(place: Place, folder: string, start: st
  */
 const walk = (place: Place, folder: string, after: string, depth: number): Stream.Stream<Listed, ArchiveError> => {
   if (depth === 0) return Stream.unwrap(list(place, folder, after, namesPerPassDefault))
-  // Read the folder again after its last subfolder, because a merge may have moved entries to a new
-  // subfolder meanwhile.
+  // Read the folder again after its last subfolder, because a server may have merged small objects
+  // into one in a new subfolder meanwhile.
   const subfolders = Stream.paginate(
     "",
     (visited) =>

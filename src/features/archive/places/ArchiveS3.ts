@@ -45,7 +45,7 @@ interface Lists extends Pick<Archive["Service"], "folders"> {
 const makeLists = ({ location, prefix }: Bucket, requests: Requests.Requests): Lists => {
   const failed = failureIn(location)
 
-  /** Returns the pages of ListObjectsV2 for a folder, which is empty or ends with `/`. */
+  /** Returns the pages of ListObjectsV2 for `folder`, which must be `""` or end with `/`. */
   const pages = (folder: string, first: Query = {}, isDeep = false): Stream.Stream<string, ArchiveError> =>
     Stream.paginate(undefined, (token: string | undefined) => {
       const from = token === undefined ? first : { "continuation-token": token }

@@ -1,5 +1,5 @@
 /**
- * Runs the system calls of an archive in a directory, which may be a share that hangs.
+ * Runs the system calls on an archive's directory, which may be on a network share that hangs.
  *
  * A system call can't be interrupted, and blocks one of Node's four I/O threads, which the
  * write-ahead log needs too. So only one call runs at a time, and its caller can stop waiting while

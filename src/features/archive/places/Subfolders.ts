@@ -1,10 +1,12 @@
 /**
- * Spreads bases (snapshots) and logs over subfolders. A file system can't start a listing at a
- * given name, so with one large folder, every listing would have to read all names.
+ * Spreads an archive's snapshots and log objects over subfolders, by log index. A file system can't
+ * start a listing at a given name, so with one large folder, every listing would have to read all
+ * names.
  *
- * Only objects with hashes in their names go into subfolders, because release 0.3.0 must still find
- * the others. Buckets need no subfolders. Directories and buckets both read both layouts, because
- * operators copy archives between them.
+ * Only objects with hashes in their names go into subfolders, because Titan 0.3.0 must still find
+ * the others. An archive in an S3 bucket creates no subfolders. But Titan reads objects with and
+ * without subfolders in both kinds of archive, because operators copy archives between directories
+ * and buckets.
  */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
@@ -77,7 +79,10 @@ export interface Tree {
   readonly remove: Archive["Service"]["remove"]
 }
 
-/** Returns an archive that shows the objects in subfolders under their plain names. */
+/**
+ * Returns an archive that adds the objects in subfolders to those of `flat`, named as if there were
+ * no subfolders.
+ */
 export const including = (flat: Archive["Service"], tree: Tree): Archive["Service"] => {
   const mayBeNested = (name: string): Effect.Effect<boolean, ArchiveError> =>
     pathOf(name) === name ? Effect.succeed(false) : tree.exists(rootOf(folderOf(name)))

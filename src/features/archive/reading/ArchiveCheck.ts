@@ -1,4 +1,7 @@
-/** Downloads and verifies every object of an archive, and reports what it can restore. */
+/**
+ * Downloads and verifies every object of an archive, and reports what can be restored from each
+ * *history*, which is the folder with one cluster's objects.
+ */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import type { Archive, ArchiveError } from "../Archive.ts"
@@ -63,8 +66,9 @@ const checkHistory = Effect.fnUntraced(function*(
       .filter(isUnseen)
     for (const { name } of unseen) seen.add(name)
     yield* Effect.forEach(unseen, check, { concurrency, discard: true })
-    // The listing has folded many logs into runs (`Runs.ts`). List the logs of all runs in one go,
-    // because each listing of a directory reads all its names.
+    // To save memory, the listing summarizes consecutive log objects as runs (`Runs.ts`), and those
+    // objects are still unchecked. List them for all runs at once, because each listing of a
+    // directory reads all its names.
     const rest = { first: foldedLast + 1, last: folded.logs.findLast(Runs.isRun)?.last ?? 0 }
     if (rest.first <= rest.last) {
       yield* Stream.runForEachArray(

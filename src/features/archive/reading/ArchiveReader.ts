@@ -1,10 +1,12 @@
 /**
- * Reads the state of a moment from an archive: the newest base at or before it, and the entries
- * from there on.
+ * Reads from an archive what is needed to restore a *moment*, which is a time or a log index: the
+ * newest snapshot at or before the moment, and the entries from there to the moment. A *history* is
+ * the folder with one cluster's objects: *bases* (snapshots) and *logs* (ranges of committed
+ * entries).
  *
- * The plan comes from the names of the objects (`RestorePlan.ts`), so damage shows only when an
- * object is read. A running cluster also merges and expires objects meanwhile. In both cases the
- * reader notes the object, and plans again without it.
+ * The reader plans which objects to use from their names alone (`RestorePlan.ts`), so damage shows
+ * only when an object is read. A running cluster also merges and expires objects meanwhile. In both
+ * cases the reader notes the object, and plans again without it.
  */
 import * as Arr from "effect/Array"
 import * as Cause from "effect/Cause"
@@ -67,8 +69,8 @@ interface State {
   readonly archive: Archive["Service"]
   listing: Periods.Listing
   /**
-   * The reader uses no base above this index. A caller sets it to receive the entries after that
-   * index, which a later base would replace.
+   * The reader uses no base above this index. A caller sets it if it needs the individual entries
+   * after this index, because a later base would contain only their result.
    */
   readonly baseMax: LogIndex
   /** True if an object has disappeared since the list was made. */
@@ -127,8 +129,9 @@ const getLog = (state: State, log: LogPart): Effect.Effect<LogObject.Content, Ar
   Effect.tapError(LogObject.get(state.archive, log), noteLog(state, log))
 
 /**
- * If `link` refers to a run of folded logs (`Runs.ts`), lists those logs and returns a link to
- * each. Otherwise returns `link` itself. Fails if some of the logs have disappeared.
+ * A link is a log and the range of entries to take from it. If the log of `link` is a summary of
+ * many logs (`Runs.ts`), this lists those logs and returns a link to each. Otherwise returns `link`
+ * itself. Fails if some of the logs have disappeared.
  */
 const linksOf = Effect.fnUntraced(function*(state: State, link: Periods.Link) {
   if (!Runs.isRun(link.log)) return [link]
@@ -188,7 +191,7 @@ const locate = Effect.fnUntraced(function*(state: State, moment: Moment) {
   return only
 })
 
-/** Reads the term and the earliest time of an entry. */
+/** Reads an entry's term, and the earliest commit time that any log records for it. */
 const describeEntry = Effect.fnUntraced(function*(state: State, { logs }: Periods.Period, index: LogIndex) {
   let term = 0
   let timeMs = Infinity
@@ -308,8 +311,8 @@ const begin = (archive: Archive["Service"], moment: Moment, baseMax = Infinity) 
     }
     return { state, opened: yield* plan(state, moment) }
   }).pipe(
-    // Plan once more, because a listing that overlaps a merge can miss both the small logs and the
-    // merged one.
+    // Retry once, because a server may be merging small logs into one. A listing made at that time
+    // can miss both the small logs and the merged one.
     Effect.retry({ times: 1, while: ({ reason }) => reason === "NotRestorable" })
   )
 
@@ -324,8 +327,8 @@ export const open = (
 ): Effect.Effect<Opened, ArchiveError> => Effect.map(begin(archive, moment, baseMax), ({ opened }) => opened)
 
 /**
- * Runs `consume` with the state of a moment. If it fails because an object is damaged or has
- * expired, it runs again with other objects, so it must be able to start over. It must read
+ * Runs `consume` with the state of a moment. If an object turns out to be damaged or expired,
+ * `consume` runs again with other objects, so it must be able to start over. `consume` must read
  * `content` to its end before it trusts the bytes.
  */
 export const read = Effect.fnUntraced(function*<A, E, R>(

@@ -1,4 +1,7 @@
-/** Reads a base as a stream, and verifies it on the way, so that it needs no temporary copy. */
+/**
+ * Reads a *base*, which is a snapshot in the archive. The bytes are verified as they stream in, so
+ * no temporary copy is needed.
+ */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { Buffer } from "node:buffer"

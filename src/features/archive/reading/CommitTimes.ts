@@ -2,9 +2,9 @@
  * Finds the log index that corresponds to a time of day. It uses the marks in the archived logs,
  * each of which pairs an index with a time (`formats/LogObject.ts`).
  *
- * A mark says that entries were committed by its time. So if several logs have an entry, its
- * earliest time is the most exact. Times need not rise with the index, because they come from the
- * clocks of several servers.
+ * A mark says that entries were committed by its time. So if several logs contain the same entry,
+ * the earliest of their times for it is the most exact. Times need not rise with the index, because
+ * they come from the clocks of several servers.
  */
 import type { LogIndex } from "../../../domain/Entry.ts"
 import type { Mark } from "../formats/LogObject.ts"

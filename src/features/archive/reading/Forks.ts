@@ -1,6 +1,7 @@
 /**
- * Keeps readers on one side of a fork. A history forks if a cluster and its copy both upload to it,
- * and the objects of each form a side (`Sides.ts`).
+ * Keeps a restore from mixing the objects of two clusters. A *history*, which is a cluster's folder
+ * in the archive, *forks* if a second cluster runs on copies of the first one's data directories,
+ * and both upload to it. The objects that fit one cluster's log form a *side* (`Sides.ts`).
  *
  * The location `HISTORY@SIDE` is a view of the folder without the objects of the other sides, so
  * the rest of a restore sees an ordinary history.

@@ -1,7 +1,8 @@
 /**
- * Makes the operator choose if a location has several histories. The requested moment can't decide:
- * the only history that covers it may belong to a test copy, while the wanted cluster was idle or
- * cut off.
+ * Makes the operator choose which cluster to restore if an archive has several *histories*, which
+ * are folders with one cluster's objects each. Choosing the history that covers the requested time
+ * would be unsafe: it may belong to a test copy, while the wanted cluster was idle or cut off from
+ * the archive.
  */
 import * as Effect from "effect/Effect"
 import { type Archive, ArchiveError } from "../Archive.ts"

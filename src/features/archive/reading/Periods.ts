@@ -1,6 +1,9 @@
 /**
- * Works out from the names of its objects what a history can restore. A period begins at a base,
- * and goes as far as logs continue without a gap.
+ * Works out which times and indices can be restored from an archive, using only object names.
+ *
+ * A *history* is the folder with one cluster's objects: *bases* (snapshots) and *logs* (ranges of
+ * committed entries). A *period* is a restorable range. It begins at a base, and ends where the
+ * logs after that base end or have a gap.
  */
 import type { LogIndex } from "../../../domain/Entry.ts"
 import { timeText } from "../../../layers/wire/RestoredId.ts"
@@ -96,7 +99,9 @@ export const chain = (logs: ReadonlyArray<LogPart>, range: Range): ReadonlyArray
  */
 const dateMsMax = 8.64e15
 
-/** Formats a time so that `--at` reads the same millisecond. */
+/**
+ * Formats a time so that an operator can pass it to the flag `--at` and get the same millisecond.
+ */
 export const formatTime = (timeMs: number): string => timeText(Math.min(timeMs, dateMsMax))
 
 export const describeRange = ({ first, last }: Range): string =>

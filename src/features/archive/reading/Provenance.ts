@@ -1,4 +1,7 @@
-/** The stored facts by which an operator tells histories apart. No restore depends on them. */
+/**
+ * Describes which cluster wrote a *history* (one cluster's folder in an archive), so that an
+ * operator can choose among several. No restore depends on these facts.
+ */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
@@ -15,11 +18,14 @@ import * as Forks from "./Forks.ts"
 /** A field is `undefined` if it isn't recorded, or if its object can't be read. */
 export interface Provenance {
   readonly clusterId: string | undefined
-  /** `ID=URL` of each member, as of the latest base. */
+  /** `ID=URL` of each member, as of the latest snapshot. */
   readonly servers: ReadonlyArray<string> | undefined
   readonly restoredAt: string | undefined
   readonly restoredFrom: { readonly history: string; readonly revision: number } | undefined
-  /** If this history is a fork, the first history of its cluster. */
+  /**
+   * The cluster's original history, if this one is a fork. A cluster begins a fork if it can't
+   * continue that history, for example because a copy of the cluster writes to it.
+   */
   readonly forkedFrom: string | undefined
 }
 

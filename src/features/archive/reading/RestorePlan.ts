@@ -1,4 +1,8 @@
-/** Chooses the periods for a moment, or explains what can be restored instead. */
+/**
+ * Finds the part of an archive from which a requested time or index can be restored, or explains
+ * what can be restored instead. A *history* is the folder with one cluster's objects. A *period* is
+ * a part of a history that begins with a snapshot and has no gap (`Periods.ts`).
+ */
 import type { LogIndex } from "../../../domain/Entry.ts"
 import { listed } from "../../../services/text/Wording.ts"
 import { ArchiveError } from "../Archive.ts"

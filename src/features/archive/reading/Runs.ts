@@ -1,8 +1,9 @@
 /**
- * Folds consecutive logs into runs, because the names of a long history don't fit into memory.
+ * Saves memory when an archive has very many *logs*, which are objects with committed entries.
+ * Consecutive logs in a listing are *folded* into one summary, called a *run*.
  *
- * A run looks like one large log, so plans need not know the difference. It can't be downloaded: a
- * reader lists its logs again when it needs them.
+ * A run looks like one large log, so the code that plans a restore treats both alike. A run can't
+ * be downloaded: a reader first *unfolds* it, by listing the run's logs again.
  */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
@@ -32,8 +33,9 @@ const join = (a: LogPart, b: LogPart): Run => ({
   ...b,
   name: `the logs up to ${b.name}`,
   first: a.first,
-  // A run needs no hashes, which serve to detect forks. Logs are joined only if each begins with
-  // the hash at which the previous one ends, so a run can't contain a fork.
+  // Drop the hashes, which serve to detect logs that a copy of the cluster has uploaded. Logs are
+  // joined only if each begins with the hash at which the previous one ends, so the logs of a run
+  // can't contradict each other.
   proof: undefined,
   earliestMs: a.earliestMs,
   sizeBytes: a.sizeBytes + b.sizeBytes,
@@ -41,8 +43,8 @@ const join = (a: LogPart, b: LogPart): Run => ({
 })
 
 /**
- * Folds the first `runLogsMax` logs into runs. A log stays separate if it is next to a base or a
- * gap, or if it overlaps another log.
+ * Folds the first `runLogsMax` logs into runs. A log stays separate if it is next to a base (a
+ * snapshot) or a gap, or if it overlaps another log.
  */
 const fold = (logs: ReadonlyArray<LogPart>, bases: ReadonlyArray<Base>): ReadonlyArray<LogPart> => {
   const all = { first: logs[0]?.last ?? 0, last: logs.at(-1)?.last ?? 0 }

@@ -1,9 +1,10 @@
 /**
- * Sorts the objects of a folder into sides. A side is a set of objects whose hashes agree, so there
- * are several if a cluster and its copy have both uploaded.
+ * Groups the snapshots and log objects in an archive's folder into *sides*. A side is a set of
+ * objects whose hashes show that they fit the same Raft log. A folder has several sides after a
+ * *fork*: a cluster and a copy of it have both uploaded to the folder, with different entries.
  *
- * The hashes in the names usually decide. A log is downloaded only if another object ends within
- * it.
+ * The hashes in the objects' names are usually enough. A log object is downloaded only if just a
+ * part of its entries must be compared with another object.
  */
 import * as Effect from "effect/Effect"
 import type { LogIndex } from "../../../domain/Entry.ts"
@@ -25,8 +26,8 @@ export interface Side {
 }
 
 /**
- * Sums the hashes of a log's entries after `after`, up to `last`. Returns `undefined` for a log
- * that can't be read, which no restore uses either.
+ * Sums the hashes of a log's entries after `after`, up to `last`. Returns `undefined` if the log is
+ * missing or damaged. That is harmless, because no restore can use such a log.
  */
 type Sum = (log: LogPart, after: LogIndex, last: LogIndex) => Effect.Effect<number | undefined, ArchiveError>
 

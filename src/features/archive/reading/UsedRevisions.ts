@@ -1,7 +1,10 @@
 /**
  * Keeps the revisions of a restored cluster, and so its fencing tokens, above those of all
- * histories in the archive. The clock alone can't do that, because each restore of a restored
- * cluster skips revisions, and so gets ahead of the clock.
+ * *histories* in the archive, which are the folders with one cluster's objects each.
+ *
+ * A restored cluster normally begins at an index that is computed from the current time
+ * (`indexAt`). That is not always high enough: each restore also skips revisions, so repeated
+ * restores can get ahead of that index.
  */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
@@ -28,7 +31,7 @@ const usedIn = Effect.fnUntraced(function*(archive: Archive["Service"], history:
 
 /**
  * Returns the highest index of each history in the archive. It only lists names and downloads no
- * objects. Of the logs, it lists only those from the history's latest base on.
+ * objects. It skips the log objects before each history's latest snapshot.
  */
 export const list = (archive: Archive["Service"]): Effect.Effect<ReadonlyArray<Used>, ArchiveError> =>
   Effect.flatMap(
@@ -44,9 +47,9 @@ const isOf = ({ history }: Used, idPrefix: string): boolean =>
  * above those of all histories in `used`.
  *
  * Servers are restored one by one and must all compute the same number, although the archive grows
- * meanwhile. So the new cluster's own history doesn't count, and the others are rounded up to a
- * billion. Histories below the index that the clock gives (`indexAt`) don't count either, so that
- * revisions follow the clock wherever they can.
+ * meanwhile. So the new cluster's own history doesn't count, and the last index of each other
+ * history is rounded up to a multiple of a billion. Histories below the index that the clock gives
+ * (`indexAt`) don't count either, so that revisions follow the clock wherever they can.
  */
 export const toSkip = (used: ReadonlyArray<Used>, index: LogIndex, restoredAtMs: number): number =>
   used.filter((one) => one.last >= indexAt(restoredAtMs) && !isOf(one, RestoredId.make(restoredAtMs, "")))

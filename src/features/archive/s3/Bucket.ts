@@ -19,7 +19,7 @@ export interface Bucket {
   readonly prefix: string
   /** The URL of the bucket, without a final `/`. */
   readonly url: string
-  /** The URL with the bucket in the host's name, for a server that refuses `url`. */
+  /** The virtual-hosted URL, with the bucket in the host name, for a server that refuses `url`. */
   readonly virtualUrl?: string
   readonly region: string
   /** The headers that ask S3 to encrypt a new object. */
@@ -149,7 +149,7 @@ export const parse = (location: string, env: Environment): Bucket | string => {
 
 const escapeCharacter = (one: string): string => `%${one.charCodeAt(0).toString(16).toUpperCase()}`
 
-/** Escapes all but the unreserved characters of RFC 3986, as the signature does. */
+/** Escapes all but the unreserved characters of RFC 3986, as AWS's request signing does. */
 const escape = (text: string): string => encodeURIComponent(text).replaceAll(/[!'()*]/g, escapeCharacter)
 
 export type Query = Readonly<Record<string, string>>

@@ -1,4 +1,6 @@
-/** Decides where the credentials come from if the variables have no keys. */
+/**
+ * Decides where the credentials for S3 come from if the environment variables have no access keys.
+ */
 import { existsSync } from "node:fs"
 import { homedir } from "node:os"
 import { join } from "node:path"

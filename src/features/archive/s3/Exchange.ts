@@ -1,6 +1,6 @@
 /**
- * Sends one HTTP request. The time limit applies to each step instead of the whole request, so a
- * slow transfer goes on and a stalled one ends.
+ * Sends one HTTP request. The time limit applies to each write and each read instead of the whole
+ * request, so a slow transfer goes on and a stalled one ends.
  */
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"

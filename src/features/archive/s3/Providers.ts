@@ -70,8 +70,9 @@ const notInstalled = (error: unknown): Failure.Failure =>
   )
 
 /**
- * Returns an effect that gets new credentials. Fails without a request if the packages are missing
- * or there is no source. Only `process.env` counts, because the providers read it themselves.
+ * Returns an effect that gets new credentials. Fails without sending a request if AWS's optional
+ * packages are missing, or no source of credentials is configured. It takes no environment as a
+ * parameter, because the providers read `process.env` themselves.
  */
 export const make = Effect.fnUntraced(function*(
   region: string

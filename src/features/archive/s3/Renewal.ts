@@ -1,4 +1,4 @@
-/** Keeps credentials, and renews them when a request needs them after half of their lifetime. */
+/** Caches credentials for S3. The first request after half of their lifetime renews them. */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Semaphore from "effect/Semaphore"

@@ -31,7 +31,7 @@ export type Read<A> = (xml: string, headers: IncomingHttpHeaders) => A | undefin
 export interface Requests {
   /** Makes one attempt, and fails unless its status is 2xx. */
   readonly open: (request: Request) => Effect.Effect<Exchange.Answer, Failure.Failure, Scope.Scope>
-  /** Sends a request with a short answer, with retries. */
+  /** Sends a request, with retries, and reads the whole answer into memory. */
   readonly call: <A>(request: Request, read: Read<A>) => Effect.Effect<A, Failure.Failure>
   /** Waits before the next attempt, or fails after the last one. */
   readonly backOff: (
@@ -43,9 +43,9 @@ export interface Requests {
 
 export interface Options {
   /**
-   * If set, every request waits minutes for an outage to end, and calls this to report the wait.
-   * CLI commands set it, because they would lose their work. Servers don't: they report the failure
-   * and try again later.
+   * If set, requests are retried for minutes during an outage of S3, and call this function to
+   * report the wait. CLI commands set it, because a failure would end the command and lose its
+   * work. Servers don't: they report the failure and try again later.
    */
   readonly onOutage?: (problem: string) => Effect.Effect<void>
 }

@@ -31,7 +31,7 @@ export const partBytesFor = (sizeBytes: number): number => Math.max(partBytesMin
 
 const partsAtOnce = 2
 
-/** The time that a server which stops waits for the abort of an upload. */
+/** The longest wait for S3 to abort an upload. It is short, because the server may be stopping. */
 const abortMsMax = 2000
 
 const readEtag: Requests.Read<string> = (_, { etag }) => etag

@@ -1,10 +1,11 @@
 /**
- * Keeps the archive up to date, beside the node and without ever holding it up.
+ * Uploads a node's committed entries and snapshots to the archive. It runs in the background, and
+ * the node never waits for it. A snapshot in the archive is called a *base*.
  *
  * The leader uploads at once, and a follower uploads what is still missing after a while. Servers
- * need not agree on who uploads, because they upload only committed entries, which never change.
- * So two servers that both think they lead cause duplicates, but no fork. Only a copy of a server
- * causes one (`OwnFolder.ts`).
+ * need not agree on who uploads, because they upload only committed entries, which never change. So
+ * two servers that both think they lead may upload duplicates, but no conflicting entries. Those
+ * come from a server that runs on a copy of a data directory (`OwnFolder.ts`).
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -34,7 +35,7 @@ import { OwnFolder, refuseNested } from "./OwnFolder.ts"
 import type { Uploads } from "./Uploads.ts"
 
 export interface Options {
-  /** How far back the archive can restore. */
+  /** The retention period: how far into the past a restore must be possible. */
   readonly keepMs: number
   readonly origin?: Origin | undefined
 }
@@ -63,7 +64,7 @@ class Archiver {
   readonly wake: Latch.Latch = Latch.makeUnsafe(true)
   /**
    * Locks that keep an operator's `uploadBase` from running at the same time as a regular `round`
-   * of uploads, or as the upload of another base (a snapshot in the archive).
+   * of uploads, or as the upload of another base.
    */
   readonly #oneRound = Semaphore.makeUnsafe(1)
   readonly #oneBase = Semaphore.makeUnsafe(1)
@@ -98,8 +99,8 @@ class Archiver {
     const { clocks, watching } = parts
     const state = watching.state()
     this.#parts = parts
-    // `logBytesMax` is scaled to the heap, so use it to bound the memory for entries that wait for
-    // their upload too.
+    // Also limit the memory for entries that await their upload by `logBytesMax`, because the
+    // default of that setting shrinks with a small heap.
     this.#committed = new CommittedLog(state, clocks, Math.min(Limits.keptBytesMax, state.settings.logBytesMax / 2))
     this.#expectsBase = !mustMove(state) && this.#committed.endsWithTime
     this.#startIndex = isUnknown(state.configuration.latest) ? undefined : this.#committed.recovered
@@ -136,7 +137,8 @@ class Archiver {
 
   /**
    * Returns the uploader for this cluster's folder. Returns `undefined` while a new cluster is
-   * still setting up its log, or has no timeline yet, which is part of the folder's name.
+   * still setting up its log, or has no timeline yet. The timeline is part of the folder's name: a
+   * random id that changes when the cluster is created, restored or recovered.
    */
   readonly #open = Effect.fnUntraced({ self: this }, function*() {
     const { archive, node, watching: { hasTimelines: hasTimeline, state } } = this.#parts
@@ -162,7 +164,10 @@ class Archiver {
     return (isBehind || this.#isFailing) && ageMs >= Limits.followerEveryMs
   }
 
-  /** Lists the archive, and returns the folder for the next uploads, which may be another one. */
+  /**
+   * Lists the archive, and returns the uploader to use from here on. It differs from `uploads` if
+   * the cluster has moved to another folder.
+   */
   readonly #list = Effect.fnUntraced({ self: this }, function*(uploads: Uploads) {
     const { clocks, watching: { state } } = this.#parts
     const listed = { atMs: clocks.now(), term: leads(state()) ? state().term : undefined }
@@ -269,8 +274,9 @@ class Archiver {
   readonly #expire = Effect.fnUntraced({ self: this }, function*(uploads: Uploads) {
     const { clocks, watching } = this.#parts
     const isUrgent = this.#needsBase?.isUrgent === true
-    // Without a timeline, clusters with the same id share a folder. While this cluster urgently
-    // needs a base, the latest one may be another cluster's, so expire nothing.
+    // Without a timeline, clusters with the same id share a folder. If the folder has no base from
+    // which this server's log continues (`isUrgent`), the latest base may be another cluster's, so
+    // expire nothing.
     if (watching.hasTimelines || !isUrgent) yield* uploads.expire()
     const gap = isUrgent ? undefined : yield* uploads.findGap()
     const mayClose = gap !== undefined && gap.afterIndex !== this.#gap?.afterIndex
@@ -373,8 +379,8 @@ class Archiver {
     const found = this.#isInCharge ? this.#gap : undefined
     const loss = this.#uploads?.loss
     // Two things can be wrong: archived objects were deleted (`loss`), or the log has a gap. Report
-    // the more recent one. An alert on the reported age ends once that age is high enough, and it
-    // must not end before both problems are that old.
+    // the more recent one, because an alert stays active only while the reported problem is recent.
+    // Reporting the older one could end the alert too early.
     const known = loss !== undefined && loss.timeMs > (found?.timeMs ?? -Infinity) ? loss : found
     const gap = known && { afterIndex: known.afterIndex, ageMs: Math.max(0, clocks.timeMs() - known.timeMs) }
     return {

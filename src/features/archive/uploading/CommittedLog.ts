@@ -1,10 +1,10 @@
 /**
- * The committed entries that a server can upload, with their times.
+ * The committed entries that a server can upload to the archive, and when they were committed.
  *
- * Compaction doesn't wait for the archive, because the archive must never delay a write or fill
- * the disk. But a `Log` value is immutable, so this class keeps the value from before each
- * compaction, in bounded memory. Followers do so too, because the leader may die before it has
- * uploaded.
+ * Compaction doesn't wait for the archive, because the archive must never delay a write or fill the
+ * disk. But a `Log` value is immutable, so this class keeps the value from before each compaction,
+ * in bounded memory. Followers do so too, because the leader may die before it has uploaded those
+ * entries.
  */
 import { type Entry, type LogIndex, sizeBytes } from "../../../domain/Entry.ts"
 import * as Log from "../../../domain/Log.ts"
@@ -86,8 +86,8 @@ export class CommittedLog {
   }
 
   /**
-   * Reduces the number of marks by keeping one for each interval of time. It keeps the last one, so
-   * that no entry seems to have been committed earlier than it was.
+   * Reduces the number of marks by keeping one for each interval of time. It keeps the last mark of
+   * each interval, so that no entry seems to have been committed earlier than it was.
    */
   #thin(nowMs: number): void {
     const intervalMs = Math.max(1, 2 * (nowMs - (this.#marks[0]?.atMs ?? 0)) / marksMax)
@@ -116,7 +116,8 @@ export class CommittedLog {
   }
 
   /**
-   * True if the latest entries include a timestamp, which shows that their leader had an archive.
+   * True if the latest entries include a timestamp, which shows that their leader had an archive
+   * configured.
    */
   get endsWithTime(): boolean {
     return this.#findTime(this.#state.log.lastIndex, -1) !== undefined

@@ -1,6 +1,7 @@
 /**
- * Deletes objects if the archive allows it. A retention lock or a key without that permission only
- * makes the archive larger, so a refusal is no failure.
+ * Deletes objects from the archive, and backs off if the archive refuses. It may refuse because of
+ * a retention lock, or because the access key has no permission to delete. A refusal only makes the
+ * archive larger, so it doesn't count as a failure.
  */
 import * as Effect from "effect/Effect"
 import * as Backoff from "../../../services/time/Backoff.ts"

@@ -1,6 +1,9 @@
 /**
  * Looks for missing entries in a cluster's archived log. It remembers the results of earlier
  * searches, so that each search needs to list only a part of the logs.
+ *
+ * A *history* is the folder with one cluster's objects: *bases* (snapshots) and *logs* (ranges of
+ * committed entries).
  */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
@@ -48,8 +51,9 @@ export class GapSearch {
   }
 
   /**
-   * Returns the latest known gap that `available` can't fill. Each call examines three ranges: the
-   * next part of the history, the logs between the last two bases, and the place of the gap.
+   * Returns the latest known gap that this server can't fill from its own entries, `available`.
+   * Each call examines up to three ranges: the part of the history after the one that the previous
+   * call examined, the logs between the last two bases, and the logs at the latest known gap.
    */
   find(
     bases: ReadonlyArray<Base>,
@@ -73,9 +77,10 @@ export class GapSearch {
   }
 
   /**
-   * Returns the first index that certainly belongs to the same cluster as the base at `index`.
-   * Clusters without a timeline share a folder if they have the same id, and only a gap separates
-   * them. Only the first call lists the whole history.
+   * Returns the first index that certainly belongs to the same cluster as the base at `index`. A
+   * folder's name normally includes a timeline, a random id that changes when a cluster is created
+   * again. Clusters without one share a folder if they have the same cluster id, and only a gap in
+   * the indices separates their objects. Only the first call lists the whole history.
    */
   findOwnBeginning(index: LogIndex): Effect.Effect<LogIndex, ArchiveError> {
     return Effect.gen({ self: this }, function*() {

@@ -1,4 +1,8 @@
-/** A server's knowledge of its history in the archive, and the choice of its next upload. */
+/**
+ * Describes the objects that a server knows to be in its cluster's archive, and decides what to
+ * upload next. A *base* is a snapshot in the archive, and a *log* is an object with committed
+ * entries.
+ */
 import type { LogIndex } from "../../../domain/Entry.ts"
 import { type Base, covered, type LogPart, type Range, reach } from "../formats/ObjectNames.ts"
 import { baseEveryMsMin, logBytesPerBase, logsPerBaseMax } from "../Limits.ts"
@@ -23,7 +27,10 @@ export const restorable = ({ bases, logs }: Holdings): LogIndex | undefined => {
   return latest && reach(logs, latest.index)
 }
 
-/** Returns the first range of `available` after `index` that no log has. */
+/**
+ * Returns the first range of entries after `index` that this server has (`available`), but that
+ * none of `logs` contains.
+ */
 export const findMissing = (
   logs: ReadonlyArray<Range>,
   available: ReadonlyArray<Range>,
@@ -67,9 +74,10 @@ export interface Present {
  * Returns why the archive needs a new base (a snapshot), or `undefined` if it needs none:
  *
  * - `First`: the archive has no base yet.
- * - `Gap`: it lacks entries that the server no longer has.
- * - `Due`: a restore would replay too long, or with two versions of a program, or old data could
- *   not expire.
+ * - `Gap`: the archive lacks entries after the latest base, and this server doesn't have them.
+ * - `Due`: a restore would have to replay too many entries, or entries that another version of the
+ *   user's program may have applied. A base is also due if the latest one is a quarter of `keepMs`
+ *   old, because old objects can expire only once a newer base replaces them.
  */
 export const baseReason = (
   { bases, logs }: Holdings,

@@ -1,6 +1,9 @@
 /**
- * Merges small logs and deletes what has expired. Several servers may do so at once: a log is
- * deleted only after another one with its entries is stored, or if no kept base needs it.
+ * Merges an archive's small logs, and deletes expired objects. A *log* is an object with committed
+ * entries, and a *base* is a snapshot in the archive.
+ *
+ * Several servers may do this at once without losing entries. A log is deleted only after another
+ * log with its entries is stored, or if it ends at or before the oldest base that is kept.
  */
 import * as Arr from "effect/Array"
 import * as Effect from "effect/Effect"
@@ -66,8 +69,8 @@ const join = (contents: ReadonlyArray<LogObject.Content>): LogObject.Content => 
 }
 
 /**
- * Returns one stored log with the entries of `run`, which is the result of `findMergeable(logs)`.
- * `onDamaged` gets a log that can't be read.
+ * Merges the logs in `run` into one, stores it, and returns it. `run` is the result of
+ * `findMergeable(logs)`. Calls `onDamaged` with a log that turns out to be damaged.
  */
 export const merge = Effect.fnUntraced(function*(
   archive: Archive["Service"],
@@ -107,8 +110,9 @@ export interface Expiry {
 
 /**
  * Returns the oldest base (snapshot) that must be kept: the latest one that is older than `keepMs`.
- * Its age is the sum of the intervals between bases. Each counts as at most half of `keepMs`, so
- * that a clock that jumps by years can't expire everything.
+ * A base's age is the sum of the intervals from one base to the next, up to the present. An
+ * interval between two bases counts as at most half of `keepMs`, so that a clock that jumps by
+ * years can't expire everything.
  */
 export const findOldestNeeded = (bases: ReadonlyArray<Base>, { keepMs, knownMs, timeMs }: Expiry): Base | undefined => {
   let ageMs = 0

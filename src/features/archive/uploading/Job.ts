@@ -1,4 +1,7 @@
-/** Work on the archive that may fail. A failure is reported, and never stops a server. */
+/**
+ * Runs a recurring task on the archive, such as an upload. A failure is logged and delays the next
+ * attempt, but never stops the server.
+ */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Backoff from "../../../services/time/Backoff.ts"

@@ -29,7 +29,7 @@ const thin = (bases: ReadonlyArray<ObjectNames.Base>, keepMs: number): ReadonlyA
 
 /**
  * Returns `known`, brought up to date. If many bases are known, it lists only the latest ones
- * again. It lists the whole history only if all of those have disappeared.
+ * again. It then lists all bases only if those latest ones have all disappeared.
  */
 export const list = Effect.fnUntraced(function*(
   { archive, history, keepMs }: Folder,

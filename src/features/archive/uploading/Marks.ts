@@ -1,10 +1,12 @@
 /**
- * Computes the marks of an upload, which say by what time of day each entry was written. The times
- * come from the timestamps that leaders write into the log (`BatchTimes.ts`).
+ * Computes the *marks* for entries that are uploaded to the archive. A mark says by what wall-clock
+ * time a range of entries was written. The times come from the timestamps that leaders write into
+ * the log (`BatchTimes.ts`).
  *
- * A command gets the latest time that the leader of its own term wrote. Every other entry gets the
- * next time in the log, by which it certainly existed. So does a command whose leader wrote no
- * times, and its mark then has `isLate`.
+ * A command gets the latest timestamp up to its own index, if that timestamp is from the command's
+ * term. Any other entry gets the next timestamp in the log, because the entry certainly existed by
+ * then. If such an entry is a command, its mark has `isLate`, because the command may be much
+ * older.
  */
 import type { Entry, Term } from "../../../domain/Entry.ts"
 import { timeIn } from "../../../services/node/own-entries/BatchTimes.ts"

@@ -1,7 +1,8 @@
 /**
- * Compares the objects of a history with this server's entries, and computes the hashes for new
- * ones. The comparison detects uploads from a copy of this server's data directory. It keeps no
- * state on disk, because such a copy would have the same state.
+ * Compares the objects in a *history* (a cluster's folder in the archive) with this server's log
+ * entries, and computes the hashes for new objects. The comparison detects uploads by a server that
+ * runs on a copy of this server's data directory. It keeps no state on disk, because such a copy
+ * would have the same state.
  */
 import * as Effect from "effect/Effect"
 import type { LogIndex } from "../../../domain/Entry.ts"
@@ -41,7 +42,10 @@ export class OwnChain {
     return after === last || this.#committed.ranges.some((range) => range.first <= after + 1 && last <= range.last)
   }
 
-  /** Returns the change of the hash between two indices, in either direction. */
+  /**
+   * Returns the amount to add to the running hash at `from` to get the hash at `to`. Either index
+   * may be the higher one.
+   */
   #change(from: LogIndex, to: LogIndex): number {
     return to < from ? -this.#change(to, from) : Proof.sum(this.#committed.batches({ first: from + 1, last: to }))
   }
@@ -119,8 +123,8 @@ export class OwnChain {
       for (const object of unknown) {
         if (!("index" in object ? this.#isOwnBase(object, objects) : yield* this.#isOwnLog(object))) return false
       }
-      // Also compare the objects with each other. The comparison above can miss a fork, because
-      // this server may no longer have the entries of its own logs.
+      // Also compare the objects with each other. The comparison above can miss the uploads of a
+      // copy, because this server may no longer have the entries that its own cluster uploaded.
       if (unknown.length > 0 && (yield* Sides.of(this.#archive, objects)).length > 1) return false
       const settled = objects.filter((one) => endOf(one) <= commitIndex || this.#settled.has(one.name))
       this.#settled = new Set(settled.map(({ name }) => name))

@@ -1,9 +1,10 @@
 /**
- * Chooses the folder of the archive to which a server uploads.
+ * Chooses the folder of the archive to which a server uploads. Such a folder is also called a
+ * *history*.
  *
- * If a cluster finds objects that a copy of it has written, it leaves that folder as it is, and its
- * leader begins a new one. The other servers recognize the new folder by comparing it with their
- * own entries.
+ * A second cluster that runs on copies of the data directories uploads to the same folder. If a
+ * cluster finds such objects, it stops using that folder, and its leader begins a new one, called a
+ * *fork*. The other servers recognize the new folder by comparing it with their own entries.
  */
 import * as Effect from "effect/Effect"
 import * as Random from "effect/Random"
@@ -61,8 +62,8 @@ export class OwnFolder {
 
   /**
    * Returns an upper bound for this cluster's committed indices, so that objects beyond it can be
-   * recognized as foreign. Only a leader has one, because it has all committed entries. A deposed
-   * leader that hasn't noticed yet may return too low an index.
+   * recognized as foreign. Only a leader knows such a bound, because its log has all committed
+   * entries. A deposed leader that hasn't noticed yet may return too low an index.
    */
   readonly #lastIndex = (): LogIndex => {
     const state = this.#parts.watching.state()
@@ -75,8 +76,9 @@ export class OwnFolder {
   }
 
   /**
-   * Returns true if this leader may give up a doubtful folder: it has no peer that could clear up
-   * the doubt, or it has waited for `patienceMs`.
+   * Returns true if this leader may stop using a folder that seems to belong to another cluster. It
+   * first waits for `patienceMs`, because a peer may still show that the folder is this cluster's,
+   * for example by uploading missing entries. A leader without peers doesn't wait.
    */
   #hasWaited(patienceMs: number): boolean {
     const { clocks, watching } = this.#parts
@@ -95,9 +97,9 @@ export class OwnFolder {
     for (const history of [...forks, first].filter((name) => name !== this.#left)) {
       const uploads = this.#uploadsTo(history)
       const isOwn = (yield* uploads.list(this.#lastIndex)) === "Own"
-      // Without forks, take the only folder even if it contradicts this server, because `check`
-      // reports that later. But refuse a folder that ends before this server's log begins: this
-      // server may be a copy, and `check` would have no common entries to compare.
+      // Without forks, take the only folder even if its entries differ from this server's, because
+      // `check` reports that later. But refuse a folder that ends before this server's log begins:
+      // this server may be a copy, and `check` would have no common entries to compare.
       if (forks.length === 0) return isOwn && uploads.isOutOfReach ? undefined : uploads
       if (isOwn && uploads.chain.provenIndex > (best?.chain.provenIndex ?? 0)) best = uploads
       if (isOwn && uploads.mayBeOwn) best ??= uploads
@@ -113,9 +115,9 @@ export class OwnFolder {
   open(first: string): Effect.Effect<Uploads | undefined, ArchiveError> {
     return Effect.gen({ self: this }, function*() {
       const { archive, clocks, committed, leads, watching } = this.#parts
-      // Check whose folder it is if objects have hashes to compare, or if there is no timeline.
-      // Without a timeline, a cluster that was created again has the same folder as its
-      // predecessor.
+      // Check whose folder it is if objects have hashes to compare, or if the folder's name has no
+      // timeline (a random id for each creation of a cluster). Without a timeline, a cluster that
+      // was created again has the same folder as its predecessor.
       const mayBeForeign = this.#hasProofs() || !watching.hasTimelines
       const found = mayBeForeign ? yield* this.#find(first, yield* this.#forksOf(first)) : this.#uploadsTo(first)
       if (found !== undefined || !leads(watching.state())) return found
@@ -135,9 +137,9 @@ export class OwnFolder {
   }
 
   /**
-   * Returns the folder to which the cluster uploads now, which is usually that of `uploads`. If the
-   * leader moved to a fork while this server was away, this server finds no contradiction. It only
-   * sees that its folder falls behind.
+   * Returns the folder to which the cluster uploads now, which is usually that of `uploads`. The
+   * leader may have moved to a fork while this server was away. The old folder may then have no
+   * conflicting entries, so the only sign is that new entries stop arriving there.
    */
   follow(uploads: Uploads): Effect.Effect<Uploads, ArchiveError> {
     return Effect.gen({ self: this }, function*() {

@@ -1,4 +1,11 @@
-/** The requests of a server to its history in the archive. `Archiver.ts` decides when they run. */
+/**
+ * Lists, uploads, merges and deletes the objects of one history in the archive. `Archiver.ts`
+ * decides when these operations run.
+ *
+ * A *history* is the folder with one cluster's objects: *bases* (snapshots) and *logs* (ranges of
+ * committed entries). The folder's name normally includes a *timeline*: a random id that changes
+ * when the cluster is created, restored or recovered.
+ */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import type { LogIndex } from "../../../domain/Entry.ts"
@@ -51,8 +58,9 @@ export class Uploads implements Holdings.Holdings {
   readonly chain: OwnChain
   readonly #gaps: GapSearch = new GapSearch((from) => this.#intactLogs(from))
   /**
-   * Deletes merged logs and expired objects. Each kind backs off separately after a refusal,
-   * because a retention lock protects young merged logs, but not old expired objects.
+   * Deletes small logs after they have been merged, and expired objects. Each kind backs off
+   * separately after a refusal, because a retention lock may still protect the recent small logs
+   * while the old objects can be deleted.
    */
   readonly #deleting: Readonly<Record<"merged" | "expired", Deleting>>
   /** The names of damaged logs. They count as missing, so that a new log or base replaces them. */
@@ -129,7 +137,8 @@ export class Uploads implements Holdings.Holdings {
 
   /**
    * Returns true if the listed bases belong to another cluster. Without a timeline, an earlier
-   * cluster with the same id has the same folder, which can appear when a disk is mounted late.
+   * cluster with the same id has the same folder. Its objects can suddenly appear if the archive's
+   * disk is mounted after this server has started.
    */
   #areForeign(bases: ReadonlyArray<ObjectNames.Base>, logs: ReadonlyArray<ObjectNames.Range>): boolean {
     const { committed, hasTimeline } = this.#parts
@@ -206,7 +215,7 @@ export class Uploads implements Holdings.Holdings {
     return Effect.suspend(() => this.#gaps.find(this.bases, this.#parts.committed.ranges))
   }
 
-  /** Returns the first entries that this server has and the archive needs. */
+  /** Returns the first range of entries that this server has and the archive still lacks. */
   findMissing(): ObjectNames.Range | undefined {
     const index = this.bases[0]?.index ?? this.#firstBase
     return index === undefined ? undefined : Holdings.findMissing(this.logs, this.#parts.committed.ranges, index)
