@@ -192,7 +192,10 @@ export interface Options<Version, C extends Procedure, Q extends Procedure, E, O
    * commands come from older clients, and from timers that were set before the upgrade.
    */
   readonly convert?: (old: NoInfer<Old>) => Request<NoInfer<C>> & { readonly _tag: Tag }
-  /** Returns true for the commands that `previous` may apply. By default its schema decides. */
+  /**
+   * Returns true for the commands that clients may send while the cluster still runs `previous`. By
+   * default, those are the commands that the schema of `previous` accepts.
+   */
   readonly isKnown?: (command: Request<NoInfer<C>>) => boolean
 }
 

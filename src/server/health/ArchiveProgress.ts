@@ -18,9 +18,10 @@ type Report = NonNullable<ServerStatus["archive"]>
 const marginMs = 10_000
 
 /**
- * Returns true if the first server's listing of the archive lacked a snapshot that `other` knew
- * before that listing. Servers never delete the latest snapshot, so a listing of the same archive
- * would have that snapshot or a later one.
+ * Returns true if the server of the first report doesn't see the same archive as `other`. The sign
+ * is that it has listed the archive's files, and missed a snapshot that `other` knew before then.
+ * Servers never delete the latest snapshot, so the same archive would have that snapshot or a later
+ * one.
  */
 const misses = ({ listAgeMs, location, snapshot: own }: Report, other: Report): boolean => {
   const { snapshot } = other
@@ -35,8 +36,8 @@ export const findUnshared = (statuses: ReadonlyArray<ServerStatus>): ReadonlyArr
 
 /**
  * Returns one result for each archive. Its lag is the longest one among the servers that know the
- * latest upload. Followers report too little: they subtract two minutes, because they learn of the
- * leader's uploads late.
+ * latest upload. The longest is used because followers understate the lag: they subtract two
+ * minutes, since they learn of the leader's uploads late.
  */
 export const measure = (statuses: ReadonlyArray<ServerStatus>): ReadonlyArray<ArchiveProgress> => {
   const reports = statuses.flatMap(({ archive }) => archive ?? [])

@@ -47,8 +47,9 @@ export const leadership = (answers: ClusterAnswers): ReadonlyArray<Finding> => {
     .flatMap(({ leaderlessMs }) => leaderlessMs ?? []).toSorted((a, b) => b - a)
   const forMs = times[majority(all) - 1] ?? times[0] ?? 0
   const values = { all, up: countUp(answers), needed: majority(all), for: forTime(forMs) }
-  // Count the voters that run but store no entries as up. `notStoring` reports them separately. If
-  // they counted as down, the operator could be told to recover a cluster whose servers still run.
+  // `failuresTolerated` counts voters that run but store no entries as failed, so add them back.
+  // Otherwise the operator could be told to recover a cluster whose servers still run. `notStoring`
+  // reports those voters separately.
   if (failuresTolerated(answers) + findNotStoring(answers).filter(hasVote).length < 0) {
     return [finding(answers.leader === undefined ? "noMajority" : "leaderWithoutMajority", [], values)]
   }

@@ -135,8 +135,9 @@ export const findNotStoring = (answers: ClusterAnswers): ReadonlyArray<Found> =>
   answers.servers.filter((one) => isUp(answers, one) && !isFull(one) && !isStoring(answers.leader, one.id))
 
 /**
- * Returns true if a server can count toward a majority. Its own report of a full disk rules it out
- * too, because the leader may not answer, or may run an earlier version that doesn't report this.
+ * Returns true if a server can count toward a majority. The leader normally reports which servers
+ * don't store entries, but it may not answer, or may run an earlier version. So a server is also
+ * ruled out if it reports itself that its disk is full and its log is behind.
  */
 const takesPart = (answers: ClusterAnswers, one: Found): boolean =>
   isUp(answers, one) && isStoring(answers.leader, one.id) && !isRemoved(answeredStatus(one)) &&

@@ -254,8 +254,8 @@ const unsharedArchives = (statuses: Statuses): Findings =>
 const describeKeep = ({ archive }: ServerStatus): string => `--archive-keep ${exactDuration(archive?.keepMs ?? 0)}`
 
 /**
- * Finds servers whose archive settings differ. A limited token sees no locations, so it can only
- * notice that a server has no archive.
+ * Finds servers whose archive settings differ. A status that was read with a limited token hides
+ * the archive's location. Locations are then not compared, only whether each server has an archive.
  */
 const archives = (statuses: Statuses): Findings => {
   const isHidden = statuses.some(({ archive }) => archive !== undefined && archive.location === undefined)
@@ -282,7 +282,8 @@ const measures: ReadonlyArray<readonly [Name, (status: ServerStatus) => number]>
     return slow < 3 ? 0 : 100 * slow / Math.max(slow, count("logWrites")(status))
   }],
   ["pauses", count("longPauses")],
-  // A stalled state machine and a lost state have findings of their own.
+  // Skip a state machine that has stalled, or whose state is older than the start of the log. Other
+  // findings report both cases.
   ["unapplied", (one) => one.stalled || one.lastApplied < one.prevLogIndex ? 0 : one.commitIndex - one.lastApplied],
   ["snapshotFailed", count("snapshotsFailed")],
   ["outcomesUnknown", count("outcomesUnknown")],

@@ -1,4 +1,7 @@
-/** Finds the machines that don't run their newest version, or don't state its number. */
+/**
+ * Finds the state machines that don't run their newest version yet, and those with a version whose
+ * definition lacks the `version` number.
+ */
 import type { ServerStatus } from "../../services/status/ServerStatus.ts"
 import { type Finding, finding } from "./Problems.ts"
 

@@ -40,7 +40,7 @@ export const findPairs = (witnesses: ReadonlyArray<Witness>, ids: ReadonlyArray<
  * Returns how many more voters may fail, given that the servers of each pair refuse each other.
  * `spare` is that number without any refusals. One server of each pair counts as failed, because
  * only voters that all accept each other are sure to elect a leader. A third server that reaches
- * both sides may lack entries, and then can't be elected.
+ * both servers of a pair is no guarantee, because it can't be elected if it lacks entries.
  */
 export const spareDespite = (pairs: ReadonlyArray<Pair>, spare: number): number => {
   const [first] = pairs

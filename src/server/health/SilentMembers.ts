@@ -1,4 +1,7 @@
-/** Finds the members that a leader with `keepVoters` is about to replace or remove. */
+/**
+ * Finds the members that the leader is about to replace or remove because they don't answer. A
+ * leader does that if the option `keepVoters` tells it how many voters to maintain.
+ */
 import { type Keeping, type SilentMember, sparesIn } from "../../services/status/KeptVoters.ts"
 import type { ServerStatus } from "../../services/status/ServerStatus.ts"
 import { duration, listed, wholeDuration } from "../../services/text/Wording.ts"
@@ -57,8 +60,8 @@ export const silentMembers = (answers: ClusterAnswers): ReadonlyArray<Finding> =
 }
 
 /**
- * Replaces the usual advice about members that won't come back, if the leader replaces them by
- * itself.
+ * The advice about members that won't come back, for a cluster whose leader replaces such members
+ * by itself. It overrides the advice in `Problems.ts`.
  */
 const keepingAdvice: Partial<Record<Name, string>> = {
   forgotten: "leave it stopped, because the leader treats it as a silent member",

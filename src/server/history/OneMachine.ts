@@ -10,8 +10,9 @@ import { levelMax } from "../../support/Features.ts"
 const noStore = Effect.succeed(Reply.unreadable)
 
 /**
- * Returns a stand-in for the store and its machines, which runs only the machine `name`. It adds
- * the name of every machine that the log creates to `names`.
+ * Returns a stand-in for a server's whole state machine, which consists of the key-value store and
+ * the named machines. The stand-in runs only the machine `name`. It adds the name of every machine
+ * that the log creates to `names`.
  */
 export const besideStore = (name: string, machine: Service, names: Set<string>): Service => {
   const part = new NamedMachine(name, machine)

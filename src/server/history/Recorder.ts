@@ -1,4 +1,8 @@
-/** Applies the entries of one machine, and records what its handlers do as steps. */
+/**
+ * Applies the entries of one machine during a replay of its history, and records each run of a
+ * handler as a step. With `upgrade`, a second copy of the machine runs the same commands in its
+ * newest version, and each step compares the two runs.
+ */
 import * as Arr from "effect/Array"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"

@@ -1,8 +1,9 @@
 /**
- * Replays an archive or a data directory for one machine. A second copy of the machine runs ahead
- * to the next snapshot or checksum of the servers, and is compared with it. Steps are handed out
- * only after that comparison, so even a caller that stops early never gets a step that the servers'
- * data contradicts.
+ * Replays an archive or a data directory for one machine, and yields a step for each run of a
+ * handler. A second copy of the machine runs ahead to the next check, which is a snapshot or a
+ * checksum that the servers have stored, and is compared with it. Steps are handed out only after
+ * that comparison, so even a caller that stops early never gets a step that the servers' data
+ * contradicts.
  */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
@@ -44,8 +45,8 @@ const restored = Effect.fnUntraced(function*(options: Options, content: Content)
   const machine: Service = isAlone
     ? Replay.guarded(service, Number.MAX_SAFE_INTEGER)
     : besideStore(name, service, names)
-  // Read the snapshot once to verify its checksum, which comes last. The restore may stop before
-  // it, or fail at damaged bytes with a misleading error.
+  // Read the whole snapshot first, to verify the checksum at its end. The restore may stop reading
+  // before the checksum, or fail at damaged bytes with a misleading error.
   yield* Stream.runDrain(content)
   const { level, needsReplay, sessions } = yield* restoreContent(machine, content)
   if (needsReplay) {

@@ -21,7 +21,10 @@ import { type HistoryError, notKept, unreadable } from "./HistoryError.ts"
 
 export type Content = Stream.Stream<Uint8Array, StorageError>
 
-/** A record of what the servers had computed at one index. */
+/**
+ * A record of what the servers had computed at one index: a snapshot, or checksums of their states
+ * or of their results.
+ */
 export type Check =
   & { readonly index: LogIndex }
   & ({ readonly snapshot: Content } | { readonly states: Checksums } | { readonly results: Checksums })
@@ -99,8 +102,9 @@ export const ofDirectory = Effect.fnUntraced(function*(
   if (damage !== undefined) return yield* unreadable(`${damage.path} is damaged: ${damage.problem}`)
   const notes = (file: MachineFile.Name) =>
     identity && { path: file, read: MachineFile.read(directory, identity, file) }
-  // The end of the log may be uncommitted. The server's checksum and verdict files show up to which
-  // index it is known to be committed.
+  // The end of the log may be uncommitted. The server's notes of its checksums, and of their
+  // comparison with other servers (the verdict), show up to which index the log is known to be
+  // committed.
   const noted = yield* findExpected(
     { checksumNotes: notes("checksums"), verdictNotes: notes("verdict") },
     { entries, prev: snapshot.last, snapshot, ...(movesTo !== undefined && { movesTo }) }

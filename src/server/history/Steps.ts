@@ -83,8 +83,8 @@ export class Steps {
     return Result.try({
       try: () => {
         const converted = this.#schemas.convert(bytes, version, this.#newest.version)
-        // Decode the result, because the conversion may copy bytes that a stricter check now
-        // refuses.
+        // Decode the converted command to validate it. The conversion may copy bytes that a
+        // stricter check in the newest schema refuses.
         this.#newest.codecs.command.decode(converted)
         return converted
       },

@@ -1,7 +1,7 @@
 /**
- * Compares a replay with the records of the servers. A checksum of a data directory covers the
- * state or all results. A snapshot has the state, the latest events, and the replies that sessions
- * and idempotency keys still keep.
+ * Compares a replay with the records of the servers. A data directory has a checksum of the state,
+ * and one of all results. A snapshot has the state, the latest events, and the replies that
+ * sessions and idempotency keys still keep.
  */
 import * as Effect from "effect/Effect"
 import * as Equal from "effect/Equal"
@@ -92,8 +92,9 @@ interface Kept extends Pick<RunningVersion, "history" | "keys"> {
   readonly sessions: string
   readonly answers: ReadonlyMap<string, Uint8Array>
   /**
-   * Whether each kept reply equals the replayed one, by session and number, or by idempotency key.
-   * If a key expires and is used again, the later command counts.
+   * Records for each reply in the snapshot whether the replay computed the same one. The map's key
+   * is the command's session and sequence number, or its idempotency key. If an idempotency key
+   * expires and is used again, the later command counts.
    */
   readonly compared: Map<string, { readonly index: LogIndex; readonly isSame: boolean }>
 }
@@ -161,7 +162,9 @@ export class Verifier {
     compare(command.subarray(idAt, fingerprintAt).join(), repeated?.reply)
   }
 
-  /** Returns the first entry whose events differ. */
+  /**
+   * Returns the index of the first entry whose replayed events differ from the servers' (`theirs`).
+   */
   #compareEvents(theirs: EventHistory): LogIndex | undefined {
     const { current, history } = this.#replayed.running
     if (!history.hasEvents) return undefined

@@ -1,6 +1,6 @@
 /**
- * The server's end of a connection of HTTP/2 (RFC 9113).
- * `decisions/http2.md` says why it is not Node's.
+ * The server's end of a connection of HTTP/2 (RFC 9113). `decisions/http2.md` says why Titan
+ * doesn't use `node:http2`.
  *
  * There is no server push, and priorities are ignored, as in most servers.
  */

@@ -1,7 +1,8 @@
 /**
  * Limits the memory for requests that are incomplete, and for responses that clients don't read.
- * Above the limit, it finds the team (the clients with the same limited token, see `Teams.ts`) that
- * holds the most data, and closes that team's largest connection.
+ * Above the limit, it closes the largest connection of the team that holds the most data. A team is
+ * all clients that use the same limited token, a token with rights to only some of the data
+ * (`Teams.ts`).
  */
 import type { Socket } from "node:net"
 import { heaviestFirst, type Team } from "../../layers/teams/Teams.ts"

@@ -79,8 +79,8 @@ export class Connection {
   }
 
   /**
-   * Refuses a statement that begins a table rebuild which could not finish (`TableRebuilds.ts`). It
-   * is for a stream that runs only this statement and then closes.
+   * Checks the only statement of a stream that closes right after it. Refuses the statement if it
+   * begins a table rebuild that could not finish (`TableRebuilds.ts`).
    */
   checkOnly(sql: string): Effect.Effect<void, LibsqlError> {
     return Effect.mapErrorEager(TableRebuilds.check(this.#access, sql), fromError)
@@ -182,9 +182,9 @@ export class Connection {
     const rows = [[+this.state.hasForeignKeys]]
     if (isOn === undefined) return Effect.succeed({ results: [{ ...noResult, columns: ["foreign_keys"], rows }] })
     if (open === undefined) this.state = { ...this.state, hasForeignKeys: isOn }
-    // SQLite ignores this pragma inside a transaction. A migration that rebuilds a table would then
-    // delete the rows that refer to that table. So unlike SQLite, turn foreign keys off inside the
-    // transaction, if that is still possible.
+    // SQLite ignores this pragma inside a transaction. Foreign keys would stay on, and a migration
+    // that rebuilds a table would delete the rows that refer to that table. So unlike SQLite, turn
+    // foreign keys off inside the transaction, if that is still possible.
     else if (!isOn) return open.migrate()
     return done
   }

@@ -1,4 +1,7 @@
-/** Passes a request to the server of its stream, because a load balancer may choose any server. */
+/**
+ * Forwards a libSQL request to the server that keeps its stream, such as one with an open
+ * transaction. A load balancer may send each request of a stream to another server.
+ */
 import * as Effect from "effect/Effect"
 import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import { type MemberRequest, type MemberRequests, passedOn } from "../../layers/http/MemberRequests.ts"

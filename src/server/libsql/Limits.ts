@@ -22,7 +22,10 @@ export const drainMs = 5000
 
 /** A forwarded request fails when its server has been silent for this many milliseconds. */
 export const silenceMs = 15_000
-/** The pause between two probes of that server. */
+/**
+ * The pause between two checks that the server of a forwarded request still answers, in
+ * milliseconds.
+ */
 export const probeMs = 3000
 
 /** The most SQL texts that a client may store on one stream with `store_sql`. */

@@ -1,7 +1,7 @@
 /**
- * The part of a transaction before its first write. It reads from a snapshot of this server's file,
- * and keeps a hash of each result. So it can continue on a later state if the same reads give the
- * same results there.
+ * The part of a transaction before its first write. It reads from a snapshot of this server's
+ * database file, and keeps a hash of each result. If the snapshot ends, the transaction can
+ * continue on a later state, provided that the same reads give the same results there.
  */
 import * as Effect from "effect/Effect"
 import { type Access, unexpected } from "../../features/sql/client/Access.ts"
@@ -102,8 +102,8 @@ export class ReadPhase {
 
   #note(statement: Statement, outcome: Outcome): Effect.Effect<void> {
     const isRead = outcome._tag === "Done" && statement.isDescribed !== true
-    // As in SQLite, the snapshot is fixed only by the first statement that runs. So close it again
-    // if this one failed or was only described.
+    // As in SQLite, the snapshot is fixed only by the first statement that runs. So close the
+    // snapshot again if the first statement failed, or was only compiled for a `describe` request.
     if (!isRead && this.reads?.length === 0) return this.close
     const seen = seenOf(outcome)
     if (seen === undefined || this.#transcript === undefined) return Effect.void

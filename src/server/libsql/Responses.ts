@@ -23,7 +23,8 @@ const valueText = (value: Value, isReal: boolean): string => {
 
 /**
  * Returns a function that formats a row. Call it with the rows in order, because `wholeReals`
- * counts positions across all rows.
+ * counts positions across all rows. That list marks the values that are of type REAL although they
+ * are whole numbers.
  */
 const rowText = ({ wholeReals = [] }: StatementResult): (row: ReadonlyArray<Value>) => Text => {
   let position = 0

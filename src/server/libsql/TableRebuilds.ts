@@ -1,7 +1,8 @@
 /**
- * Refuses the rebuild of a table before it has changed anything, if it could not finish. Some tools
- * send each statement on a stream of its own, so their `pragma foreign_keys = off` has no effect,
- * and the old table can't be dropped while rows refer to it.
+ * Refuses the first statement of a table rebuild that could not finish. A rebuild is a migration
+ * that copies a table and drops the old one. Some tools send each statement on a libSQL stream of
+ * its own, so their `pragma foreign_keys = off` has no effect on the later statements. The old
+ * table then can't be dropped while rows refer to it.
  */
 import * as Effect from "effect/Effect"
 import type { Access } from "../../features/sql/client/Access.ts"

@@ -60,9 +60,9 @@ const outdated = (): LibsqlError =>
 const unrepeatable: Statement = { sql: "select randomblob(16)", values: [] }
 
 /**
- * Stands in for a statement in the transcript, the record from which a new leader repeats the
- * transaction. It is used if the statement's result was too large together with the others of its
- * request. The statement itself is then sent again without them.
+ * Stands in for a failed statement in the transcript, the record from which a new leader repeats
+ * the transaction. It is used when a request had several statements, and their results together
+ * exceeded the size limit. The failed statement is then sent again in the next request.
  */
 const placeholder: Statement = { sql: "select 1", values: [] }
 
@@ -74,7 +74,9 @@ export class Transaction {
   readonly #reading: ReadPhase
   readonly #isReadOnly: boolean
   #circumstances: Omit<Work, "statements">
-  /** The open transaction at the leader. It exists only while this one has the write lock. */
+  /**
+   * The leader's side of this transaction. It exists only while the transaction has the write lock.
+   */
   #steps: OpenTransaction | undefined
   /**
    * True if a foreign key's action, such as a cascade, may have run. The statements then can't be

@@ -1,7 +1,8 @@
 /**
- * Limits the number of metric series, also over time. A program may use a new lock name for each
- * order, for example. The first names that appear get their own series. Later names get one only
- * while they need attention, and all others are added up under the name "".
+ * Limits the number of metric series for the names of queues, scheduled jobs and locks. Without a
+ * limit, a program that uses a new lock name for each order would add series for ever. The first
+ * names that appear get their own series. Later names get one only while they need attention, such
+ * as a queue with failed jobs, and all others are added up under the name "".
  */
 import { createHash } from "node:crypto"
 import type { Row } from "./Workload.ts"

@@ -55,9 +55,9 @@ export interface EventLoop {
 const lateSeconds = (nanos: number): number => Math.max(0, nanos / 1e6 - resolutionMs) / 1000
 
 /**
- * Sleeps, and returns by how much the sleep was too long, in seconds. This covers delays that
- * Node's monitor misses: after a reset it starts with its next measurement, and after a long delay
- * it may be read before that measurement.
+ * Sleeps, and returns by how much the sleep was too long, in seconds. This covers two delays that
+ * Node's monitor misses. After a reset, the monitor records nothing until its timer next fires. And
+ * after a long delay, this module may read the monitor before it has recorded that delay.
  */
 const sleepLateSeconds = (ms: number): Effect.Effect<number> =>
   Effect.suspend(() => {

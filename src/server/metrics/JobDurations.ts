@@ -14,8 +14,8 @@ import type { Durations } from "./Workload.ts"
 const allQueues = prefixOf("queues")
 
 /**
- * The most changes of one revision that are examined. More come from the deletion of a range, which
- * would take too long to go through.
+ * The most changes of one revision that are examined. A revision with more has deleted a range of
+ * keys, and going through them all would take too long.
  */
 const changesMax = 10_000
 

@@ -47,8 +47,8 @@ const oldestFirst = Effect.fnUntraced(function*(store: Service, prefix: string, 
 })
 
 /**
- * Returns how long the earliest delayed job has been due. Below feature level 3, only workers move
- * due jobs to the waiting ones, so without a worker they stay delayed.
+ * Returns how long the earliest delayed job has been due. Below feature level 3, only a worker
+ * changes a due job from delayed to waiting, so without workers the job stays delayed.
  */
 const overdueMs = Effect.fnUntraced(function*(store: Service, { delayed }: QueueKeys) {
   const { items: [first] } = yield* store.range({ prefix: delayed }, { limit: 1, keysOnly: true })

@@ -28,7 +28,9 @@ const markEveryMs = 1000
  */
 const waitMs = 1000
 
-/** The pause after a long reading, as a multiple of the time that it took beyond `shortMs`. */
+/**
+ * Sets the pause after a slow reading: the reading's duration minus `shortMs`, times this factor.
+ */
 const pauseFactor = 20
 
 /**

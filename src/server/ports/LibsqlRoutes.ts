@@ -29,8 +29,8 @@ export const layer = ({ cluster, security, valueBytesMax }: Options, urlOf: UrlO
       }))
     const loading = yield* Effect.cached(Effect.forkIn(Scope.provide(load, scope), scope))
     for (const version of ["v2", "v3"]) yield* router.add("GET", `/v1/sql/:name/${version}`, HttpServerResponse.empty())
-    // The paths without `:name` get a helpful error. A client sends them if its URL lacks the last
-    // slash.
+    // Also serve the paths without `:name`, to answer them with a helpful error. A client requests
+    // them if its URL lacks the slash after the database's name.
     for (const path of [":name/v2/pipeline", ":name/v3/pipeline", ":name/v3/cursor", "v2/pipeline", "v3/pipeline"]) {
       yield* router.add(
         "POST",

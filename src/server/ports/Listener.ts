@@ -35,8 +35,9 @@ export type Upgrades = (request: IncomingMessage) => boolean
 const handshakeTimeoutMs = 10_000
 
 /**
- * Creates the HTTP server, with or without TLS. It requests a client certificate, which servers
- * have and clients don't need. `RaftHttp.ts` checks it where only servers are allowed.
+ * Creates the HTTP server, with or without TLS. With TLS, it asks each caller for a certificate,
+ * but doesn't require one, because only the cluster's other servers have one. `RaftHttp.ts` checks
+ * the certificate on the routes that are only for servers.
  */
 const httpServer = (tls: Security.ServerTls | undefined, upgrades: Upgrades): Server => {
   const limits = {
@@ -104,8 +105,8 @@ export const listening = ({ host, port }: Place, make: () => Server) => {
     // Without a host, Node listens on all addresses, also on a machine that has no IPv6.
     ...(host === everywhere ? {} : { host: isLocal ? "127.0.0.1" : host }),
     port,
-    // At this point every request has been answered. Only idle connections remain, and nothing else
-    // would close them.
+    // When the HTTP server shuts down, every request has already been answered. Only idle
+    // connections remain, and nothing else would close them, so wait only briefly.
     gracefulShutdownTimeout: "200 millis",
     websocket: RaftHttp.websocket
   })

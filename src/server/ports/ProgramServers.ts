@@ -1,9 +1,10 @@
 /**
- * Answers Titan's requests on HTTP servers of the program, beside the program's own.
+ * Lets a program that embeds Titan serve Titan's routes on the program's own HTTP servers.
  *
- * Frameworks pass on ordinary requests only. But Titan's other servers and its clients open their
- * connections with an HTTP upgrade. So Titan intercepts those upgrades on the program's server
- * itself, before other listeners such as a WebSocket server could refuse them.
+ * Frameworks such as Express pass only ordinary requests to a handler. But Titan's other servers
+ * and its clients open their connections with an HTTP upgrade. So Titan intercepts those upgrades
+ * on the program's server itself, before other listeners such as a WebSocket server could refuse
+ * them.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"

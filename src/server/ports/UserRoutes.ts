@@ -124,7 +124,9 @@ const build = <E, R>(routes: Routes<E, R>, guarding: Routes<never, HttpRouter.Ht
     Needs<R> | HttpServices | RaftNode | ServerTransport.Peers | Scope.Scope
   >
 
-/** Serves `routes` for every path that isn't Titan's. `guarding` has middleware for all of them. */
+/**
+ * Serves `routes` for every path that isn't Titan's. `guarding` adds middleware to those routes.
+ */
 export const layer = <E, R>(
   routes: Routes<E, R>,
   guarding: Routes<never, HttpRouter.HttpRouter>,

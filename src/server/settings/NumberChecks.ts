@@ -55,8 +55,8 @@ const replacementTime = (text: string, name: Name): Effect.Effect<Partial<Raft.S
 }
 
 /**
- * Checks the numbers, and returns the settings of Raft that aren't defaults, if all of them are
- * valid together.
+ * Checks the numeric settings, each alone and the Raft settings together. Returns the Raft settings
+ * that were given, without filling in defaults.
  */
 export const checkNumbers = Effect.fnUntraced(function*({ raft, values }: Description) {
   const name = yield* SettingNames

@@ -55,7 +55,7 @@ export const deploymentKeys = [
   "allowPlaintext"
 ] as const satisfies ReadonlyArray<Key>
 
-/** The settings that only real servers have. Test clusters take all others. */
+/** The settings that a real server takes but a test cluster doesn't. */
 const realKeys = [...deploymentKeys, "peerProtocol"] as const
 
 /** The options that test clusters take too. */

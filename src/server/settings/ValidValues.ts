@@ -5,8 +5,9 @@ export const trueOrFalse = "true or false"
 export const oneOf = (words: ReadonlyArray<string>): string => `one of ${words.join(", ")}`
 
 /**
- * Describes the valid values of a text setting. An environment file that was saved on Windows
- * leaves a carriage return at the end of each value, which is never part of a path or a name.
+ * Describes the valid values of a text setting, for the error about a value that ends with a
+ * carriage return. An environment file that was saved on Windows leaves one at the end of each
+ * value.
  */
 export const unixLines = "text without a carriage return at its end; save the environment file with Unix line endings"
 

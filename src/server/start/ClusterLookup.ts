@@ -89,9 +89,10 @@ const unusedOfOther = ({ message, path, reason }: StorageError, owner: NodeId): 
   })
 
 /**
- * Reads the cluster id from the data directory. `isCorrectable` is true if the id may still be
- * replaced. That requires a log without votes and entries, and an id that was derived from this
- * server's own `peers` instead of received from a cluster that it was joining.
+ * Reads the cluster id from the data directory. `isCorrectable` is true if this start may replace
+ * that id, as after a first start with wrong `peers`. That requires a log without votes and
+ * entries. The id must also come from this server's own `peers`, and not from a cluster that it was
+ * joining.
  */
 const identityIn = Effect.fnUntraced(function*(directory: string, nodeId: NodeId) {
   if (!existsSync(directory)) return undefined
@@ -158,8 +159,8 @@ export const findClusterId = Effect.fnUntraced(function*<E>(options: Options<E>)
   const { clusterId, members } = yield* Join.ask(yield* joinRequest(options, begins))
   if (identity?.clusterId === clusterId) return { clusterId, isNew: false }
   if (members.some((member) => member.id === id && member.role === "voter")) return yield* lostDisk(id, directory)
-  // Delete the stored name. It is that of the cluster that this server was about to create, and not
-  // of the one that it joins.
+  // Delete the stored cluster name. An earlier start wrote it for a cluster that this server was
+  // about to create, so it isn't the name of the cluster that the server joins.
   if (identity !== undefined) yield* ClusterName.remove(directory)
   return yield* Effect.as(report, { clusterId, isNew: true })
 })

@@ -100,8 +100,9 @@ const transferBeforeStop = Effect.gen(function*() {
 })
 
 /**
- * Prepares a planned stop. Tells a new process that waits for the directory to keep waiting,
- * transfers the leadership, and lets the transactions of libSQL's streams finish.
+ * Prepares a planned stop. If a new process already waits to take over the data directory, tells it
+ * to keep waiting. Then transfers the leadership, and lets the open transactions of libSQL clients
+ * finish.
  */
 export const beforeStop = Effect.fnUntraced(
   function*(directory: string): Effect.fn.Return<void, never, RaftNode | LocalSql> {

@@ -1,6 +1,7 @@
 /**
- * Collects the state of all servers for the pages that show it. There is one collector for each
- * token, however many pages are open, and none while there is no page.
+ * Collects the state of all servers for the dashboard. A *view* is that state at one moment, and a
+ * *page* is an open browser tab. There is one collector for each token, however many pages use it,
+ * and none for a token without an open page.
  */
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -51,8 +52,8 @@ const viewOf = (
   members: ReadonlyArray<Member>,
   nowMs: number
 ): ServerView => {
-  // Also count this server's own Raft contact with the other one. Polls begin only when a page is
-  // opened, so that contact may be the only one known.
+  // Also count the time since this server last had Raft contact with the polled one. Polling begins
+  // only when a page is opened, so a server that was already down then has never answered a poll.
   const contactMs = own.peers?.find((peer) => peer.id === id)?.contactAgeMs ?? Infinity
   const silentMs = Math.min(seen === undefined ? Infinity : nowMs - seen.atMs, contactMs)
   return {

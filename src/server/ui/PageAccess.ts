@@ -1,9 +1,11 @@
 /**
- * Access control of the dashboard, whose requests come from a web page. Other pages must not use
- * it, so a request is refused unless the browser says that this server has sent its page.
+ * Access control of the dashboard, whose requests come from a web page. Pages of other sites must
+ * not use the dashboard, so a request is refused if the browser says that it comes from such a
+ * page.
  *
  * Without tokens, the dashboard also answers only on its own machine. The check of the `Host`
- * header then keeps out pages whose own name was made to resolve to this server.
+ * header then prevents DNS rebinding, in which another site makes its own host name resolve to this
+ * server.
  */
 import * as Effect from "effect/Effect"
 import * as HttpServerResponse from "effect/http/HttpServerResponse"

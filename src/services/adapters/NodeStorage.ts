@@ -1,10 +1,11 @@
 /**
  * Adapts a program's `Storage` for its node.
  *
- * Snapshots can share the pages of databases (`SharedPages.ts`). The node then leaves the shared
- * pages out of the bytes that it writes or sends. If a program's decorator replaces a snapshot's
- * stream, `read` or `write`, it may change or copy those bytes, so it must get the whole snapshot.
- * With any other decorator, the pages are still left out.
+ * A snapshot can refer to pages of SQL databases that are already stored, instead of containing
+ * them (`SharedPages.ts`). The node then leaves these *shared* pages out of the bytes that it
+ * writes or sends. A program may decorate the storage. If its decorator replaces a snapshot's
+ * stream, `read` or `write`, the decorator may change or copy the bytes, so it must get the whole
+ * snapshot. With any other decorator, the pages are still left out.
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
@@ -42,7 +43,10 @@ export interface Incoming extends SnapshotWriter {
 export interface NodeStorage extends Service {
   readonly openToSend: Effect.Effect<Outgoing | undefined, StorageError, Scope.Scope>
   readonly receiveSnapshot: (snapshot: Snapshot) => Effect.Effect<Incoming, StorageError, Scope.Scope>
-  /** See `PageStorage.claim`. Returns "Never" if this storage needs whole snapshots. */
+  /**
+   * Tells a leader which shared pages this storage already has, so that a snapshot transfer can
+   * leave them out (`PageStorage.claim`). Returns "Never" if this storage needs whole snapshots.
+   */
   readonly claimPages: (transfer: string, keys: Uint8Array) => Effect.Effect<Uint8Array | "Later" | "Never">
 }
 

@@ -1,4 +1,7 @@
-/** The options `storage` and `transport` of servers, test clusters and simulations. */
+/**
+ * The options `storage` and `transport` of servers, test clusters and simulations. Each is a
+ * function with which a program replaces or decorates `standard`, the Layer that Titan would use.
+ */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"

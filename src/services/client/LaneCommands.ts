@@ -26,11 +26,13 @@ export const writes = (plain: Writes["propose"], lane: Lane): Required<Writes> =
 }
 
 /**
- * Proposes a command by calling `inLane`. If a program has decorated `client.propose`, the
- * decorator must see the command, so this calls the decorator with the bytes from `plain` instead.
- * These bytes must work without a lane, because the decorator may change them or send them
- * elsewhere. If the decorator passes the same array on to the original `propose`, the original
- * recognizes the array and calls `inLane` after all.
+ * Proposes a command in a lane, normally by calling `inLane`.
+ *
+ * If a program has decorated `client.propose`, the decorator must see the command. So this calls
+ * the decorator instead, with the bytes that `plain` returns. These bytes must work without a lane,
+ * because the decorator may change them or send them elsewhere. If the decorator passes the same
+ * array on to the original `propose`, the original finds the array in `waiting` and calls `inLane`
+ * after all.
  */
 export const propose = (client: Writes, plain: () => Uint8Array, inLane: (lane: Lane) => Sent): Sent => {
   const { lane } = client

@@ -1,4 +1,7 @@
-/** Gives commands that can take long their own sessions and batches. See `RaftClient.lane`. */
+/**
+ * Gives slow commands their own sessions and batches, so that they delay no other commands. Each
+ * such session with its batches is a *lane*. See `RaftClient.lane`.
+ */
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Scope from "effect/Scope"

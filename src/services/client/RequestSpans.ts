@@ -12,10 +12,13 @@ type Firsts = ReadonlyMap<number, Tracer.AnySpan>
 const none: Firsts = new Map()
 
 /**
- * Returns a function that runs `answer` within the spans of its requests. `exitOf` returns the
- * result of one request. If several callers share a request, its child spans belong to the first
- * sampled caller, and the spans of the others link to that one. `own` is the server's tracer.
- * Without it, the tracer comes from the running fiber, which must be one of the server.
+ * Returns a function that runs `answer`, which answers a batch of requests, and opens a span for
+ * each sampled caller meanwhile. `exitOf` picks one request's result from the batch's answers. If
+ * several callers share a request, the request's child spans belong to the first sampled caller,
+ * and the other callers' spans link to that caller's span.
+ *
+ * `own` is the server's tracer. Without `own`, the tracer comes from the running fiber, which must
+ * then be a fiber of the server.
  */
 export const make = (own: Tracer.Tracer | undefined) =>
 <A, E>(

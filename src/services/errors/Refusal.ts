@@ -1,7 +1,7 @@
 /**
- * Errors with which a server refuses a request because of its present state, such as overload. An
- * earlier attempt of the same request may therefore have succeeded. Also has the text with which
- * all front ends refuse a token.
+ * Errors with which a server refuses a request because of the server's present condition, such as
+ * overload. That condition changes, so an earlier attempt of the same request may have succeeded.
+ * This module also has the message for a token that lacks a role.
  */
 import * as ErrorResponse from "./ErrorResponse.ts"
 

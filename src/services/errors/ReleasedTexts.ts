@@ -5,8 +5,9 @@
 import { fromSystem, type Obstacle } from "./Obstacle.ts"
 
 /**
- * These phrases are part of the protocols, because released clients search for them. Servers build
- * their messages from them. Never change one, and give a new reason a field instead.
+ * These phrases are part of the protocols, because released clients search error messages for them.
+ * Servers build their messages from them, so never change one. If clients must recognize a new
+ * cause, add a field to the error instead of a phrase.
  */
 export const phrases = {
   levelTooLow: "needs feature level",
@@ -14,7 +15,10 @@ export const phrases = {
   subscribe: "; subscribe "
 } as const
 
-/** Returns the reason for a peer's refusal, given the text that a server's status has for it. */
+/**
+ * Returns "SameClusterId" if the text of a peer's refusal says that two separate clusters were
+ * begun with the same id. A server's status has only that text.
+ */
 export const peerReason = (message: string): "SameClusterId" | undefined =>
   message.includes(phrases.sameClusterId) ? "SameClusterId" : undefined
 

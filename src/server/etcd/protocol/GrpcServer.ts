@@ -238,7 +238,10 @@ export interface GrpcServer {
   readonly leave: () => void
 }
 
-/** Tells which team a connection belongs to. A team is the clients with the same limited token. */
+/**
+ * Tells which team a connection belongs to. A team is all clients that use the same limited token,
+ * a token with rights to only some of the data.
+ */
 export interface Teams {
   /**
    * Counts a connection for the team whose token is in a call's headers. If the team already has

@@ -1,7 +1,7 @@
 /**
- * The header `hasleader: true`. A client sends it to get an error from a server without a leader,
- * and then goes on at another server. `clientv3.WithRequireLeader` sets it, and so do all renewals
- * of leases by that client.
+ * Handles the header `hasleader: true`. A client sends it to get an error from a server that has no
+ * leader, so that the client can try another server. etcd's Go client sets it for
+ * `clientv3.WithRequireLeader`, and whenever it renews a lease.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -37,8 +37,9 @@ const shared = (status: Effect.Effect<Status>, clock: Clock.Clock): Effect.Effec
 
 /**
  * Admits callers with this header only while there is a leader, and ends their streams when there
- * is none. During an election, new callers wait instead of being refused. That is when the clients
- * of a dead leader reopen their watches, and Go's client gives up a watch that is refused.
+ * is none. During an election, new callers wait instead of being refused. This matters because the
+ * clients of a dead leader reopen their watches during the election, and Go's client gives up a
+ * watch that is refused.
  */
 export const make = Effect.fnUntraced(function*(
   { status }: Pick<RaftNode["Service"], "status">,

@@ -65,8 +65,9 @@ const listUsers = unary(
 )
 
 /**
- * Returns the name of a token's role as etcd clients see it. A limited token has a role of its own,
- * `token:NAME`, whose colon keeps it apart from the general roles.
+ * Returns the name of a token's role as etcd clients see it. A token that is limited to some data
+ * (it has `rights`) gets a role of its own, `token:NAME`. The colon keeps that name apart from
+ * general roles such as `admin`.
  */
 const roleOf = ({ name, rights, role }: Grant): string => rights === undefined ? role : `token:${name}`
 

@@ -104,8 +104,8 @@ const toError = (error: ChangeError): Errors.EtcdError => {
 }
 
 /**
- * Looks up the member with the numeric etcd id `ID`. Returns its Titan id, and the status of this
- * server in which it was found.
+ * Looks up the member with the numeric etcd id `ID`. Returns the member's Titan id, and this
+ * server's status, whose configuration contains the member.
  */
 const locate = Effect.fnUntraced(function*({ catchUp, node }: Call, ID: bigint) {
   const status = yield* node.status
@@ -148,8 +148,8 @@ const memberPromote = unary({
   }))
 
 /**
- * Changes no URL. To get a new one, a server is restarted with it, and then announces it to the
- * others. This method succeeds only if the member already has the requested URL.
+ * Never changes a member's URL, and succeeds only if the member already has the requested one. To
+ * change a URL, the operator restarts the server with the new one, and the server announces it.
  */
 const memberUpdate = unary({
   path: "/etcdserverpb.Cluster/MemberUpdate",

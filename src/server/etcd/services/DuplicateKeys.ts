@@ -1,8 +1,8 @@
 /**
  * Refuses transactions that may change a key twice, exactly where etcd does. Programs rely on the
  * error, and also on the two cases that etcd overlooks. One is a delete whose range extends to the
- * end of all keys. The other is a delete in a nested transaction that comes after the nested
- * transaction with the put.
+ * end of all keys. The other involves two nested transactions: the first puts a key, and the second
+ * deletes it.
  */
 import * as ByteKeys from "../../../layers/kv/store/ByteKeys.ts"
 import { contains, type Range, toRange } from "../../../layers/kv/store/Reads.ts"

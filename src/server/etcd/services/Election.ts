@@ -104,8 +104,8 @@ interface Leading {
 }
 
 /**
- * Streams the election's present leader, beginning with `first`, and again whenever it changes its
- * value. Ends when it no longer leads.
+ * Streams the key of the election's present leader: `first`, and then each new value that this
+ * leader proclaims. Ends when the key is deleted, or when its changes have been compacted.
  */
 const valuesOf = (call: Call, first: Leading): Stream.Stream<Leading, Errors.EtcdError> =>
   Stream.succeed(first).pipe(

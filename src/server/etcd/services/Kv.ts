@@ -55,8 +55,9 @@ export const run = <Tag extends OperationResult["_tag"]>(
 }
 
 /**
- * Runs a transaction by etcd's rules, where the store's own rules would differ. That needs feature
- * level 3. Below it, the request fails, because the store's rules could choose the wrong branch.
+ * Runs a transaction for which etcd's rules and the store's own rules differ, and applies etcd's.
+ * That needs feature level 3. At a lower level the request fails, because the store's rules could
+ * choose the wrong branch of the transaction.
  */
 const runAsEtcd = ({ client, store }: Call, operation: Operation): Done => {
   const done = mayWrite(operation)
@@ -66,9 +67,9 @@ const runAsEtcd = ({ client, store }: Call, operation: Operation): Done => {
 }
 
 /**
- * Handles a request at `emptyRevision`, which the store itself doesn't have. Fails if any history
- * is compacted, and otherwise returns a header. With `isOwn`, this server answers instead of the
- * leader.
+ * Handles a request at `emptyRevision`, the revision that an empty store reports to etcd clients.
+ * The store keeps no data for that revision. Fails if any history is compacted, and otherwise
+ * returns a header. With `isOwn`, this server answers instead of the leader.
  */
 const atEmpty = (call: Call, isOwn = false): Effect.Effect<{ readonly header: Header }, EtcdError> =>
   Effect.flatMap(

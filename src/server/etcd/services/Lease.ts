@@ -99,8 +99,8 @@ const renewAll = Effect.fnUntraced(function*(call: Call, requests: Arr.NonEmptyR
 })
 
 /**
- * Handles a stream of lease renewals. Requests that arrive while a renewal is under way are sent to
- * the leader together in the next one, so that a client can keep thousands of leases alive with one
+ * Handles a stream of lease renewals. Renewals that arrive during a request to the leader are
+ * batched into the next request, so that a client can keep thousands of leases alive with one
  * stream.
  */
 const keepAlive = streaming({
@@ -131,8 +131,8 @@ const timeToLive = unary(
       Effect.map(({ leases: [found], revision }) => ({
         header: call.header(revision),
         ID,
-        // A new leader has no `remainingMs` yet. It restarts every lease, so the whole time
-        // remains.
+        // `remainingMs` is missing right after a change of leader. A new leader restarts the timer
+        // of every lease, so the whole time to live remains.
         TTL: BigInt(Math.floor((found?.remainingMs ?? found?.ttlMs ?? 0) / 1000)),
         grantedTTL: toSeconds(found?.ttlMs ?? 0),
         keys: withKeys ? found?.keys ?? [] : []

@@ -87,8 +87,8 @@ interface Entered {
 
 /**
  * Takes a place in the queue. If an earlier call with the same lease has a place, this call shares
- * it and writes the key again. That write keeps the earlier call from deleting the key if its
- * client has given up (see `leave`). If the request has no value, the key keeps its value.
+ * it and writes the key again. If the earlier call is then cancelled, it sees that write and leaves
+ * the key in place (see `leave`). If the request has no value, the key keeps its value.
  */
 const enter = (call: Call, { lease, name, value }: Request): Effect.Effect<Entered, EtcdError> => {
   const key = withSuffix(name, `/${lease.toString(16)}`)
@@ -181,8 +181,9 @@ const becomeOwner = Effect.fnUntraced(function*(call: Call, { name }: Request, {
       continue
     }
     if (own?.revision === touched) return revision
-    // A later call with the same lease shares the place. That call would delete the key if its
-    // client gave up, unless the key has been written since (see `leave`). So write it again.
+    // A later call with the same lease shares this place, and has written the key last. If that
+    // call were cancelled, it would delete the key and so release the lock (see `leave`). Writing
+    // the key again prevents that.
     const touch: Operation = { _tag: "Txn", compare: [isStill(place)], then: [{ _tag: "Put", key, lease }], else: [] }
     const kept = yield* run(call, touch, "Ran")
     return kept.result.succeeded ? kept.revision : yield* sessionExpired()

@@ -18,9 +18,10 @@ import * as Operations from "./Operations.ts"
 import * as StoreHash from "./StoreHash.ts"
 
 /**
- * The version of etcd whose behaviour Titan has. Clients choose methods by it. Kubernetes relies on
- * requests for progress from 3.4.31 on (`WatchProgress.ts`), and 3.4.34 lets a watch begin at the
- * compacted revision (`WatchStart.ts`). Titan lacks the downgrades of 3.5.
+ * The etcd version that Titan reports, from which clients decide which features to use. From 3.4.31
+ * on, Kubernetes relies on the progress requests of watches (`WatchProgress.ts`). In 3.4.34, a
+ * watch may begin at the compacted revision (`WatchStart.ts`). Titan doesn't report 3.5, because it
+ * lacks that version's downgrade API.
  */
 export const version = "3.4.34"
 

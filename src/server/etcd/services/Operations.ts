@@ -63,9 +63,10 @@ const positive = <Name extends string>(name: Name, value: bigint): { readonly [K
   value > 0n ? { [name]: toNumber(value) } as { readonly [K in Name]?: number } : {}
 
 /**
- * Responses of an empty store report this revision, so clients read at it and watch from the next
- * one. The store would treat both as compacted revisions, so they are special cases. This is safe
- * because the first entry of a log never changes a key: every store was empty at revision 1.
+ * The revision that responses report while the store is empty. Clients then read at revision 1 and
+ * watch from revision 2. The store would refuse both as compacted, so the etcd services handle them
+ * specially. They may assume that the store was empty at revision 1, because the first entry of a
+ * log never changes a key.
  */
 export const emptyRevision = 1n
 
@@ -121,8 +122,9 @@ export const toDelete = (request: DeleteRangeRequest): Operation => ({
 const relations: ReadonlyArray<StoreCompare["is"]> = ["=", ">", "<", "!="]
 
 /**
- * The store has no negative numbers, so a comparison with one uses its largest number instead. `<`
- * and `>` are swapped, because a key's numbers are above any negative one and below the largest.
+ * Replaces `relations` when a request compares with a negative number, which the store can't
+ * represent. `expected` substitutes the largest number. A key's version, revisions and lease are
+ * above any negative number but below the largest, so `<` and `>` are swapped.
  */
 const relationsToNegative: ReadonlyArray<StoreCompare["is"]> = ["=", "<", ">", "!="]
 

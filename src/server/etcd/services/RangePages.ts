@@ -52,8 +52,9 @@ const orderBy = (property: Exclude<Get["sortBy"], "key" | undefined>, descending
 }
 
 /**
- * Returns a function that reads the pages after the first one. It reads only in the cluster's
- * present timeline, so a page fails with `Compacted` if the cluster is restored in between.
+ * Returns a function that reads the pages after the first one. The function is bound to the
+ * cluster's present timeline, its history since the last restore from a backup. So a page fails
+ * with `Compacted` if the cluster is restored between two pages.
  */
 const makeNext = ({ store }: Call): Effect.Effect<(operation: Get) => Effect.Effect<Page, EtcdError>, EtcdError> =>
   Effect.map(Effect.mapError(store.timeline, Errors.from), (timeline) => {

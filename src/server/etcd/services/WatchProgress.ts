@@ -1,7 +1,7 @@
 /**
- * Finds a revision up to which all watches of a stream have delivered everything, and nothing
- * later. Clients continue there after a reconnect, and Kubernetes answers consistent reads from its
- * cache once it has that revision.
+ * Finds the revision to report as the progress of a stream: each of its watches has delivered all
+ * events up to that revision, and none has delivered a later event. Clients continue there after a
+ * reconnect, and Kubernetes answers consistent reads from its cache once it has that revision.
  */
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"

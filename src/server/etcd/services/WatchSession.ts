@@ -95,8 +95,8 @@ export const endOnFailure =
     )
 
 /**
- * The error for a server that hasn't caught up since its start. It is used instead of etcd's "no
- * leader", after which Go's client would end the watch instead of opening it again.
+ * The error for a server that hasn't caught up since its start. etcd's error "no leader" doesn't
+ * fit here, because it makes Go's client end the watch instead of opening it again.
  */
 const notCaughtUp = unavailable({ message: "this server has heard no leader since its start; ask another one" })
 
@@ -307,8 +307,9 @@ export class WatchSession {
         const ended = Effect.flatMap(this.#described, ({ compactedRevision, revision }) => {
           const canBegin = update.revision === compactedRevision && request.startRevision !== BigInt(compactedRevision)
           const first = canBegin ? compactedRevision : update.revision + 1
-          // Remove the watch only now. Until then it holds back progress responses, which would
-          // hide from the client that changes were lost.
+          // Remove the watch only when its cancellation is sent. While it is in `#watches`, it
+          // holds back progress responses. A progress response before the cancellation would hide
+          // from the client that changes were lost.
           this.#watches.delete(id)
           return this.#send(revision, { watchId: id, canceled: true, compactRevision: BigInt(first) })
         })

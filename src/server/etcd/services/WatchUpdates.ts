@@ -80,8 +80,9 @@ export class WatchUpdates {
         this.#add(event)
         continue
       }
-      // The store sends `Started` again when the cluster's timeline gets its id. Pass on only the
-      // first one, because the etcd client expects one start.
+      // The store sends `Started` again when the cluster assigns an id to its timeline (its history
+      // since the last restore). Pass on only the first `Started`, because the etcd client expects
+      // one.
       if (event._tag === "Started" && this.reached >= 0) continue
       if (event._tag !== "Compacted") this.reached = event.revision
       updates.push(event)

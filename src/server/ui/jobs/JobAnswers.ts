@@ -70,9 +70,10 @@ export const answer = <E extends Error & { readonly _tag: string }, R>(
   })
 
 /**
- * Answers a page that polls. `since` is the `tag` of its previous answer. If the store has not
- * changed since then, the answer is just `isUnchanged`. `validUntil` returns the time at which the
- * answer becomes outdated even without a change in the store.
+ * Answers a dashboard page that polls for changes. Each answer has a `tag`, which the page sends
+ * back as `since`. If the store has not changed in between, the answer is just `isUnchanged`.
+ * `validUntil` returns the time at which an answer becomes outdated even without a change in the
+ * store.
  */
 export const live = <A extends object, E, R>(
   since: string | undefined,

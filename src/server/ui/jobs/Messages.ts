@@ -116,12 +116,12 @@ export interface StepView extends Omit<JobStep, "at" | "result"> {
 
 /** The details of a job: its steps, its parent and children, its errors and its log. */
 export interface JobActivity extends Live {
-  /** One page of the history, the oldest first. */
+  /** One page of the job's steps, the oldest first. */
   readonly steps: ReadonlyArray<StepView>
   /** The position of the first of these steps, from 0. */
   readonly stepsFrom: number
   readonly stepCount: number
-  /** Describes what the job waits for, from its whole history and not only this page. */
+  /** Describes what the job waits for, from all its steps and not only those in `steps`. */
   readonly waitsFor: string | null
   readonly parent: NonNullable<Relatives["parent"]> | null
   /** A limited number of the child jobs. Those that have not completed come first. */
@@ -149,8 +149,8 @@ export interface NewJob {
 export interface JobsChanged {
   readonly count: number
   /**
-   * The number of workflows that can't be retried, including those counted in earlier answers.
-   * Absent if 0.
+   * The number of failed workflows (jobs with steps) that can't be retried. It includes those that
+   * earlier requests of the same series have counted. Absent if 0.
    */
   readonly refused?: number
   /** The cursor to send as `upTo` in the next request, or null if no jobs are left to change. */

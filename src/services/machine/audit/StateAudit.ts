@@ -176,8 +176,8 @@ export class Audit<S, R> {
   }
 
   /**
-   * Reports the problem that `applying` has found. It is a separate step because the report may
-   * throw, and that must not count as a failed command.
+   * Reports the problem that `applying` has found. Reporting is a separate step because `report`
+   * may throw, and an exception within `applying` would count as a failed command.
    */
   applied(): void {
     const problem = this.#problem

@@ -24,9 +24,10 @@ import * as CommandLevels from "./CommandLevels.ts"
 import * as UndefinedFields from "./UndefinedFields.ts"
 
 /**
- * Returns the layout to declare for a leader that sends only the parts in `agreed`. The result
- * lists the leader's own schema checks. A server with a stricter check then sees that they differ
- * from its own, and decodes each command before it applies it (`CommandGuard.ts`).
+ * Returns the layout to declare for a leader that appends only commands with the parts in `agreed`.
+ * The result has the leader's own schema checks, such as a maximum length. A server with a stricter
+ * check then notices the difference, and tests each command before it applies it
+ * (`CommandGuard.ts`).
  */
 export const declarable = (own: SchemaLayout, agreed: SchemaLayout = own): SchemaLayout =>
   covers(agreed, own) ? own : { nodes: agreed.nodes, checks: own.checks }
@@ -124,8 +125,9 @@ export class Agreement {
   }
 
   /**
-   * Removes the fields that are `undefined` and that the declared layout or a member lacks, so that
-   * they don't get the command refused. Returns `undefined` if there is no such field.
+   * Removes a command's fields that are `undefined` and that the declared layout or a member lacks.
+   * Otherwise the leader would refuse the command because of them. Returns `undefined` if there is
+   * no such field.
    */
   withoutUndefined(command: Uint8Array): Uint8Array | undefined {
     const readers = [this.#declared, ...this.#others].filter(({ misread }) => misread === undefined)

@@ -81,7 +81,10 @@ export const placesOf = ({ machine }: Hosted, version: number): CheckPlaces.Chec
 
 export const isWrapped = ({ machine }: Hosted): boolean => machine.format?.checks?.seesClientBytes === false
 
-/** Returns the name that a server announces if its program keeps the events of this version. */
+/**
+ * Returns the name that a server announces if this version of the machine has an `event` schema in
+ * its program.
+ */
 export const eventsName = (name: string, version: number): string => `titan/events/${name}/${version}`
 
 /**

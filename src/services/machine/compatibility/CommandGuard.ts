@@ -1,6 +1,11 @@
 /**
  * Checks committed commands before the state machine applies them. If another version of the
- * program wrote a command that this version would lose or misread, the node stops before it.
+ * program wrote a command that this version would read only in part or misread, the node stops
+ * instead of applying it.
+ *
+ * A *writer* is a command schema with which some log entries may have been written. The node lists
+ * the writers in its *notes*, which it stores beside the log (`SchemaNotes.ts`). A *wrapper* is a
+ * program's own `apply` around the machine's, and may change the commands.
  */
 import * as Effect from "effect/Effect"
 import type { LogIndex } from "../../../domain/Entry.ts"
@@ -130,8 +135,9 @@ export class Reader implements CommandReader {
    * changes nothing. The same holds for commands of a feature level that this program does not
    * support, because they are in the log only if the cluster has refused them.
    *
-   * `isTrusted` says whether the leader's checks replace this program's (`LeaderTrust.ts`). It
-   * defaults to the rule now in force, so pass it for a command that lies further ahead.
+   * With `isTrusted`, a command may fail this program's schema checks, because the leader has
+   * accepted it (`LeaderTrust.ts`). The default is the rule at the last applied entry, so pass
+   * `isTrusted` for a command that is later in the log.
    */
   problem(command: Uint8Array, writers: Writers, isTrusted?: boolean): string | undefined {
     const { content, level } = CommandLevels.read(command)

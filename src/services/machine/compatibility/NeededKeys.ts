@@ -1,6 +1,7 @@
 /**
- * Refuses to start a program that computes idempotency keys differently from the stored ones
- * (`KeyChanges.ts`). It would not recognize a repeated command, and would apply it again.
+ * Refuses to start a program that computes idempotency keys differently from the program that
+ * stored them (`KeyChanges.ts`). Such a program would not recognize a repeated command, and would
+ * apply it again.
  */
 import * as Effect from "effect/Effect"
 import type { Recovered, StorageError } from "../../Storage.ts"

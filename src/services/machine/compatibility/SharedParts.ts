@@ -1,7 +1,7 @@
 /**
- * Compares the fields and commands that two programs both have within one version of a machine.
- * Their types and checks decide which commands succeed, so servers that differ in one would compute
- * different states.
+ * Compares two servers' programs for the same version of a machine, but only in the fields and
+ * commands that both programs have. The types and schema checks of these fields decide which
+ * commands succeed. So servers that differ in a type or a check would compute different states.
  */
 import * as Version from "effect/Version"
 import type { CheckPlaces } from "../encoding/CheckPlaces.ts"
@@ -97,7 +97,10 @@ const lacked = (from: SchemaLayout, to: SchemaLayout): Checks =>
     ? []
     : onlyIn(from.checks, to.checks).filter((check) => !check.startsWith("conversion") && check !== behindWrapper)
 
-/** Compares with a server before 0.7.0, which lists its checks without the fields they are on. */
+/**
+ * Compares the schema checks with those of a server before 0.7.0. Such a server announces one list
+ * of all its checks, without saying which field each belongs to.
+ */
 const changedList = (theirs: SchemaLayout, own: SchemaLayout): string | undefined => {
   const gone = lacked(theirs, own)
   const added = lacked(own, theirs)

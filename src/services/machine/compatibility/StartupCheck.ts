@@ -91,8 +91,9 @@ const begin = ({ initial }: Format, noted: Uint8Array | undefined): Uint8Array |
 }
 
 /**
- * Runs `begin`, and returns the initial state to store in the schema notes. `isNeeded` is false
- * once a snapshot replaces the initial state; an unreadable initial state is then no error.
+ * Runs `begin`, and returns the initial state to store in the schema notes. `isNeeded` is false if
+ * the server has a snapshot. The initial state is then never used, so it is no error if this
+ * program can't read it.
  */
 const beginChecked = Effect.fnUntraced(function*(format: Format, noted: Uint8Array | undefined, isNeeded: boolean) {
   const begun = yield* Effect.result(Effect.try({
@@ -138,7 +139,10 @@ export const reopen = (
 ): Effect.Effect<number, StorageError> =>
   refusing(machine.reopen?.(({ index, term }) => entries[index - prev.index - 1]?.term === term) ?? Effect.succeed(0))
 
-/** Restores a machine without a schema, and checks those that share its log (`NamedMachines`). */
+/**
+ * Restores a machine that has no schemas, such as the key-value store. Then checks the log's
+ * commands for the named machines that share its log, if it has any (`NamedMachines`).
+ */
 const openNamed = Effect.fnUntraced(function*<A>(
   machine: StateMachine["Service"],
   storage: Storage["Service"],

@@ -1,7 +1,8 @@
 /**
- * Recognizes commands that a wrapper has converted to a changed type. It isn't enough that the
- * bytes have changed, because a wrapper that only unpacks changes them too. The proof is that the
- * earlier schema can't have written the new bytes.
+ * Recognizes old commands that a program's wrapper around `apply` has converted after a field
+ * changed its type. Changed bytes alone prove no conversion, because a wrapper that only unpacks
+ * commands changes their bytes too. The proof is that the earlier schema can't have written the new
+ * bytes.
  */
 import * as Equal from "effect/Equal"
 import * as Schema from "effect/Schema"

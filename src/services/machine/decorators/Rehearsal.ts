@@ -1,7 +1,7 @@
 /**
- * Checks the stored commands of a wrapped machine when a node starts. Only the wrapper knows how it
- * changes a command. So each command that a change of the schema may affect is *rehearsed*: passed
- * through the wrapper, but not applied.
+ * Checks the commands in the log when a node starts, for a machine whose `apply` the program has
+ * wrapped. Only the wrapper knows how it changes a command. So each command that a change of the
+ * schema may affect is *rehearsed*: passed through the wrapper, but not applied.
  */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
@@ -21,9 +21,10 @@ interface Wrapper {
 }
 
 /**
- * Returns true if a command needs a rehearsal. It needs none if only the wrapper can unpack it and
- * its schema is unknown: such a command is checked when it is applied. Nothing suggests that its
- * schema has changed, and rehearsing it would keep every stateful wrapper from starting.
+ * Returns true if a command needs a rehearsal. A packed command, which only the wrapper can unpack,
+ * needs none if there is no record of the schema that wrote it. Nothing then suggests that the
+ * schema has changed, and a rehearsal would keep a server with a stateful wrapper from starting.
+ * Such a command is checked when it is applied.
  */
 const isInDoubt = (reader: CommandReader, { committed: { command }, writers }: Stored): boolean =>
   reader.isEncoded(command)

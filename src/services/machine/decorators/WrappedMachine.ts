@@ -131,8 +131,9 @@ const marked = (format: Format): Format => ({
 })
 
 /**
- * Adds `behindWrapper` to the command layout of every version. `formatOf` returns the same object
- * each time for a version, because leaders cache their comparisons by that object's identity.
+ * Adds `behindWrapper` to the command layout of every version. That marker tells other servers that
+ * the leader can't check commands. `formatOf` returns the same object each time for a version,
+ * because leaders cache their comparisons by that object's identity.
  */
 const markedVersions = (versions: UpgradeHooks): UpgradeHooks => {
   const markedOnce = memoize(marked)

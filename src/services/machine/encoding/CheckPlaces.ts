@@ -27,9 +27,10 @@ const isLiteral = ({ _tag }: SchemaAST.AST): boolean => _tag === "Literal" || _t
 const isEmpty = ({ _tag }: SchemaAST.AST): boolean => _tag === "Null" || _tag === "Undefined"
 
 /**
- * True for a union of several types that has no checks of its own. The checks of its members are
- * listed at the members' places. An earlier program may have had just one of these types here, with
- * its checks at this place. Comparing this place would then report a change that isn't one.
+ * True for a union of several types that has no checks of its own. Such a place is not compared.
+ * Suppose that an earlier program had a string with a check here, and this one has a union of that
+ * string and a number. The check has moved to the place of the union's member, and would seem to be
+ * removed.
  */
 const isMixed = (ast: SchemaAST.AST): boolean =>
   ast._tag === "Union" && ast.checks === undefined && ast.types.filter((type) => !isEmpty(type)).length > 1

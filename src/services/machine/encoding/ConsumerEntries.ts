@@ -22,9 +22,9 @@ export const Progress = Schema.Struct({
   /** The consumer has handled all events up to this log index. 0 is before the oldest event. */
   position: Schema.Int,
   /**
-   * True once the consumer has handled an event that was emitted after it was registered. Until
-   * then, a consumer without `since` begins with the oldest event that the leader keeps after
-   * `position`.
+   * True once the consumer has handled an event that was emitted after the consumer was registered.
+   * While this is false and `since` is absent, the consumer begins with the oldest event after
+   * `position` that the leader still keeps.
    */
   hasBegun: Schema.Boolean,
   /** The failed attempts at the next event, and the error of the last one. */

@@ -1,7 +1,8 @@
 /**
- * Finds the filters that a program has written for its commands, such as a test of a mail address.
- * They should judge only new input. A result, an event or the state may use the same filter, and
- * may still hold a value that it accepted before a release made it stricter.
+ * Finds the schema filters that a program has written for its commands, such as a test of a mail
+ * address. They should refuse only new commands. A result, an event or the state may use the same
+ * filter. If a release makes the filter stricter, these may still hold values that the old filter
+ * accepted, and such values must stay readable.
  */
 import type * as Schema from "effect/Schema"
 import type * as SchemaAST from "effect/SchemaAST"
@@ -38,9 +39,9 @@ const filtersIn = (check: SchemaAST.Check<never>): ReadonlyArray<SchemaAST.Check
   check._tag === "FilterGroup" ? check.checks.flatMap(filtersIn) : [check]
 
 /**
- * Returns all filters, including Effect's built-in ones, such as `isMaxLength`. Servers compare the
- * built-in ones when they start, but those can still differ on a server that has joined or that has
- * started alone.
+ * Returns all filters, including Effect's built-in ones, such as `isMaxLength`. A starting server
+ * compares its built-in filters with those of the other servers. But they can still differ on a
+ * server that has joined, or that started while no other server was running.
  */
 export const withEffects = (command: Schema.Constraint): InputFilters =>
   new Set(allParts(command.ast).flatMap(({ checks = [] }) => checks.flatMap(filtersIn)))

@@ -1,7 +1,7 @@
 /**
  * Finds the numbers in a request that would stall a server. SchemaBinary's time for a bigint grows
- * with the square of its length: 20 s for 400 kB. A decimal such as `1e300000` is short, but its
- * sum with 1 is not. Only new requests are checked, never the commands of a log.
+ * with the square of its length: 20 s for 400 kB. A decimal such as `1e300000` is short, but adding
+ * 1 to it gives 300,001 digits. Only new requests are checked, never the commands of a log.
  */
 import * as BigDecimal from "effect/BigDecimal"
 import * as Redacted from "effect/Redacted"
@@ -43,11 +43,13 @@ const exceeding = (digitsMax: number): (root: unknown) => boolean => {
 const high = 0x80
 
 /**
- * Returns a copy that is quick to decode, or `undefined` if the bytes can't hold a huge bigint.
+ * Returns a copy of a request in which huge bigints are cut short, so that it is quick to decode.
+ * Returns `undefined` if the bytes can't hold a huge bigint.
  *
- * The copy has ASCII letters in each long run of bytes from `high` up. If the run was text or a
- * byte array, it still decodes as one. If it was a bigint, the number now ends early. The last
- * `step` bytes of a run are unchanged, because they may hold a valid number or the next length.
+ * The copy has a few ASCII letters in each long run of bytes that are at least `high`. If the run
+ * was text or a byte array, it still decodes as one. If it was a bigint, the number ends at the
+ * first letter. The last `step` bytes of a run are unchanged, because they may hold a valid number
+ * or the next length.
  */
 const interrupted = (bytes: Uint8Array, step: number): Uint8Array | undefined => {
   let copy: Uint8Array | undefined

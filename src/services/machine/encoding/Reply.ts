@@ -9,8 +9,8 @@
  *       | 8 · 1 (the leader can't compare the payloads; clients before 0.7.0 read it as 8)
  * ```
  *
- * Clients that don't know the last two forms of `reply` treat them as the second, which has the
- * same outcome: not applied.
+ * Clients that don't know the replies that begin with 2 or 3 treat them like 1 (unreadable), which
+ * has the same outcome: not applied. `keyed` is the reply to a command with an idempotency key.
  */
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"

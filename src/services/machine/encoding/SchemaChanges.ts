@@ -22,9 +22,9 @@ const isScalar = (node: Node): node is Extract<Node, { readonly _tag: "Leaf" | "
   node._tag === "Leaf" || node._tag === "Literals"
 
 /**
- * Returns advice if a union member only seems to be gone. That happens when one of its fields had a
- * single literal and now allows a second one, because the field then no longer counts as part of
- * the member's tag.
+ * Returns advice if a union member only seems to be gone. A field with a single literal, such as
+ * `kind: "a"`, counts as part of the member's tag. If the new schema allows a second literal there,
+ * the tag changes, and the old member is no longer found.
  */
 const literalAdvice = (key: string, { members }: Union): string =>
   members.some((member) => member.key.split(", ").every((tag) => key.split(", ").includes(tag)))
@@ -233,8 +233,9 @@ export const obstaclesByProcedure = (from: SchemaLayout, to: SchemaLayout): Read
  */
 export const covers = (reader: SchemaLayout, writer: SchemaLayout, read = 0, written = 0): boolean => {
   const comparison = new Comparison(writer, reader)
-  // Treat an inner node as a field of a struct, where a whole number may become any number. If it
-  // isn't a field, the comparison of the whole layouts finds that difference.
+  // Assume that an inner node is a field of a struct, because only a field may change from whole
+  // numbers to any numbers. If the node isn't a field, this misses such a change, but the
+  // comparison of the whole layouts finds it.
   comparison.compare(written, read, "", written > 0)
   return areNone(comparison)
 }

@@ -21,8 +21,9 @@ export const ofVersion = (version: number): { readonly version?: number } => ver
 const Declaration = Schema.Struct({ command: SchemaLayout.SchemaLayout, version: Version })
 
 /**
- * A schema that leaders may have used for entries from index `from` on. If `isAlone`, it is the
- * only one that they used; otherwise they may also have used those of earlier writers.
+ * A command schema that leaders may have used for the entries from index `from` on. If `isAlone`,
+ * they used no other schema. Otherwise they may also have used the schemas that come before it in
+ * `Notes.writers`.
  *
  * `isAlone` has nothing to do with a machine that runs alone, without the store. The name is stored
  * on disks, so it can't change.

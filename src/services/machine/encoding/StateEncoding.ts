@@ -44,13 +44,15 @@ export type ConversionEncodings = Readonly<Record<"old" | "next" | "hash", Encod
 export interface Encodings {
   readonly snapshot: Encoding
   /**
-   * For the first, cheap hash of a comparison. A follower that differs only in this hash, for
-   * example in the order of keys, takes the leader's snapshot and raises no alarm.
+   * For the cheap hash that servers compute first when they compare their states. If a follower
+   * differs in this hash but not in that of `hashedCopy`, for example only in the order of keys, it
+   * takes the leader's snapshot and raises no alarm.
    */
   readonly comparison: Encoding
   /**
-   * For the sorted copy whose hash raises an alarm if it differs. It never has `isPrecise`: a
-   * healthy server may have restored rounded values from an earlier snapshot.
+   * For the second hash of a comparison, that of a sorted copy. A difference in it raises an alarm.
+   * This encoding never has `isPrecise`, because a healthy server may have restored rounded values
+   * from an earlier snapshot.
    */
   readonly hashedCopy: Encoding
   /** For the initial state in the log. */

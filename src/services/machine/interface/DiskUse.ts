@@ -3,8 +3,8 @@ import type * as Effect from "effect/Effect"
 
 /**
  * The disk space that a command needs. `Growth` adds data. `Reserve` adds a little data in order to
- * free more later, as the result of a job does. `None` adds nothing, or the command's machine
- * checks the space itself.
+ * free more later, such as a command that stores a job's result and so finishes the job. `None`
+ * adds nothing, or the command's machine checks the space itself.
  */
 export type Demand = "Growth" | "Reserve" | "None"
 
@@ -37,8 +37,8 @@ export interface LogUse {
 }
 
 /**
- * A machine that uses disk space. In its methods, `historyBytes` is the size of the history for
- * watches that it may keep when space is short.
+ * A machine that uses disk space. It may keep a history of changes for watches. In its methods,
+ * `historyBytes` is the size to which that history must shrink when space is short.
  */
 export interface DiskUser {
   readonly footprint: (historyBytes: number) => Footprint

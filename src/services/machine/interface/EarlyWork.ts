@@ -41,7 +41,10 @@ export interface EarlyCommand {
 export const smallBytesMax = 1 << 20
 
 export interface EarlyWork {
-  /** Returns the feature level that a command needs, or `undefined` if the log gets it as it is. */
+  /**
+   * Returns the feature level that a command needs for its early work. Returns `undefined` if the
+   * command has no early work, and goes into the log unchanged.
+   */
   readonly levelFor: (command: Uint8Array) => number | undefined
   /**
    * Returns a placeholder to append instead of a refused command. It is addressed to the same
@@ -98,7 +101,10 @@ export const preparationMsMax = 3000
 export interface NodeAccess {
   readonly disk?: DiskAccess | undefined
   readonly term: () => Term
-  /** Returns true while this server must answer no reads, because its state differs. */
+  /**
+   * Returns true while this server must answer no reads, because its state differs from the
+   * majority's.
+   */
   readonly hasDiverged: () => boolean
   /** Returns a refusal that names the members which don't support this feature level, if any. */
   readonly tooNew: (level: number) => Uint8Array | undefined

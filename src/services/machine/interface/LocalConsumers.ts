@@ -1,6 +1,6 @@
 /**
- * The consumers that the program of this server has for one machine. They are no part of the
- * state, because programs differ during a deployment.
+ * The consumers of a machine's events for which this server's program has handlers. This list is
+ * not replicated, because the servers' programs differ during a deployment.
  */
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
@@ -13,7 +13,10 @@ export interface LocalConsumer {
   readonly version: number
   /** Opens when the machine applies an entry that registers or drops the consumer. */
   readonly changed: Latch.Latch
-  /** True while this server, as the leader, delivers events to the consumer. A drop ends that. */
+  /**
+   * True while this server, as the leader, delivers events to the consumer. An entry that drops the
+   * consumer sets it to false.
+   */
   isRunning: boolean
   /**
    * True if an entry dropped the consumer while this server was running it. A drop at any other

@@ -14,8 +14,8 @@ export interface MemoryUser {
   /** Returns true if a snapshot copies the state, even while `copyBytes` is still unknown. */
   readonly isCopied?: () => boolean
   /**
-   * Returns the part of `copyBytes` that a copy may need beyond the size of the state, because it
-   * has an array for each entry of a map.
+   * Returns the part of `copyBytes` that is for `[key, value]` arrays. A copy of the state has such
+   * an array for each entry of a map, so it may be larger than the state itself.
    */
   readonly pairBytes?: () => number
   /** Returns a running count of new entries in sorted maps, which may include temporary ones. */

@@ -1,7 +1,7 @@
 import { SnapshotFailed } from "../../errors/RaftErrors.ts"
 
 /**
- * A machine dies with this while it writes a snapshot, if the obstacle is temporary and the machine
- * will remove it by itself.
+ * The defect with which a machine aborts a snapshot because of a temporary obstacle that the
+ * machine will remove by itself.
  */
 export class SnapshotPostponed extends SnapshotFailed {}

@@ -23,9 +23,9 @@ export interface UpgradeHooks {
    */
   readonly unnumbered?: number | undefined
   /**
-   * The latest version that needs the option `isKnown` but lacks it. A version needs that option if
-   * the schema of the version before it accepts any command. That schema then can't tell which
-   * commands the earlier version really knows.
+   * The latest version that needs the option `isKnown` but lacks it. `isKnown` says which commands
+   * the previous version can apply. By default the previous version's schema decides that, so the
+   * option is needed if that schema accepts any command.
    */
   readonly withoutIsKnown?: number | undefined
   /** Returns the version of the applied state. A log begins at 1, even if the program lacks it. */
@@ -38,7 +38,9 @@ export interface UpgradeHooks {
    * state is still the same.
    */
   readonly tryNext: Effect.Effect<Trial>
-  /** Estimates the memory that `tryNext` takes until the program's function has returned. */
+  /**
+   * Estimates the memory that `tryNext` takes until the program's conversion function has returned.
+   */
   readonly trialBytes: () => number
   /**
    * Returns true if this process has applied a command. The machine then refuses the entry that

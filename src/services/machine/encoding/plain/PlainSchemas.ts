@@ -216,8 +216,9 @@ const arrayOf = (ast: SchemaAST.Arrays, compiler: Compiler): Parts.Part => {
   const item = itemOf(ast)
   // In a union, Effect treats a literal at a fixed index as a tag, and writes other bytes.
   if (item === undefined || ast.elements[0]?._tag === "Literal") return Parts.declining
-  // Allow only checks of the length on an array of structs. Any other check could look at the
-  // items, which here lack their unknown fields and are not yet constructed.
+  // On an array of structs, support only checks of the length. Any other check could look at the
+  // items, and would see other values than with Effect's codec: here the items lack their unknown
+  // fields, and class instances are not yet constructed.
   if (allWithin(item).some(findStruct) && !checkIdsOf(ast).every((id) => lengthCheck.test(id))) return Parts.declining
   const check = checkOf(ast)
   const lengthMin = ast.elements.length
