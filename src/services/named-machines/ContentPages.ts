@@ -1,7 +1,7 @@
 /**
- * Finds the database pages in a snapshot's content, so that the storage can share them between
- * snapshots. It works on the bytes alone, because a restore or a recovery stores a snapshot without
- * running any state machine.
+ * Finds the pages of SQL databases in a snapshot's content, so that the storage can share them
+ * between snapshots. It works on the bytes alone, because a restore or a recovery stores a snapshot
+ * without running any state machine.
  */
 import type { Plan } from "../../support/CuttingPlan.ts"
 import { firstLevel } from "../../support/Features.ts"

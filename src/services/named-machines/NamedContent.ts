@@ -50,7 +50,7 @@ const sizeBytes = 6
 
 /**
  * Returns one flag for the store and one for each machine: true if its content is database pages.
- * The snapshot format shows that only by the machine's name, so a machine can't declare it.
+ * The flag is derived from the machine's name, because the snapshot format has no field for it.
  */
 const partsWithPages = (machines: ReadonlyArray<Pick<Head, "name">>): ReadonlyArray<boolean> => [
   false,

@@ -42,7 +42,10 @@ export interface Opened {
   readonly writers: ReadonlyArray<SchemaNotes.Writer>
 }
 
-/** Returns the state of a machine after an entry has opened it or changed its level or schema. */
+/**
+ * Returns the new `Opened` facts of a machine after an entry has opened it or changed its level or
+ * schema.
+ */
 export const openedBy = (
   before: Opened | undefined,
   { command, level, version }: NamedRequests.Opening,
@@ -99,12 +102,12 @@ export class NamedMachine implements Hosted {
   /** The version for which an opening in the log has declared this program's schema, if any. */
   #declaredVersion: number | undefined
   /**
-   * Applies to commands whose schema the log doesn't declare. If such a command doesn't decode and
-   * its index is at most this one, the server stops.
+   * The last log index at which a command is assumed to be readable, if the log declares no schema
+   * for it. The server stops if such a command doesn't decode.
    *
    * Usually this is `Infinity`, because leaders append only commands that decode. But a leader
-   * can't check commands if the program wraps `apply`. It is then the last index in the log when
-   * the server started, so that a malformed command that a client sends later can't stop the
+   * can't check commands if the program wraps `apply`. The value is then the last index in the log
+   * when the server started, so that a malformed command that a client sends later can't stop the
    * server.
    */
   #assumedIndex: LogIndex
@@ -173,8 +176,9 @@ export class NamedMachine implements Hosted {
 
   /**
    * Returns the layout of commands that this program would declare in the log. Normally that is
-   * limited to the parts in `declared`. But if the machine has no `versionSchemas`, the leader
-   * can't tell which fields a command uses, so it declares all of `own`.
+   * this program's layout `own`, limited to the parts that the log has already `declared`. But if
+   * the machine has no `versionSchemas`, the leader can't tell which fields a command uses, so it
+   * declares all of `own`.
    */
   #declarable(own: SchemaLayout, declared: SchemaLayout | undefined): SchemaLayout {
     return this.machine.nodeHooks?.versionSchemas === undefined ? own : declarable(own, declared)
@@ -304,9 +308,10 @@ export class NamedMachine implements Hosted {
   }
 
   /**
-   * Checks the commands in the log if the program has wrapped the machine. The wrapper may change
-   * them, so the log's bytes don't show what the inner machine gets (`Rehearsal.ts`). Pass all
-   * commands that follow the current state.
+   * Checks that the commands in the log are readable, if the program has wrapped the machine's
+   * `apply`. The wrapper may change a command, so the log's bytes don't show what the inner machine
+   * gets, and the check needs a dry run (`Rehearsal.ts`). Pass all commands that follow the current
+   * state.
    */
   rehearse(commands: ReadonlyArray<Committed>): Effect.Effect<string | undefined> {
     if (this.#reader === undefined || this.#reader.checks.seesClientBytes) return Effect.undefined
@@ -328,9 +333,9 @@ export class NamedMachine implements Hosted {
    */
   refusalOf(command: Uint8Array): Uint8Array | undefined {
     if (this.#format === undefined || this.#format.isReadable(command)) return undefined
-    // If the command still waits for an opening, refuse it only if it fails its schema's checks.
-    // That can't be left until later: once the command follows the opening in the log, servers
-    // trust that the leader has checked it.
+    // If the command has to wait for an opening, refuse it only if it fails its schema's checks.
+    // This refusal can't wait: once the command follows the opening in the log, servers trust that
+    // the leader has checked it.
     const failsChecks = (): boolean => this.#running?.lenient?.reread(command) !== undefined
     return this.isReadyFor(this.levelFor(command)) || failsChecks() ? Reply.unreadable : undefined
   }

@@ -1,4 +1,7 @@
-/** Checks whether a limited token may send a request to the store or to a named machine. */
+/**
+ * Checks whether a *limited token*, one with rights to only some of the data, may send a request to
+ * the store or to a named machine.
+ */
 import { Forbidden } from "../errors/RaftErrors.ts"
 import * as NamedRequests from "../machine/encoding/NamedRequests.ts"
 import type { StateMachine } from "../machine/interface/MachineService.ts"

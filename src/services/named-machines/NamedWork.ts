@@ -1,6 +1,7 @@
 /**
- * Combines two things for the machines beside the store: the work that their leader does before it
- * appends a command (`EarlyWork.ts`), and the hashes by which servers compare their states.
+ * Combines two things for the machines beside the store: the work that the leader does for a
+ * command before appending it, such as running a SQL write (`EarlyWork.ts`), and the hashes by
+ * which servers compare their states.
  */
 import * as Effect from "effect/Effect"
 import * as NamedRequests from "../machine/encoding/NamedRequests.ts"

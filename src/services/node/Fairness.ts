@@ -1,8 +1,8 @@
 /**
  * Interfaces for the rules that share a node fairly between callers. Without such rules, a node has
  * only overall limits, and serves requests in the order of arrival. The rules reach the node with
- * each request, in its `Origin`. So a port that accepts limited tokens can supply them without any
- * option on the node.
+ * each request, in its `Origin`. So a listener whose clients have tokens with limited rights can
+ * supply the rules without any option on the node.
  */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
@@ -90,8 +90,8 @@ export class Holdings {
 }
 
 /**
- * Stands in for the pacing of writes in the node's list of parts, because the pacing itself is only
- * created when a request first needs it.
+ * A part of the node that forwards `observe` to the `Pacing` of writes. The node's list of parts is
+ * fixed at the start, but the `Pacing` is created only when a request first needs it.
  */
 export class PacedWrites {
   pacing: Pacing | undefined

@@ -55,8 +55,8 @@ export interface Options {
   /** Turns off the refusals for lack of memory, so that a large state can end the process. */
   readonly ignoreMemory?: boolean
   /**
-   * Keeps the cluster at its feature levels and versions of machines, so that the previous program
-   * can come back. One member with this option is enough. Default false.
+   * Keeps the cluster at its feature levels and versions of machines, so that you can roll back to
+   * the previous program. One member with this option is enough. Default false.
    */
   readonly holdUpgrades?: boolean
 }

@@ -22,8 +22,8 @@ import type { PendingRequests } from "./waiting/PendingRequests.ts"
 /** The node calls each hook on all parts, in the order of their list. */
 export interface NodePart extends Applier.Listener {
   /**
-   * Called after each turn of the node's main loop, except for those that `isRoutine` in
-   * `loops/TurnLoop.ts` excludes.
+   * Called after each turn of the node's main loop, except for routine turns (see `isRoutine` in
+   * `loops/TurnLoop.ts`).
    */
   readonly observe?: (state: NodeState, nowMs: number) => void
   readonly topics?: Topics

@@ -82,8 +82,9 @@ export interface NodeParts extends MainLoops, Pick<SnapshotWork.SnapshotWork, "c
   /** Raises the feature level, and refuses commands that need a higher one. */
   readonly levels: FeatureLevels
   /**
-   * Writes the id of the timeline, which is new after each creation, restore or recovery of the
-   * cluster. Requests wait until it is written.
+   * Writes the *timeline id* into the log. That id is new after each creation, restore or recovery
+   * of the cluster, so that clients can tell its histories apart. Requests wait until it is
+   * written.
    */
   readonly timelines: Timelines
   /** Writes the leader's time into the log, for the machines that use it. */
@@ -100,7 +101,10 @@ export interface NodeParts extends MainLoops, Pick<SnapshotWork.SnapshotWork, "c
   readonly newServer: NewServer.NewServer
 
   readonly subscriptions: Subscriptions
-  /** Paces the writes of clients with limited tokens, so that each team gets a fair share. */
+  /**
+   * Paces the writes of clients whose tokens have limited rights, so that each token gets a fair
+   * share.
+   */
   readonly pacedWrites: PacedWrites
   /** Keeps the commands that the leader runs before they are in the log, such as SQL writes. */
   readonly earlyCommands: EarlyCommands

@@ -92,7 +92,7 @@ export interface Service extends NodeRequests {
    * or not. Its state may be behind the leader's.
    *
    * The stream ends with an error when the node stops, or when it has heard no leader for five
-   * election timeouts and their grace. The caller can then continue at another server, from the
+   * election timeouts plus a grace period. The caller can then continue at another server, from the
    * last position that it received. Other streams may emit the same array, so don't change a
    * message.
    *

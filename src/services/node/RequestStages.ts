@@ -1,6 +1,7 @@
 /**
- * The path of a request into a node. Commands pass these stages as a batch, and a single command is
- * a batch of one:
+ * The path of a request into a node. The *timeline* is the cluster's history since its creation or
+ * its last restore or recovery. An *envelope* is a header that names the client's schemas. Commands
+ * pass these stages as a batch, and a single command is a batch of one:
  *
  * 1. **Hold** until the id of the timeline is in the log (`Timelines.ts`), and then until any
  *    switch of versions has ended.
@@ -74,8 +75,8 @@ const entering = (parts: NodeParts): CommandRequests.Enter => {
     }
     if (admitted < proposals.length) proposals.length = admitted
     if (admitted === 0) return proposals
-    // The pacing of an origin's writes may drop some commands of a batch. The remaining ones would
-    // then keep the whole buffer alive, so such a batch is copied.
+    // If the caller has an `origin`, its writes are paced, which may drop some commands of a batch.
+    // The remaining ones would then keep the whole buffer alive, so such a batch is copied.
     const staysWhole = origin === undefined || admitted === 1
     if (!sharesMemory || !staysWhole || !fillTheirMemory(proposals)) {
       // Copy the bytes, because the node may still send a command from its log long after the

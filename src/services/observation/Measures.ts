@@ -12,7 +12,7 @@ import * as Histogram from "./Histogram.ts"
 /**
  * The reason why a request was refused. It was not applied. `StoreFull` stands for a `DiskFull`
  * with `isStoreFull`, and `QuotaFull` for a command that found no room in a quota. `Forbidden`
- * counts requests beyond the rights of a limited token.
+ * counts requests that the caller's token has no right to make.
  */
 export type Refused =
   | "NotLeader"

@@ -1,4 +1,6 @@
-/** Reads the durations of options and flags, so that programs and commands take the same texts. */
+/**
+ * Parses durations, so that a program's options and the command line's flags accept the same texts.
+ */
 import * as Duration from "effect/Duration"
 import type * as KnownOptions from "./KnownOptions.ts"
 
@@ -91,7 +93,7 @@ export type WithUnits<O> = {
   readonly [K in keyof O]: K extends TimeName ? (number extends O[K] ? O[K] | Ms : O[K]) : O[K]
 }
 
-/** Applies `normalized` to all times among `options`. */
+/** Applies `normalized` to each option whose name ends in `Ms`, `MsMin` or `MsMax`. */
 export const allNormalized = <O extends object>(options: WithUnits<O>): O => {
   const changed = Object.entries(options)
     .filter(([name, value]) => isTimeName(name) && typeof value !== "number")

@@ -1,6 +1,6 @@
 /**
  * Refuses unknown options with a defect or an exception, for functions whose error type has no case
- * for that.
+ * for a wrong option.
  */
 import * as Effect from "effect/Effect"
 import { type Names, problem } from "../../support/KnownOptions.ts"

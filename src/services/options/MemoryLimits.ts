@@ -54,8 +54,8 @@ export const hardLimit = (reported: number, read: (path: string) => string = rea
 
 /**
  * Returns the process's resident memory other than objects and buffers. It leaves out pages of
- * mapped files, which Linux can reclaim. Call it at the start, because the resident size stays high
- * after data was freed.
+ * mapped files, which Linux can reclaim. Call it when the process starts, because the resident size
+ * stays high after data was freed.
  */
 export const restBytes = (): number => {
   const { external, heapUsed, rss } = process.memoryUsage()

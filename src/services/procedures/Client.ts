@@ -80,8 +80,8 @@ const outcomesOf = ({ errorSchema }: Procedure): Outcomes => {
 }
 
 /**
- * Marks a payload that `RpcServer` has received. The sender has already filled in its defaults, so
- * this client must not fill in any more.
+ * A marker that is passed along with a payload that `RpcServer` has received. The sender has
+ * already filled in its defaults, so this client must not fill in any more.
  */
 const received = Symbol.for("titan/Machine/received")
 

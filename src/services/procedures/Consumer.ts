@@ -1,4 +1,7 @@
-/** Runs a program's consumer on each of its servers, while that server leads (`Delivery.ts`). */
+/**
+ * Runs a *consumer*: a program's handler for a machine's events, whose position the cluster stores.
+ * Every server starts the consumer, but only the leader delivers events to it (`Delivery.ts`).
+ */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
@@ -76,8 +79,8 @@ const hostKey = Symbol.for("titan/Machine/host")
 export const withHost = <C extends object>(client: C, host: Host): C => Object.assign(client, { [hostKey]: host })
 
 /**
- * The names of the consumers on each server. Two consumers of one name would share a position, and
- * so skip each other's events.
+ * The names of the consumers on each server, to refuse duplicates. Two consumers of one name would
+ * share a position, and so skip each other's events.
  */
 const running = new WeakMap<OnEachNode, Set<string>>()
 

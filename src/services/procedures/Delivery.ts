@@ -1,7 +1,9 @@
 /**
- * Gives the events of a machine to one consumer, during one term of a leader. It calls the local
- * node directly instead of using a client. So it needs no token, and once this server has lost the
- * leadership, it can no longer store the consumer's position.
+ * Delivers a machine's events to one *consumer*, a handler of the program, during one term of a
+ * leader. The consumer's *position*, the log index up to which it has handled events, is stored
+ * through the log. It calls the local node directly instead of using a client. So it needs no
+ * token, and once this server has lost the leadership, it can no longer store the consumer's
+ * position.
  */
 import * as Cause from "effect/Cause"
 import type * as Clock from "effect/Clock"
@@ -268,8 +270,8 @@ export class Delivery<R> {
   /** Registers the consumer and delivers its events. Returns only if an operator drops it. */
   readonly run: Effect.Effect<void, never, R> = Effect.gen({ self: this }, function*() {
     const { consumer, hooks: { consumers } } = this.#parts
-    // Wait until `ConsumerOpenings.ts` has registered the consumer. While it can't, it records the
-    // reason in the consumer.
+    // Wait until `ConsumerOpenings.ts` has registered the consumer. While that module can't do so,
+    // it writes the reason to `consumer.waitsBecause`.
     yield* this.#waitWhile(
       () => consumers.progressOf(consumer.name) === undefined,
       Effect.timeoutOption(this.#nextChange, lookEveryMs)

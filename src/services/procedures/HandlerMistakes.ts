@@ -1,10 +1,11 @@
 /**
- * Makes the compiler's error for a wrong handler begin with its cause. Otherwise, the compiler
- * first prints the whole types of the handler, of its `Result` and of the transition, several times
- * over.
+ * Makes TypeScript's error for a handler with a wrong type begin with the cause. Otherwise, the
+ * compiler first prints the whole types of the handler, of its `Result` and of the transition,
+ * several times over.
  *
- * The error for a missing property is the only one that begins with a text that we can choose. So
- * each cause is written as the name of a property, which the wrong handler is required to have.
+ * Only the compiler's error for a missing property begins with a text that a library can choose:
+ * the property's name. So each cause is written as the name of a property, and the types require a
+ * wrong handler to have that property.
  */
 import type * as Result from "effect/Result"
 import type { Applied } from "../StateMachine.ts"

@@ -103,10 +103,10 @@ export const replies = (all: ReadonlyArray<Procedure>): Schema.Codec<AnyReply, u
   Schema.Union(all.flatMap(repliesOf))
 
 /**
- * Makes an RPC client send a command's payload as `[version, payload]`. Otherwise a browser's call
- * wouldn't state its version, and a server would take an old command without converting it. The
- * version isn't a field of the payload, because an old server would ignore an unknown field,
- * whereas it refuses a pair.
+ * Makes an RPC client send a command's payload as `[version, payload]`. Otherwise a call from an
+ * RPC client, such as a browser, wouldn't state the machine's version, and a server would take an
+ * old command without converting it. The version isn't a field of the payload, because an old
+ * server would ignore an unknown field, whereas it refuses a pair.
  */
 const paired = (payloadSchema: Procedure["payloadSchema"], version: number): Procedure["payloadSchema"] =>
   Schema.Tuple([Schema.Literal(version), payloadSchema]).pipe(

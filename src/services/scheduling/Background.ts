@@ -1,6 +1,6 @@
 /**
- * Runs long background work in *slices*, the pieces between two of its yields, and pauses between
- * them while commands arrive. A command needs about eight turns of the servers' event loops.
+ * Runs long background work in *slices*, the stretches from one yield to the next. While commands
+ * arrive, it pauses between slices. A command needs about eight turns of the servers' event loops.
  * Without the pauses, it would wait for a slice in each of those turns.
  */
 import * as Effect from "effect/Effect"

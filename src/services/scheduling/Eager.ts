@@ -13,7 +13,7 @@ type Operation = (...given: ReadonlyArray<never>) => Effect.Effect<unknown, unkn
 
 /**
  * Turns an eager function into an ordinary one, which does nothing until its effect runs. A service
- * exposes the ordinary one, and `of` finds the eager one behind it.
+ * exposes the ordinary function, and this module's `of` retrieves the eager function from it.
  */
 export const lazy = <P extends ReadonlyArray<unknown>, A, E = never>(
   eager: (...given: P) => Effect.Effect<A, E>

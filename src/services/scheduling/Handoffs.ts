@@ -13,9 +13,9 @@ type Task = () => void
 let following: Array<Task> | undefined
 
 /**
- * Calls `handle`, and then runs the work that it has passed to mailboxes. Use it only directly in a
- * callback of Node's event loop. Any other caller may be in the middle of a change, which that work
- * must not see.
+ * Calls `handle`, and then runs the loops of the mailboxes to which `handle` has offered items. Use
+ * it only directly in a callback of Node's event loop. Any other caller may be halfway through
+ * changing some state, which those loops must not see.
  */
 export const asEvent = (handle: Task): void => {
   if (following !== undefined) return handle()

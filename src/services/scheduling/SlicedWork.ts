@@ -37,8 +37,8 @@ const sliceUnits = 2000
 
 /**
  * Says when a slice ends. Counts work instead of reading a clock, so that a simulation with the
- * same seed always does the same. All operations of one store share it, because many small ones
- * take as long as a large one.
+ * same seed always does the same. All operations of one key-value store share a `Pace`, because
+ * many small operations take as long as a large one.
  */
 export class Pace {
   #left = sliceUnits

@@ -15,9 +15,9 @@ export const framed = (bytes: Uint8Array): Uint8Array => {
 }
 
 /**
- * Contents up to this size are copied into one piece with their length. A larger frame may hold a
- * database page, so its length and its content stay separate pieces, and a storage can recognize
- * the page.
+ * A frame with at most this many bytes of content is emitted as one piece: its length and a copy of
+ * the content. A larger frame may hold a database page, so its length and its content stay separate
+ * pieces, and a storage can recognize the page.
  */
 const copiedBytesMax = 4095
 

@@ -1,6 +1,8 @@
 /**
  * The interfaces of a storage whose snapshots share the pages of databases
- * (`decisions/shared-pages.md`). The bytes of a snapshot are the same with any storage.
+ * (`decisions/shared-pages.md`). The bytes of a snapshot are the same with any storage. A
+ * *decorator* is a program's own wrapper around one of Titan's services, which may read or change
+ * those bytes.
  */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"

@@ -18,8 +18,9 @@ export interface Gap {
 }
 
 /**
- * A gap may last longer by this many times the grace. Each election may be delayed by the grace
- * once, and this allows for two failed elections and a successful one.
+ * Before a gap counts as too long, it is allowed this multiple of the grace in addition. Each
+ * election may be delayed by the grace once, and this allows for two failed elections and a
+ * successful one.
  */
 const gracesMax = 3
 

@@ -4,7 +4,10 @@ import type { Limit, LimitPart } from "./SharedFields.ts"
 
 export type { Limit, LimitPart }
 
-/** The name of the limit on a server's live memory, which leaves room for a snapshot. */
+/**
+ * The name of the limit on a server's live memory, which is set low enough that a snapshot still
+ * fits.
+ */
 export const statesLimitName = "state-memory-bytes"
 export const statesWords = "the memory for replicated state"
 
@@ -23,7 +26,10 @@ export const statesAdvice = ({ isOfContainer, parts: [largest] = [] }: Limit): s
     : `${expiry}${restart}, or with a state machine that has the option shrinks; without it, even commands that remove data are refused`
 }
 
-/** The phrase with which messages say what a full store does. Small writes may still fit. */
+/**
+ * The words that messages use for a full store. They avoid "all writes", because small writes may
+ * still fit.
+ */
 export const whenStoreFull = "refuses writes that need more room than is left"
 
 export const usedShare = ({ max, used }: Limit): number => max > 0 ? used / max : 1

@@ -1,7 +1,10 @@
 /** The status of the state machines beside the store. */
 import * as Schema from "effect/Schema"
 
-/** The result of a comparison of the servers' copies. Equal copies have the same `hash`. */
+/**
+ * The result of a comparison of the servers' copies of a SQL database. Equal copies have the same
+ * `hash`.
+ */
 export const Comparison = Schema.Struct({
   revision: Schema.Int,
   hash: Schema.String,

@@ -70,7 +70,7 @@ export interface Status extends CoreStatus, SharedFields {
   readonly receiving: Receiving | undefined
   /** This server's connections to the other members. */
   readonly peers: ReadonlyArray<Contact>
-  /** The wall clock of this machine, in milliseconds since 1970. */
+  /** The wall clock of this host, in milliseconds since 1970. */
   readonly timeMs: number
   /** True if the node accepts no more work, because its disk failed or it is closing. */
   readonly isStopped: boolean

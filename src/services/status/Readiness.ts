@@ -4,9 +4,10 @@
  *
  * A server is **alive** unless a restart would help. A missing leader, a full disk or a lost
  * majority therefore never count. A server is **ready** if it can serve or redirect clients. An
- * election usually ends in moments, and every server goes through it at the same time. If it made
- * servers unready, a load balancer would have none left. So it counts only after `electionsMax` of
- * the longest election timeouts, and their grace.
+ * election usually ends in moments, and every server goes through it at the same time. If an
+ * election made servers unready, a load balancer would have none left. So a missing leader counts
+ * only after `electionsMax` of the longest election timeouts, plus the extra time (*grace*) that
+ * servers add to their timeouts after delays.
  */
 import * as Configuration from "../../domain/Configuration.ts"
 import type { NodeId } from "../../domain/NodeId.ts"

@@ -73,7 +73,7 @@ const addedFields = {
   peers: Schema.optionalKey(Schema.Array(Peer)),
   electionTimeoutMsMin: Schema.optionalKey(Schema.Int),
   electionTimeoutMsMax: Schema.optionalKey(Schema.Int),
-  /** The wall clock of its machine, in milliseconds since 1970. */
+  /** The wall clock of the server's host, in milliseconds since 1970. */
   timeMs: Schema.optionalKey(Schema.Int),
   /**
    * The work at which the state machine has stalled, and for how many milliseconds; null if it

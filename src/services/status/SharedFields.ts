@@ -38,11 +38,11 @@ const Limit = Schema.Struct({
   parts: Schema.optionalKey(Schema.Array(LimitPart)),
   /** The server whose memory sets `max`. */
   server: Schema.optionalKey(Schema.String),
-  /** True if the memory of that server's container or machine sets `max`, and not its heap. */
+  /** True if the memory of that server's container or host sets `max`, and not its heap. */
   isOfContainer: Schema.optionalKey(Schema.Boolean),
   /**
-   * The names of the background tasks that were stopped for lack of this memory, and have not
-   * succeeded since.
+   * For the limit on memory: the names of the background tasks that were stopped because memory ran
+   * short, and have not succeeded since.
    */
   stopped: Schema.optionalKey(Schema.Array(Schema.String))
 })
@@ -83,8 +83,8 @@ const Archiving = Schema.Struct({
   /** The latest snapshot that this server sees in the archive, and for how long it has known it. */
   snapshot: Schema.optionalKey(Schema.Struct({ index: Schema.Int, timeMs: Schema.Finite, knownMs: Schema.Finite })),
   /**
-   * The time since this server began a new history in the archive, because its log doesn't continue
-   * the archived one.
+   * The time since this server started a new sequence of entries in the archive. It does so if its
+   * log doesn't continue the archived entries.
    */
   forkAgeMs: Schema.optionalKey(Schema.Finite),
   /**
@@ -148,7 +148,7 @@ export const sharedFields = {
   waitingJoins: Schema.optionalKey(Schema.Array(Schema.Struct({ id: Schema.String, reason: Schema.String }))),
   /**
    * The states of your own machines that did not fit their schemas when they were last checked. A
-   * limited token sees none.
+   * token with limited rights sees none.
    */
   unfitStates: Schema.optionalKey(Schema.Array(UnfitState)),
   /**

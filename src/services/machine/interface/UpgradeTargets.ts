@@ -15,8 +15,9 @@ export const versionedIn = (machine: Service): ReadonlyArray<Versioned> =>
   })
 
 /**
- * Servers tell each other which machines they have, each with a number. Returns the name of the
- * extra item in that list whose number is the newest version of the machine `name`.
+ * Servers send each other a list of their machines, with a number for each name. A machine with
+ * several versions adds an extra item, whose number is its newest version. Returns the name of that
+ * item for the machine `name`.
  */
 export const announcedName = (name: string): string => `titan/version/${name}`
 

@@ -1,4 +1,4 @@
-/** Shows a node the schemas that a typed machine shares with its clients. */
+/** Types through which a node reads the schemas that a typed machine shares with its clients. */
 import type * as Schema from "effect/Schema"
 import type { Role } from "../../errors/RaftErrors.ts"
 import type { Limit } from "../encoding/LongNumbers.ts"
@@ -17,8 +17,8 @@ export interface VersionSchema {
   }
   readonly codecs: { readonly command: Codec<unknown> }
   /**
-   * Makes codecs for these schemas with the copy of Effect that defined them. The node of
-   * `titan-raft/promise` has another copy of Effect.
+   * Makes codecs for these schemas with the copy of Effect that defined them. That copy may not be
+   * the node's, because `titan-raft/promise` brings its own.
    */
   readonly maker: CodecMaker
   readonly limits?: { readonly command: Limit | undefined }

@@ -47,8 +47,8 @@ const stringifyWithoutStack = (root: unknown): string => {
 
 /**
  * Returns the same text as `JSON.stringify` with an unlimited stack, or throws the same error. With
- * `settles`, it also accepts a value that still contains finished drafts (`JsonDraft.ts`), which
- * can happen with legacy drafts.
+ * `settles`, it also accepts a value that still contains finished drafts (`JsonDraft.ts`). The
+ * drafts of feature levels below 3 can leave such proxies in a state.
  */
 export const stringify = (value: unknown, settles = false): string => {
   try {

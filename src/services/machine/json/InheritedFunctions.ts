@@ -1,8 +1,9 @@
 /**
  * Keeps a state machine from writing to the functions that every object inherits.
  *
- * For the name "constructor", `state.users[name] ??= {}` gives the global `Object`. A write to it
- * is in no snapshot, and one to a field such as `entries` breaks the whole process.
+ * For the name "constructor", `state.users[name] ??= {}` gives the global `Object`. No snapshot
+ * would contain a write to that function, and overwriting a field such as `Object.entries` breaks
+ * the whole process.
  */
 
 interface Lent {

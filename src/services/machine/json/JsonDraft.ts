@@ -146,7 +146,7 @@ export function* checking(value: object, name: string): Generator<void, void> {
 /** If `value` is a finished draft, returns its plain JSON. Returns any other object unchanged. */
 export const settled = (value: object): object => drafts.get(value)?.finished ?? value
 
-/** The changes of one object or array. The draft that a function gets is a proxy in front of it. */
+/** The changes of one object or array. A draft is a proxy that forwards to this class. */
 class Changes {
   /**
    * The draft's own copy of the object. It stays empty as long as the function only reads single
@@ -238,7 +238,7 @@ class Changes {
     return value
   }
 
-  /** Returns the changed value, or the one before if nothing has changed. */
+  /** Returns the changed value, or `#base` if nothing has changed. */
   *finish(path: string): Finishing {
     if (this.finished !== undefined) return this.finished
     const base = this.#base

@@ -18,7 +18,7 @@ export type Filled = ReadonlyArray<string>
  */
 const notes = new WeakMap<object, Filled>()
 
-/** Returns a field's default. It ignores that of a literal such as `_tag`, which never varies. */
+/** Returns a field's default. A literal such as `_tag` never varies, so its default is ignored. */
 export const defaultOf = (ast: SchemaAST.AST): Effect.Effect<unknown, unknown> | undefined =>
   ast._tag === "Literal" ? undefined : ast.context?.constructorDefault
 
@@ -54,9 +54,9 @@ export interface Field {
 }
 
 /**
- * Returns the fields that defaults have filled: those in the constructor's result `made` that its
- * argument `given` lacks. Without `given`, it returns all fields with a default. It doesn't look
- * inside a transformation.
+ * Returns the fields that defaults have filled: those that `made` has and `given` lacks. `given` is
+ * the argument of the schema's constructor, and `made` is its result. Without `given`, it returns
+ * all fields with a default. It doesn't look inside a transformation.
  */
 export const fieldsOf = (ast: SchemaAST.AST, made: unknown, given?: unknown, at = ""): ReadonlyArray<Field> => {
   if (given === made || typeof made !== "object" || made === null || ast.encoding !== undefined) return []

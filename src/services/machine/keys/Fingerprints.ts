@@ -1,6 +1,7 @@
 /**
- * Computes the *fingerprint* of a command with an idempotency key: a hash of its payload. The same
- * key with the same fingerprint is a repetition, and with another one it is a reused key.
+ * Computes the *fingerprint* of a command with an idempotency key: a hash of its payload. A command
+ * that repeats both a key and its fingerprint is a retry. The same key with another fingerprint is
+ * a mistake: the key was reused for a different command.
  *
  * The hash leaves out what a caller can't repeat: the defaults, such as a generated id, and the
  * order of a `Map` or `Set`. Fingerprints are stored, so their computation must never change.

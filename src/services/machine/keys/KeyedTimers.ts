@@ -1,6 +1,7 @@
 /**
  * Finds timers whose command belongs to a procedure with an idempotency key. Such a command runs
- * without its key, because `apply` never computes keys, so the program should be told.
+ * without its key, because `apply` never computes keys. It is therefore not deduplicated, and the
+ * developer should be warned.
  */
 import * as Predicate from "effect/Predicate"
 import type { Applied } from "../encoding/TypedForms.ts"

@@ -1,4 +1,7 @@
-/** Addresses the requests of a typed client, and puts them into envelopes. */
+/**
+ * Prepares the requests of a typed client. It puts the machine's name before each request, and adds
+ * an *envelope*: a header that says which schemas the client expects of the server.
+ */
 import * as Effect from "effect/Effect"
 import type * as Stream from "effect/Stream"
 import { bound } from "../../composition/BoundService.ts"
@@ -53,8 +56,9 @@ const withoutEnvelopes = <E1, E2, E3, E4>(
 export const unchecked: Connect = (target, machine) => withoutEnvelopes(bound(target), target, machine)
 
 /**
- * Titan's requests lie in a shared buffer. A function that the program has supplied may keep a
- * request, or transfer its whole `buffer` to a worker, so such a function gets a copy.
+ * Wraps `send` so that it gets a copy of each request, unless it is one of Titan's own functions.
+ * Several requests share one buffer. A function that the program has supplied may keep a request,
+ * or transfer its whole `buffer` to a worker.
  */
 const withOwnMemory = <A>(send: (request: Uint8Array, options?: object) => A, self: object): typeof send =>
   Envelope.isPassing(send) ? send : (request, ...options) => send.call(self, request.slice(), ...options)

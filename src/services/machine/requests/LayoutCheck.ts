@@ -1,6 +1,8 @@
 /**
- * Decides which requests and replies a client can exchange with a server. The layouts are compared
- * once. Only if they conflict is each value looked at, because it may not use the changed part.
+ * Decides which requests and replies a client can exchange with a server. It compares the *layouts*
+ * of both sides once, that is, the descriptions of how their schemas encode values. If the layouts
+ * conflict, it checks each value, because a value that doesn't use the conflicting part is still
+ * safe.
  */
 import * as Equal from "effect/Equal"
 import * as Result from "effect/Result"
@@ -25,7 +27,7 @@ export interface LayoutCheck {
   readonly request: Check
   /**
    * Returns the command if it passes `request`, or else a copy without the `undefined` fields that
-   * the server lacks. Returns `undefined` if that doesn't help.
+   * the server lacks. Returns `undefined` if the copy fails the check too.
    */
   readonly fitting: (command: Uint8Array) => Uint8Array | undefined
   /**
@@ -149,8 +151,8 @@ const additionCheck = ({ from, maker, schema, to }: Direction): Check | undefine
 
 /**
  * Does on the server what `additionCheck` does on the client, because clients of 0.5.0 lack that
- * check. Their envelopes only repeat the server's fingerprint, so nothing but the command itself
- * shows that their schema has a further field.
+ * check. Their requests carry only the hash of the server's own layouts, so nothing but the command
+ * itself shows that the client's schema has an extra field.
  */
 export const unknownFieldCheck = ({ maker, schemas }: Layouts.VersionSchema): Check | undefined => {
   if (!describe(schemas.command).nodes.some(({ _tag }) => _tag === "Struct")) return undefined

@@ -1,7 +1,8 @@
 /**
- * The client's side of envelopes (`Envelope.ts`), in which a request names the layouts of the
- * schemas that it expects of the server. A client expects the layouts that it heard last, and at
- * first its own, so equal programs need no handshake. A server with other layouts answers a query
+ * The client's side of envelopes (`Envelope.ts`). An *envelope* is a request's header. It names the
+ * *layouts* that the client expects of the server: descriptions of how its schemas encode values. A
+ * client expects the layouts that the server last reported. At first it expects layouts from its
+ * own program, so equal programs need no handshake. A server with other layouts answers a query
  * anyway, and the client checks the answer. A command is applied only if the server has the layouts
  * that the command names.
  */
@@ -88,8 +89,9 @@ const keyKnown = <A>(): Effect.Effect<A, OutcomeUnknown> =>
   ))
 
 /**
- * Adds a likely reason to the reply of a leader that can't read a command: its feature level or its
- * idempotency key. Only the client can tell, because an older leader doesn't know these marks.
+ * Adds a likely reason to the reply of a leader that can't read a command: the command is marked
+ * with a feature level or an idempotency key. Only the client can give that reason, because an
+ * older leader doesn't know these marks.
  */
 const explained = (command: Uint8Array, reply: Uint8Array): Uint8Array => {
   const isOfEarlierTitan = areSame(reply, Reply.withoutReason)
@@ -213,8 +215,8 @@ export class LayoutNegotiation {
         //
         // If the reply has other layouts than expected, retry with those.
         //
-        // If it has the expected layouts, retry once, because the session may only have repeated an
-        // earlier leader's refusal.
+        // If it has the expected layouts, retry once, because the reply may be an earlier leader's
+        // refusal that the client's session has stored.
         const mayWork = noticed === undefined
           ? expected.version > 1 && actual.version === 1
           : actual !== expected || attempt === 1
@@ -259,7 +261,7 @@ export class LayoutNegotiation {
 
 /**
  * Returns a function that gives the negotiation for a target and a machine. It caches them, because
- * a program may call `on` for each request.
+ * a program may create a new typed client with `on` for each request.
  */
 export const finder = (
   versionSchemas: Layouts.VersionSchemas

@@ -1,4 +1,7 @@
-/** The layouts with which a server reads a request and writes its reply. */
+/**
+ * The layouts with which a server reads a request and writes its reply. A *layout* describes how a
+ * schema encodes its values, so that a client and a server can compare their schemas.
+ */
 import * as Schema from "effect/Schema"
 import { jsonBytes } from "../encoding/JsonBytes.ts"
 import { describe, SchemaLayout } from "../encoding/SchemaLayout.ts"

@@ -1,8 +1,9 @@
 /**
- * The server's side of envelopes (`Envelope.ts`), for one machine with schemas. The leader converts
- * a command before it appends it, so the log has only commands of the running version. A client
- * that sends no envelope counts as the oldest version of the program. It can't check the layout of
- * replies itself, so the server does.
+ * The server's side of envelopes (`Envelope.ts`), for one machine with schemas. An *envelope* is a
+ * request's header. It names the client's version, and the *layouts* (the encodings of the schemas)
+ * that the client expects. The leader converts a command before it appends it, so the log has only
+ * commands of the running version. A client that sends no envelope counts as the oldest version of
+ * the program. Such a client can't check the layout of replies itself, so the server does.
  */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
@@ -35,7 +36,8 @@ export interface Translated {
 }
 
 /**
- * The layouts that this server offers to a client, with the checks and notices derived from them.
+ * The layouts that this server offers to a client, with the checks derived from them. `tell` puts
+ * the layouts before a reply, so that the client learns them.
  */
 interface Offer {
   readonly fingerprint: Uint8Array
@@ -124,7 +126,8 @@ export class Translator {
   /**
    * Returns true if a request passes without a comparison of layouts. That holds for a request
    * without an envelope while the oldest version runs. It also holds at version 1 if the program
-   * has a wrapper, which may itself convert the requests of other clients.
+   * has wrapped the machine in its own code, which may itself convert the requests of other
+   * clients.
    */
   #isUnchecked(kind: Layouts.Kind, running: Layouts.VersionSchema, client: number | undefined): boolean {
     return client === undefined
@@ -163,7 +166,8 @@ export class Translator {
   command(bytes: Uint8Array, head: Uint8Array = bytes): Translated {
     const translated = this.#converted(bytes, head, this.#running)
     const { matchKey } = this.#versionSchemas
-    // With a wrapper, the leader can't decode the command, and so can't compute its key.
+    // If the program has wrapped the machine, the leader can't decode the command, and so can't
+    // compute its key.
     if (matchKey === undefined || translated.refusal !== undefined || !this.#seesClientBytes.command) return translated
     const matched = matchKey(translated.command, (Envelope.versionOf(head) ?? 1) > this.#running.version)
     return matched === undefined ? translated : joined(matched, translated)
@@ -230,8 +234,8 @@ export class Translator {
       return reply === begun.value ? begun : Effect.succeed(reply)
     }
     return Effect.flatMapEager(begun, (reply) =>
-      // A wrapped query can take so long that the version switches meanwhile. It is then unknown
-      // which version has answered, so ask again.
+      // A query that the program has wrapped can take so long that the version switches meanwhile.
+      // It is then unknown which version has answered, so ask again.
       running === this.#running
         ? Effect.succeed(this.#checked(head, query, reply))
         : this.query(query, ask, read, head))

@@ -92,8 +92,8 @@ export const areEqual = <K, V>(
 }
 
 /**
- * The entries that this process has added to sorted maps, less the removed ones. The change during
- * a command estimates the growth of its machine (`MemoryKeeper.ts`).
+ * Counts the entries that this process has added to sorted maps, minus those it has removed.
+ * `MemoryKeeper.ts` uses the count's change during a command to estimate how much the machine grew.
  */
 export const tally: { entries: number } = { entries: 0 }
 

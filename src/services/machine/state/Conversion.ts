@@ -1,7 +1,8 @@
 /**
- * Runs a conversion between a state and its tree (`Tree.ts`), without recursion. It works in
- * *slices*: short stretches between which the server can do other work. Effect's parsers can't do
- * this job: they block the event loop until they end, and reorder fields to match the schema.
+ * Runs a conversion between a state and its *tree*, the plain form that a snapshot stores
+ * (`Tree.ts`). The conversion uses no recursion. It works in *slices*: short stretches between
+ * which the server can do other work. Effect's parsers can't do this job: they block the event loop
+ * until they end, and reorder fields to match the schema.
  */
 import * as Schema from "effect/Schema"
 import type * as SchemaAST from "effect/SchemaAST"
@@ -51,7 +52,8 @@ interface Findings {
   /** True once a field is marked as a default (`Defaults.ts`). */
   hasDefaults?: boolean
   /**
-   * Counts the parts that their schema refuses, and that are stored without it (`ExactState.ts`).
+   * Counts the parts that their schema refuses, and that are stored without the schema
+   * (`ExactState.ts`).
    */
   unfit: number
   /** True once a part was accepted only because the filters in `excused` are ignored. */
@@ -86,7 +88,10 @@ export interface Run extends Pick<Encoding, "excused" | "marksDefaults" | "notes
    * before the transformation has to be restored exactly.
    */
   encoded?: unknown
-  /** The schema whose latest tree was read back successfully, so that it needn't be read again. */
+  /**
+   * The schema of the tree that was last written and then decoded again as a test. A caller can
+   * skip its own test of that tree.
+   */
   readBack?: SchemaAST.AST | undefined
 }
 

@@ -1,4 +1,4 @@
-/** Finds out what a restarted server would have in place of a value. */
+/** Copies a value as a snapshot and a restore would, and checks that the copy equals the value. */
 import * as BigDecimal from "effect/BigDecimal"
 import * as DateTime from "effect/DateTime"
 import * as Equal from "effect/Equal"

@@ -1,6 +1,7 @@
 /**
- * Converts values of declared types. As in SchemaBinary, all collections are stored as arrays, so
- * that a schema may replace one with another.
+ * Converts between a state and its stored form for the types that Effect's Schema calls
+ * declarations, such as `Map`, `Option` and `Date`. As in SchemaBinary, all collections are stored
+ * as arrays, so that a schema may replace one with another.
  */
 import * as BigDecimal from "effect/BigDecimal"
 import * as Chunk from "effect/Chunk"
@@ -150,8 +151,8 @@ function* sortCollisions(
 }
 
 /**
- * Gets the hashes of a collection's keys in the order of its items. It finds the stretches of equal
- * hashes, which must be sorted, and notices hashes that are out of order.
+ * Receives the hashes of a collection's keys in the order of its items. It finds the stretches of
+ * equal hashes, which must be sorted, and notices hashes that are out of order.
  */
 class HashOrder {
   /** For each stretch of items with the same hash, maps its first index to its last index. */

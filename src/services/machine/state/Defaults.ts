@@ -33,7 +33,7 @@ const isSame = (small: unknown, tree: unknown, run: Run): boolean => {
   return keys.length === size && keys.every((key) => Object.hasOwn(tree, key) && isSame(small[key], tree[key], run))
 }
 
-/** Returns the tree of the value that a missing field gets, or `absent`. */
+/** Returns the stored form of the field's default, or `absent` if the field has no default. */
 const defaultOf = (writer: Compiler, type: SchemaAST.AST, run: Run): unknown => {
   const struct = new SchemaAST.Objects([new SchemaAST.PropertySignature("value", type)], [])
   try {

@@ -7,8 +7,9 @@
  * unfit part = Box "Unfit" of [fingerprint of the part's schema, raw value]
  * ```
  *
- * A check, a union or a transformation would refuse an unfit part within its value when the
- * snapshot is read. So such a value is stored as unfit as a whole.
+ * An unfit part can lie inside a value whose schema has a check, or is a union or a transformation.
+ * That schema would refuse the part when the snapshot is read, so the whole value is stored as
+ * unfit.
  */
 import * as Schema from "effect/Schema"
 import * as SchemaAST from "effect/SchemaAST"

@@ -1,8 +1,8 @@
 /**
- * Recognizes the values that need no conversion to become a tree (`Tree.ts`): primitives, and
- * structs of them, that fit their schema exactly. Most of a large state is such values, and
- * converting each would cost more than writing its bytes. All other values go through the usual
- * conversion, which also reports the errors.
+ * Recognizes the values that need no conversion to become a *tree*, the plain form that a snapshot
+ * stores (`Tree.ts`). These are primitives and structs of primitives that fit their schema exactly.
+ * Most of a large state is such values, and converting each would cost more than writing its bytes.
+ * All other values go through the usual conversion, which also reports the errors.
  */
 import * as SchemaAST from "effect/SchemaAST"
 import { findFieldId } from "../encoding/SchemaLayout.ts"

@@ -1,7 +1,8 @@
 /**
  * Recognizes the schemas that read a value back exactly as it was written, because they have no
- * transformation, no constructor and no ambiguous union. That holds only for a value that fits the
- * schema, and that doesn't set `Run.isIrregular`.
+ * transformation, no constructor and no ambiguous union. The guarantee covers only values that fit
+ * the schema and have no oddity that a copy would lose, such as a class instance in place of a
+ * struct (`Run.isIrregular`).
  */
 import * as SchemaAST from "effect/SchemaAST"
 import { allParts } from "../encoding/SchemaLayout.ts"

@@ -1,7 +1,9 @@
 /**
  * Keeps the exact value where one of Effect's own schemas would round it or turn it into JSON, as
- * `DurationFromMillis` does. Such a schema is called a *leaf* here. The snapshot stores the encoded
- * form beside the exact value, for a later program with another schema.
+ * `DurationFromMillis` does. Such a schema is called a *leaf* here. The snapshot stores the exact
+ * value together with the encoded form, which a later program needs if it has another schema. Both
+ * go into a `Box`: a wrapper with a type name in the *tree*, the plain form of the state that a
+ * snapshot stores.
  *
  * ```
  * precise value = Box "Precise" of [name of the leaf, encoded tree, raw value]
@@ -121,7 +123,8 @@ const mayExpectJson = (ast: SchemaAST.AST): boolean => {
 }
 
 /**
- * Begins a separate run, so that the findings of a test conversion don't count for the snapshot.
+ * Begins a separate `Run` for a test conversion, so that its counters and warnings don't affect the
+ * snapshot.
  */
 const aside = ({ pace }: Run): Run => begin(new KeyLists(), pace)
 

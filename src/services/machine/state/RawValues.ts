@@ -1,6 +1,7 @@
 /**
- * Converts a value by its type at run time, ignoring its schema. An instance of a class gets a box
- * that names its *kind*: a standard type such as `Map`, or a type that the schema declares.
+ * Converts a value to and from its form in a snapshot by its run-time type, ignoring its schema. An
+ * instance of a class is wrapped in a `Box` that names its *kind*: a standard type such as `Map`,
+ * or a type that the schema declares.
  */
 import * as Redacted from "effect/Redacted"
 import * as Schema from "effect/Schema"

@@ -1,4 +1,7 @@
-/** Derives from a schema the conversions between a state and its tree, on first use. */
+/**
+ * Compiles a schema into conversions between a state and its *tree*, the plain form that a snapshot
+ * stores (`Tree.ts`). Each part of the schema is compiled on first use.
+ */
 import { memoize } from "effect/Function"
 import * as Schema from "effect/Schema"
 import * as SchemaAST from "effect/SchemaAST"

@@ -1,5 +1,6 @@
 /**
- * Writes and reads the state of a machine from `StateMachine.make`.
+ * Writes and reads the state of a machine from `StateMachine.make`. A *tree* is the state converted
+ * to plain data (`Tree.ts`). An *unfit* part is a part of the state that its schema refuses.
  *
  * ```
  * content = "\0tree 1" · tree       from `firstLevel.ownMachines` on; see `state/Tokens.ts`
@@ -57,10 +58,10 @@ export interface StateContent<S> {
   ) => Effect.Effect<S, E>
   /**
    * Writes the bytes by which servers compare their states: it copies the state through `encoding`,
-   * and writes the copy sorted. The copy has only what a snapshot keeps. Without it, a server that
-   * has restarted from a snapshot could differ from one that hasn't, although both are healthy.
-   * `observe` always runs if a part of the state doesn't fit its schema, and may be skipped
-   * otherwise.
+   * and writes the copy sorted. The copy has only what a snapshot keeps. Without copying, a server
+   * that has restarted from a snapshot could differ from one that hasn't, although both are
+   * healthy. `observe` always runs if a part of the state doesn't fit its schema, and may be
+   * skipped otherwise.
    */
   readonly writeSortedCopy: (state: S, encoding: Encoding, observe?: Observer) => Stream.Stream<Uint8Array>
 }
@@ -121,8 +122,8 @@ export const unorderedJson = (value: unknown): Uint8Array =>
 const inOneLine = (text: string): string => text.slice(0, 1000).replace(/\s+/g, " ").toWellFormed()
 
 /**
- * Describes the first part of a state that doesn't fit its schema, if the run has met one. Pass
- * `failure` if the run has failed, to include its reason.
+ * Describes the first part of a state that doesn't fit its schema, if the conversion `run` has met
+ * one. If the conversion has failed, pass its error message as `failure`.
  */
 function* finding(
   schema: Schema.Constraint,
@@ -318,7 +319,7 @@ export const make = <S>(schema: Schema.Codec<S, unknown>): StateContent<S> => {
           return Effect.map(SlicedWork.run(stateOf(schema, tree, reader, run)), (state) => ({ run, state }))
         }
         // Read with all filters first, because they may choose between the members of a union. Only
-        // if that fails, read again without the excused ones.
+        // if that fails, read again and ignore the filters in `excused`.
         const again = (cause: unknown) => excused?.size ? reading(excused) : Effect.die(cause)
         const { run, state } = yield* explained(Effect.catchDefect(reading(), again))
         if (lost !== undefined && run.lost > 0) throw readInPart(lost)

@@ -1,6 +1,7 @@
 /**
- * Decides whether two schemas give equal states the same sorted tree (`ExactState.sorter`). If so,
- * servers can compare their states although one program has added a field.
+ * Decides whether two schemas give equal states the same sorted *tree*, the plain form that servers
+ * hash (`ExactState.sorter`). If so, servers can compare their states although one program has
+ * added a field.
  *
  * An *outline* maps each *place* of a schema, such as `state.orders`, to its *form*: a text that
  * describes how values are written there. A form leaves out what appears in a tree only if a
@@ -101,8 +102,9 @@ class Outliner {
   #structForm(place: string, { indexSignatures, propertySignatures }: SchemaAST.Objects): string {
     for (const { name, type } of propertySignatures) this.add(`${place}.${JSON.stringify(String(name))}`, type)
     for (const [i, { type }] of indexSignatures.entries()) this.add(`${place}[${i}]`, type)
-    // In a struct with an index signature, optional fields count too. A tree stores a declared
-    // field under another key than the same field if only the index signature covers it.
+    // In a struct with an index signature, optional fields count too. Declaring a field changes its
+    // key in the tree, so a schema that declares it and one that covers it only by the index
+    // signature write different trees.
     const fixed = propertySignatures.filter((field) => indexSignatures.length > 0 || !staysAbsent(field))
     return JSON.stringify([
       fixed.map((field) => [String(field.name), isOwnKey(field) || wholeForm(new SchemaAST.Objects([field], []))])

@@ -1,8 +1,9 @@
 /**
  * Converts structs and records, and keeps the order of their properties.
  *
- * In a tree, the key of a field is its name, or "\0" and its id if the name does not identify it.
- * Other keys that begin with "\0" get a second one.
+ * In a *tree*, the plain form that a snapshot stores, a field's key is usually its name. If the
+ * name doesn't identify the field, the key is "\0" followed by the field's numeric id. A record's
+ * key that begins with "\0" is escaped with a second "\0".
  */
 import * as SchemaAST from "effect/SchemaAST"
 import { findFieldId } from "../encoding/SchemaLayout.ts"

@@ -1,6 +1,7 @@
 /**
- * Converts times. Effect's arithmetic can give a `DateTime` any number of milliseconds, but
- * SchemaBinary restores only whole ones within the range of a `Date`. Other times are *irregular*.
+ * Converts times to and from their form in a snapshot. Effect's arithmetic can give a `DateTime`
+ * any number of milliseconds, but SchemaBinary restores only whole ones within the range of a
+ * `Date`. Other times are *irregular*.
  *
  * ```
  * time = bytes of SchemaBinary
@@ -65,7 +66,7 @@ export const dateTime = (schema: Schema.Codec<DateTime.DateTime, unknown>, isSor
   }
 }
 
-/** Converts a zone whose offset its schema can't encode, such as a fraction. */
+/** Converts a time zone with an offset that Effect's schema can't encode, such as a fraction. */
 export const offset = ({ isWriting }: Compiler): Convert => (value, run) => {
   if (!isWriting) return DateTime.zoneMakeOffset(Number(value))
   if (!DateTime.isTimeZoneOffset(value)) return expected("an offset")

@@ -1,5 +1,6 @@
 /**
- * The stored form of a tree.
+ * The bytes in which a snapshot stores a *tree*: a state that is converted to plain data
+ * (`Tree.ts`). The tree is flattened to tokens, which are written in *pieces* of about 64 KiB.
  *
  * ```
  * tree  = piece × …

@@ -45,8 +45,8 @@ export class KeyLists {
   }
 
   /**
-   * Adds `count` entries of a compact map to `size.pairBytes`. The map has no object for an entry,
-   * but the tree has an array of two items for each.
+   * Adds `count` entries of a `Map` or `SortedMap` to `size.pairBytes`. Such a map has no object
+   * for each entry, but its tree has a `[key, value]` array for each.
    */
   onPairs(count: number): void {
     this.size.pairBytes += 80 * count
@@ -73,8 +73,9 @@ export class KeyLists {
 }
 
 /**
- * The estimated memory of a tree. Its texts are counted apart, because the state shares them.
- * `pairBytes` is the part of `objectBytes` by which the tree may be larger than the state itself.
+ * The estimated memory of a tree. Its strings are counted separately, because the tree shares them
+ * with the state. `pairBytes` is the part of `objectBytes` by which the tree may be larger than the
+ * state itself.
  */
 export type TreeSize = Record<"objectBytes" | "textBytes" | "pairBytes", number>
 

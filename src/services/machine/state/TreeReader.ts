@@ -1,4 +1,7 @@
-/** Builds a tree from its pieces (`Tokens.ts`). The tree shares no memory with the pieces. */
+/**
+ * Builds a *tree*, the plain form of a state, from the *pieces* of bytes in which a snapshot stores
+ * it (`Tokens.ts`). The tree shares no memory with the pieces.
+ */
 import { unreadable } from "../../snapshot-content/ContentFrames.ts"
 import { Code, type Token } from "./Tokens.ts"
 import { Box, KeyLists, type Properties, put } from "./Tree.ts"

@@ -1,4 +1,7 @@
-/** Writes a tree of any depth in pieces (`Tokens.ts`). */
+/**
+ * Writes a *tree*, the plain form of a state, as *pieces* of about 64 KiB (`Tokens.ts`). The tree
+ * may have any depth.
+ */
 import * as Bytes from "../../../support/Bytes.ts"
 import * as SlicedWork from "../../scheduling/SlicedWork.ts"
 import { framed } from "../../snapshot-content/ContentFrames.ts"
@@ -49,7 +52,10 @@ class Writer {
   readonly #records: Array<Open> = []
   readonly #names = new Map<string, number>()
   readonly #orders = new Map<string | undefined, Record<"keys" | "sorted", ReadonlyArray<string>>>()
-  /** The keys of the object that has just begun, if they still have to be sorted in slices. */
+  /**
+   * The keys of the object that has just begun, if they still have to be sorted, with pauses for
+   * other work.
+   */
   #unsorted: ReadonlyArray<string> | undefined
   /**
    * Reused for all pieces, because growing a new array would allocate three times its final size.
@@ -199,7 +205,9 @@ class Writer {
     return this.#size + 8 * this.#count >= pieceSize
   }
 
-  /** Writes until the piece is full, the tree ends, or a record must be sorted in slices. */
+  /**
+   * Writes until the piece is full, the tree ends, or a record has too many keys to sort at once.
+   */
   #fill(): void {
     const open = this.#open
     do this.#advance(open[open.length - 1] as Open)

@@ -1,6 +1,6 @@
 /**
- * Chooses the member of a union that converts a value: the narrowest one that keeps all of it, or
- * else the narrowest one that accepts it.
+ * Chooses the member of a union that converts a value: the narrowest member that keeps all of the
+ * value's properties, or else the narrowest member that accepts the value.
  */
 import * as Schema from "effect/Schema"
 import * as SchemaAST from "effect/SchemaAST"

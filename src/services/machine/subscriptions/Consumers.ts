@@ -1,4 +1,7 @@
-/** The positions of a machine's consumers. The history keeps every event after the lowest one. */
+/**
+ * Tracks the log index up to which each durable consumer has handled a machine's events. The event
+ * history keeps every event after the lowest of these *positions*.
+ */
 import * as Schema from "effect/Schema"
 import type { LogIndex } from "../../../domain/Entry.ts"
 import { renumbered, type Renumbering } from "../../../domain/Numbering.ts"
@@ -25,8 +28,8 @@ export class Consumers {
   readonly #history: EventHistory
   #all = new Map<string, Progress>()
   /**
-   * Maps each dropped consumer to the index of its drop. If a program still has the consumer and
-   * registers it again, it resumes at that index instead of at the oldest event.
+   * Maps each dropped consumer to the log index at which it was dropped. If a program still has the
+   * consumer and registers it again, it resumes at that index instead of at the oldest event.
    */
   #dropped = new Map<string, LogIndex>()
   /** The number of drops that this process has applied. */

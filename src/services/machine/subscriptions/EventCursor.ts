@@ -1,4 +1,4 @@
-/** The place of one subscriber in the events of a machine. */
+/** Tracks how far one subscriber has read in a machine's history of recent events. */
 import type { LogIndex } from "../../../domain/Entry.ts"
 import type { Emitted, Message } from "../encoding/SubscriptionMessages.ts"
 import { unreadBytesMax } from "../Limits.ts"

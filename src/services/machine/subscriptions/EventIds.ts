@@ -2,8 +2,8 @@
  * Makes the ids of events from the term and the original index of their entry. Receivers use the
  * ids to drop repetitions.
  *
- * An index alone would not do. After `titan recover`, a new entry can get the index of one whose
- * events the lost servers have delivered, and its events would look like repetitions. A recovery
+ * An index alone would not do. After `titan recover`, a new entry can get the index of a lost entry
+ * whose events were already delivered, and the new events would look like repetitions. A recovery
  * also gives the last entries other indices, so a real repetition would look new. A term and an
  * index together name one entry for ever.
  */
@@ -21,8 +21,8 @@ type Span = typeof Span.Type
 export const Stored = Schema.Struct({ format: Schema.Literal(1), spans: Schema.Array(Span) })
 
 /**
- * Applies to events from before their ids were recorded. Snapshots of those feature levels store no
- * terms, so all servers use the term 0 for them.
+ * The span for events from a feature level that doesn't record ids. Snapshots of such a level store
+ * no terms, so all servers use the term 0 for these events.
  */
 const beforeIds: Span = { from: 0, term: 0, shift: 0 }
 

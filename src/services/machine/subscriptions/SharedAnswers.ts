@@ -1,4 +1,7 @@
-/** Lets equal watches share one run of their query. Each watch keeps its own position. */
+/**
+ * Lets watches of the same query share one run of it. A *watch* is a subscription to a query's
+ * answer. Each watch keeps its own position in the log.
+ */
 import type * as Effect from "effect/Effect"
 import * as Base64 from "effect/encoding/Base64"
 import * as Exit from "effect/Exit"

@@ -38,7 +38,7 @@ export interface Emitted<E> {
 }
 
 /**
- * An answer, and the position of the state that has given it.
+ * An answer to a query, with the log index of the state from which it was computed.
  *
  * @category models
  * @since 0.3.0
@@ -148,8 +148,9 @@ const positionOf = <X>({ read }: Connection<X>): Effect.Effect<LogIndex, X | Rep
   )
 
 /**
- * Subscribes again after each interruption. `request` gets the present position each time, because
- * the next server may be behind, and the cluster may have been restored.
+ * Subscribes again after each interruption. Each time, it reads the cluster's current log position
+ * and passes it to `request`, because the next server may be behind, or the cluster may have been
+ * restored from a backup.
  */
 const messagesOf = <X, E>(
   connection: Connection<X>,

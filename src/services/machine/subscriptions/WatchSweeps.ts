@@ -1,6 +1,7 @@
 /**
- * Asks the queries of all waiting watches in one loop, a *sweep*. Most answers stay the same, and
- * waking a fiber for each would cost more than its query.
+ * Runs the queries of all waiting watches in one loop, a *sweep*. A *watch* is a subscription to a
+ * query's answer. Most answers stay the same, and waking a fiber for each would cost more than its
+ * query.
  */
 import * as Clock from "effect/Clock"
 import type * as Context from "effect/Context"
@@ -95,7 +96,7 @@ class Sweeps {
     if (first === undefined) return void this.#history.onPublish.delete(this.#request)
     this.#isRunning = true
     // The sweep runs in the context of a subscriber, which may be a workflow. Without `unwatched`,
-    // the workflow would take the sweep's pause for one of its own timers.
+    // the workflow would mistake the sweep's pause for one of its own timers.
     Effect.runForkWith(first.context)(unwatched(this.#run))
   }
 

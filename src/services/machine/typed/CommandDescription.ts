@@ -1,4 +1,7 @@
-/** Describes the commands of a typed machine for the checks of schemas. */
+/**
+ * Describes the command format of a typed machine, so that the node can compare it with other
+ * servers' formats and test whether a command is readable.
+ */
 import * as Result from "effect/Result"
 import type * as Schema from "effect/Schema"
 import { withKeyOf } from "../encoding/KeyEntries.ts"

@@ -79,8 +79,9 @@ const reportUnreadable = (indices: ReadonlyArray<LogIndex>): Effect.Effect<void>
 const done = Reply.success(new Uint8Array())
 
 /**
- * Warnings about a program's mistakes. `timers` and `events` aren't errors, because existing
- * programs may return fields with these names for their own purposes.
+ * Warnings about a program's mistakes. Returning `timers` or `events` without the matching option
+ * isn't an error, because existing programs may return fields with these names for their own
+ * purposes.
  */
 const warnings = {
   timers: "the state machine sets timers, which never fire: give it usesTime: true",
@@ -131,7 +132,7 @@ export class CommandRunner<S, C, R> {
   readonly unfit = new UnfitReport()
   /** The size of the state when it was last written or read. */
   size: TreeSize = { objectBytes: 0, textBytes: 0, pairBytes: 0 }
-  /** The entries that commands have added to sorted maps, less the removed ones. */
+  /** The number of entries that commands have added to sorted maps, minus those removed. */
   addedEntries = 0
   readonly onTree: Observer = (found, size) => {
     this.size = size
@@ -149,8 +150,9 @@ export class CommandRunner<S, C, R> {
   }
 
   /**
-   * Returns the encoding for hashing the state. While commands are trusted to the leader's checks
-   * (`LeaderTrust.ts`), it ignores input filters, so that editing a filter changes no hash.
+   * Returns the encoding for hashing the state. While servers rely on the leader to validate
+   * commands (`LeaderTrust.ts`), the encoding ignores the schema's input filters, so that editing a
+   * filter changes no hash.
    */
   hashed(purpose: "comparison" | "hashedCopy"): Encoding {
     const { lenient: { filters }, trust } = this.#parts

@@ -3,11 +3,12 @@
  * refuse it.
  *
  * A release may edit a schema's filter, and servers can't compare the code of their filters.
- * Suppose that each server ran its own during a deployment, and the new filter is stricter. Two
- * upgraded servers would skip an acknowledged command, and outvote the third. So only the leader
- * runs the checks, before it appends the command, and all servers follow its decision. For the same
- * reason, a filter on a text doesn't fail a later command that repeats such a text
- * (`InputFilters.ts`).
+ * Suppose that each server ran its own filter during a deployment, and the new filter is stricter.
+ * Two upgraded servers would skip an acknowledged command, and outvote the third. So only the
+ * leader runs the checks, before it appends the command, and all servers follow its decision. For
+ * the same reason, a string filter from the command's schema doesn't fail a handler whose result,
+ * event or timer contains a string that the filter refuses: an earlier release may have accepted
+ * that string (`InputFilters.ts`).
  */
 import type * as Schema from "effect/Schema"
 import { hasFeature } from "../../../support/Features.ts"

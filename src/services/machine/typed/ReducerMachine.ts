@@ -64,8 +64,8 @@ const initialOf = <S, C, R>(
       // Leave the initial state out of the log if it has irregular times (`Times.ts`), because
       // servers before 0.5.0 can't read their encoding.
       if (hasIrregularTimes(tree)) return undefined
-      // The tree may exceed the limit, because the start has checked only the size of the state
-      // when it is encoded in one piece. Fall back to that encoding then.
+      // The tree may exceed the limit, because the check at startup measures the state only in its
+      // one-piece encoding. Fall back to that encoding then.
       return tree.length <= initialBytesMax ? tree : content.encode(held.state)
     } catch {
       return undefined
@@ -166,8 +166,8 @@ const hashingOf = <S, C, R, Q, A>(
 
 /**
  * Hashes only the sorted state, for a machine with a hash collection whose order differs between
- * processes. Its own `version` keeps it from being compared with the hashes of 0.5.0, which
- * depended on that order.
+ * processes. The result has a different `version`, so that these hashes aren't compared with those
+ * of 0.5.0, which depended on that order.
  */
 const withoutOrder = (
   hashing: Version["hashing"],

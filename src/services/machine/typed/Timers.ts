@@ -130,8 +130,9 @@ export class Timers<C> implements Part {
 
   /** Makes all changes, or throws and makes none. */
   change(changes: Changes<C>): void {
-    // The log has no time yet, so this command was written before the program had `usesTime`.
-    // Ignore its timers, because servers that started from a later snapshot don't have them either.
+    // No log entry has set the machine's time yet, so this command was written before the program
+    // had `usesTime`. Ignore its timers, because servers that started from a later snapshot don't
+    // have them either.
     if (this.timeMs === undefined) return
     const added: Array<Timer> = []
     const removed: Array<Timer> = []

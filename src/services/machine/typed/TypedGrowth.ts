@@ -1,4 +1,7 @@
-/** Lets typed state machines tell the leader which commands to accept or refuse when full. */
+/**
+ * Lets typed state machines tell the leader which commands to accept when memory is full, and which
+ * to refuse because the machine has reached a limit of its own.
+ */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"

@@ -1,6 +1,6 @@
 /**
- * Remembers for the status whether the state matched its schema at the latest snapshot or hash, and
- * logs a line when that changes.
+ * Remembers whether the state matched its schema when it was last written or read, so that the
+ * server's status can show that. Logs a line when the answer changes.
  */
 import * as Effect from "effect/Effect"
 import type { UnfitState } from "../../status/UnfitState.ts"

@@ -1,6 +1,6 @@
 /**
- * Builds the `StateMachine` service for a chain of versions. Each member of the service forwards to
- * the version that is running.
+ * Builds the `StateMachine` service for a *chain*: the consecutive versions of one machine that a
+ * program has. Each method of the service forwards to the version that is running.
  */
 import * as Arr from "effect/Array"
 import * as Effect from "effect/Effect"
@@ -84,8 +84,9 @@ const purityOf = (running: RunningVersion): NonNullable<NodeHooks["purity"]> => 
 }
 
 /**
- * Extends the test run of the next version. It fails if the switch would bring in a hash collection
- * whose order differs between processes (`UnstableKeys.ts`), as the start of a new machine would.
+ * Adds a check to the trial conversion that precedes a switch of versions. The trial fails if the
+ * switch would introduce a `HashMap` or `HashSet` whose order differs between processes
+ * (`UnstableKeys.ts`). A new machine with such a collection is refused too.
  */
 const tryNextOf = (running: RunningVersion): UpgradeHooks["tryNext"] =>
   Effect.suspend(() => {
@@ -155,9 +156,9 @@ const memoryOf = (running: RunningVersion): NonNullable<NodeHooks["stateInHeap"]
   addedEntries: () => running.current.held.addedEntries,
   bufferBytes: () => running.keys.bytes,
   drop: () => {
-    // The state is dropped to make room for restoring a snapshot. Keep it if the log has not
-    // reached the program's oldest version yet. A snapshot from that time has no state, so the
-    // restore would not bring the initial one back.
+    // The state is dropped to make room for restoring a snapshot. But keep the state if the log has
+    // not reached the program's oldest version yet. A snapshot from that part of the log has no
+    // state, so the restore would not bring the initial state back.
     if (running.number !== running.current.definition.version) return
     running.current.release()
     running.keys.clear()

@@ -2,7 +2,7 @@
  * Finds the procedures whose stored idempotency keys a new program would no longer match, because
  * it has renamed the procedure, or has removed or edited its `primaryKey`. Comparing the source of
  * `primaryKey` wouldn't work, because bundlers change it. So this module compares the keys that the
- * two programs compute for a sample command.
+ * two programs compute for a sample command. The hash of that key is the procedure's *mark*.
  */
 import * as Result from "effect/Result"
 import type * as SchemaAST from "effect/SchemaAST"
@@ -65,7 +65,7 @@ const samplesOf = ({ schemas: { command: { ast }, [rule]: keys } }: Contract): R
 
 /**
  * The mark of a procedure whose `primaryKey` throws on the sample, or depends on a clock or random
- * numbers. A *mark* is normally the hash of the key of the procedure's sample command.
+ * numbers.
  */
 export const unknown = ""
 

@@ -1,7 +1,8 @@
 /**
  * Lets the leader recognize a repeated command although the first call came from another release of
- * the client, which computed another key or fingerprint. The leader rewrites the command to match
- * the stored key before it appends it, so `apply` never has to compute a key.
+ * the client, which computed another idempotency key or another *fingerprint* (the hash of the
+ * payload). The leader rewrites the command to match the stored key before it appends it, so
+ * `apply` never has to compute a key.
  */
 import * as Equal from "effect/Equal"
 import * as Result from "effect/Result"

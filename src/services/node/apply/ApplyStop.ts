@@ -1,4 +1,7 @@
-/** An index at which the apply loop ends a batch, so that a visitor can copy the state there. */
+/**
+ * Pauses the apply loop at a chosen log index, so that a callback, the *visitor*, can copy the
+ * state exactly there.
+ */
 import * as Effect from "effect/Effect"
 import type { LogIndex } from "../../../domain/Entry.ts"
 import type { ApplyMonitor } from "../stalls/ApplyMonitor.ts"

@@ -1,7 +1,7 @@
 /**
- * After `titan recover`, gives the old log's last entries unused indices wherever the state has
- * stored them. The lost servers may have had other entries at the old indices, which clients may
- * still hold as revisions or ids (`domain/Bootstrap.ts`).
+ * After `titan recover`, gives new, unused indices to the last entries of the old log, wherever the
+ * state refers to them. The lost servers may have had other entries at the old indices, and clients
+ * may still hold those indices as revisions or ids (`domain/Bootstrap.ts`).
  */
 import * as Effect from "effect/Effect"
 import type { LogIndex } from "../../../domain/Entry.ts"

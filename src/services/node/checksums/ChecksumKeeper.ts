@@ -27,8 +27,8 @@ const pauseMs = 1000
 const pausePerHashing = 200
 
 /**
- * The number of snapshots, newer than the one in the core's state, for which checksums are also
- * kept. They may be on the disk already, so the next start may begin with any of them.
+ * Checksums of results are kept from the snapshot that the Raft core knows, and from at most this
+ * many newer snapshots. A newer one may already be on disk, so the next start may begin with it.
  */
 const newSnapshotsMax = 3
 

@@ -1,4 +1,7 @@
-/** The checksums of the results and states of users' machines, and the note that stores them. */
+/**
+ * The checksums of the results and states of users' machines, and the *note*: the record on disk
+ * that stores them. The next start compares its replay of the log with the note.
+ */
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import { jsonBytes } from "../../machine/encoding/JsonBytes.ts"

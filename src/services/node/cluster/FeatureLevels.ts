@@ -1,6 +1,7 @@
 /**
- * The feature levels of a node: what its state machine supports, what the other servers support,
- * and what is in force. `domain/LevelChange.ts` raises the level.
+ * Tracks a node's feature levels: the level that its state machine supports, those that the other
+ * servers support, and the one in force. A *feature level* says which commands and formats the log
+ * may contain. It rises only when all members support the higher one (`domain/LevelChange.ts`).
  */
 import * as Effect from "effect/Effect"
 import type * as Stream from "effect/Stream"

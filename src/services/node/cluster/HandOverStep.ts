@@ -95,9 +95,9 @@ const isDue = (reason: Reason, last: Attempt, { nowMs, state }: Facts): boolean 
   // This server has led without a break since its last attempt, so the leadership is not going in
   // circles, and no pause is needed.
   if (reason._tag === "Machine" && last.term === state.term) return true
-  // This disk is full except for its reserve. Disks of equal size reach that point at about the
-  // same time, so wait for the longest pause. The leadership then passes through the servers only
-  // once.
+  // This disk is full except for the space that is reserved for deletes. Disks of equal size reach
+  // that point at about the same time, so the successor's disk is probably about to fill too. Wait
+  // for the longest pause, so that the leadership doesn't keep circling.
   if (reason._tag === "FullDisk" && reason.hasReserve) return elapsedMs >= pauses.FullDisk.max
   return elapsedMs >= last.pauseMs
 }
@@ -135,9 +135,9 @@ const choose = (reason: Reason, { count }: Attempt, facts: Facts): Choice | unde
       return Transfer.isPossible(state, undefined, nowMs) ? { to: undefined } : undefined
     case "Diverged": {
       const fit = voters.filter((id) => Transfer.isPossible(state, id, nowMs))
-      // If this server has been compared since it started, it knows which others have diverged, and
-      // chooses its successor as usual. Otherwise it doesn't know, so each attempt tries the next
-      // voter.
+      // If this server's state has been compared with the others' since it started, it knows which
+      // others have diverged, and chooses its successor as usual. Otherwise it doesn't know, so
+      // each attempt tries the next voter.
       return reason.isCompared && fit.length > 0 ? { to: preferred(facts) } : inTurn(fit, count)
     }
     case "FullDisk": {
@@ -155,8 +155,9 @@ const choose = (reason: Reason, { count }: Attempt, facts: Facts): Choice | unde
       return { to: preferred(facts) ?? ready[count % ready.length] }
     }
     case "Priority": {
-      // While the servers' states differ, keep the leader that the operator has chosen, because a
-      // repair copies the leader's state.
+      // While the servers' states differ, priorities must not move the leadership. A repair copies
+      // the leader's state, so an operator may have moved the leadership by hand to the server
+      // whose state is to be kept.
       if (state.statesDiffer) return undefined
       const best = ranked(facts).find(({ isSteady }) => isSteady)
       return best !== undefined && best.priority > ownPriority(state) ? { to: best.id } : undefined

@@ -2,8 +2,8 @@
  * Lets servers tell each other which feature levels and machines they support, if the transport
  * doesn't do that itself. They use notes, which are small messages outside of the log.
  *
- * A node adds a question to its messages to a peer until the peer answers. So the exchange has no
- * timer, and sends nothing once all peers have answered.
+ * Until a peer has answered, a node sends a question along with its ordinary messages to that peer.
+ * So the exchange has no timer, and sends nothing once all peers have answered.
  *
  * A peer may restart unnoticed, with a program that sends no notes. So the leader asks all members
  * again before it acts on their answers.
@@ -21,7 +21,10 @@ import * as PeerNotes from "./PeerNotes.ts"
 const Support = Schema.Struct({ level: Schema.Int, machines: Schema.Record(Schema.String, Schema.Int) })
 type Support = typeof Support.Type
 
-/** `life` identifies one start of the sender. An answer repeats the `token` of its question. */
+/**
+ * `life` identifies the sender's process, and changes when it restarts. An answer repeats the
+ * `token` of its question.
+ */
 const header = { life: Schema.String, token: Schema.String }
 const questions = PeerNotes.topic("levels?", Schema.Struct(header))
 const answers = PeerNotes.topic("levels", Schema.Struct({ ...header, support: Support }))

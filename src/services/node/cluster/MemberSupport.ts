@@ -1,6 +1,7 @@
 /**
- * Decides whether all members support something new: a feature level, a machine, a part of a
- * command, a version or a consumer. If they don't, it names them, and says what to do.
+ * Decides whether all members support something new: a feature level, a machine, a command's field,
+ * a machine's version or an event consumer. If some members don't, it names them, and gives advice
+ * for the operator.
  */
 import type { NodeId } from "../../../domain/NodeId.ts"
 import type { Announcing } from "./LevelExchange.ts"

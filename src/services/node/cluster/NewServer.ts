@@ -1,8 +1,8 @@
 /**
  * Starts a server whose log is empty. Such a server has neither voted nor stored anything. So it
- * uses the list of voters from this start, not a stored one, and a restart can correct a mistake in
- * an earlier list. If the transport may still find an existing cluster (`Transport.isNew`), the
- * server waits for the result of that search.
+ * uses the list of voters in its current options, not a stored one. An operator can thus correct a
+ * wrong list by a restart. If the transport may still find an existing cluster (`Transport.isNew`),
+ * the server waits for the result of that search.
  */
 import * as Effect from "effect/Effect"
 import * as Queue from "effect/Queue"

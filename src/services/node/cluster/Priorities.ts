@@ -1,8 +1,8 @@
 /**
  * Tells the leader each follower's `leaderPriority`, by notes (`PeerNotes.ts`). A follower with a
- * priority keeps reporting for how long it has been healthy. After an operator's transfer, the
- * former leader also sends notes. They ask its successor to ignore priorities for a while, so that
- * the transfer is not undone. That is called a *hold*.
+ * priority keeps reporting for how long it has been healthy. After an operator has transferred the
+ * leadership by hand, the former leader also sends notes. They ask its successor to ignore
+ * priorities for a while, so that the transfer is not undone. That period is called a *hold*.
  */
 import type * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
@@ -43,7 +43,7 @@ export const steadyTimeouts = 30
  */
 const freshTimeouts = 3
 
-/** Priorities are ignored for this long after an operator's transfer. */
+/** Priorities are ignored for this long after an operator has transferred the leadership. */
 const holdMs = 600_000
 
 /** The stages of a hold, on the server that gives up its leadership at an operator's request. */

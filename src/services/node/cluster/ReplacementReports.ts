@@ -1,6 +1,7 @@
 /**
- * Tells operators what the setting `keepVoters` is about to do, and what it has done: in the status
- * and in the leader's log. `domain/Replacements.ts` decides.
+ * With the setting `keepVoters`, the leader replaces a voter that stays silent with a *spare*, a
+ * server that waits to join. `domain/Replacements.ts` makes that decision. This module reports
+ * coming replacements in the status, and logs coming and completed ones.
  */
 import * as Effect from "effect/Effect"
 import type { Configuration } from "../../../domain/Configuration.ts"

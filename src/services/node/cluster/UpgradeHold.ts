@@ -1,6 +1,7 @@
 /**
- * The setting `holdUpgrades`. While any member has it, the leader appends no entry that the
- * previous program would refuse: it raises no level, and neither opens nor switches a machine.
+ * Implements the setting `holdUpgrades`, which keeps a rollback possible. While any member has it,
+ * the leader appends no entry that the previous program would refuse. It raises no feature level,
+ * adds no machine, and switches no machine to its next version.
  */
 import { members } from "../../../domain/Configuration.ts"
 import type { NodeId } from "../../../domain/NodeId.ts"

@@ -1,4 +1,8 @@
-/** The leader's side of comparisons (`Comparisons.ts`): begins rounds, and collects the reports. */
+/**
+ * The leader's side of the comparison of states (`Comparisons.ts`). In a *round*, the leader names
+ * a log index, and each server reports the hashes of its state at that index. This module begins
+ * rounds and collects the reports.
+ */
 import * as Schema from "effect/Schema"
 import * as Configuration from "../../../domain/Configuration.ts"
 import type { NodeId } from "../../../domain/NodeId.ts"
@@ -18,7 +22,8 @@ const Round = Schema.Struct({
   isThorough: Schema.Boolean,
   /**
    * The machines whose schemas differ between servers, as during a deployment that adds a field.
-   * Their ordinary hashes can't be compared, so servers also hash their `PresentValues`.
+   * Their ordinary hashes can't be compared, so servers also compute a hash that leaves out absent
+   * fields (`PresentValues`).
    */
   mixed: Schema.optionalKey(Schema.Array(Schema.String))
 })

@@ -1,4 +1,7 @@
-/** Decides when a server begins a comparison (`Comparisons.ts`), or asks its leader for one. */
+/**
+ * Decides when a leader begins a *round*, a comparison of all servers' states (`Comparisons.ts`),
+ * and when a follower asks its leader for one.
+ */
 import type { LogIndex } from "../../../domain/Entry.ts"
 import type { NodeId } from "../../../domain/NodeId.ts"
 import { knownLeader, type NodeState } from "../../../domain/NodeState.ts"

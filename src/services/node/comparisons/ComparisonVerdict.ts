@@ -16,8 +16,9 @@ const MachineHash = Schema.Struct({
   version: Schema.String,
   exact: Schema.String,
   /**
-   * In a thorough round (`ComparisonRounds.ts`), a hash that ignores the order of collections. In
-   * any other round, it equals `exact`.
+   * A hash that ignores the order of collections. Servers compute it only in a *thorough* round,
+   * which the leader begins after a mismatch (`ComparisonRounds.ts`). In any other round, it equals
+   * `exact`.
    */
   content: Schema.String,
   /**

@@ -1,12 +1,13 @@
 /**
  * Compares this server's state with those of the others.
  *
- * After changes, the leader names an index (`ComparisonRounds.ts`). Each server copies its state
- * exactly there or abstains, and reports its hashes. The leader sends all reports to all servers,
- * which judge them (`ComparisonVerdict.ts`) and tell their cores (`domain/Divergence.ts`).
+ * After the state has changed, the leader begins a *round* by naming a log index
+ * (`ComparisonRounds.ts`). Each server reports the hashes of its state at exactly that index, or
+ * abstains if it can't. The leader sends all reports to all servers, which judge them
+ * (`ComparisonVerdict.ts`) and tell their cores (`domain/Divergence.ts`).
  *
- * Servers exchange all of this as notes, outside of the log. Log entries would change the store's
- * revisions, and every restart would hash the states again when it replays them.
+ * Servers exchange all of this as *notes*: small messages outside of the log. Log entries would
+ * change the store's revisions, and every restart would hash the states again when it replays them.
  */
 import * as Effect from "effect/Effect"
 import * as Equal from "effect/Equal"
@@ -41,8 +42,8 @@ import { Trial } from "./Trial.ts"
 export const topic = PeerNotes.topic("hashes", Note)
 
 /**
- * The most rounds that this server hashes at the same time. It needs two, because a thorough round
- * begins right after the round that found a mismatch.
+ * The most rounds that this server hashes at the same time. It needs two, because a round that
+ * finds a mismatch is repeated at once, with hashes that ignore order.
  */
 const hashingMax = 2
 

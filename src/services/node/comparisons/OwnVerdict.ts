@@ -1,6 +1,6 @@
 /**
- * This server's result in comparisons (`Comparisons.ts`). A divergence is stored, because the wrong
- * state survives a restart.
+ * Keeps this server's *verdict*: the result of comparing its state with the other servers' states
+ * (`Comparisons.ts`). A divergence is stored on disk, because the wrong state survives a restart.
  */
 import * as Effect from "effect/Effect"
 import * as Equal from "effect/Equal"

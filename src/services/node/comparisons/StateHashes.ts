@@ -52,8 +52,9 @@ const newHash = () => process.getBuiltinModule("node:crypto").createHash("sha256
 export const digestOf = (text: string): string => newHash().update(text).digest("base64url")
 
 /**
- * Returns `undefined` if hashing the `PresentValues` throws. The server then still reports its
- * ordinary hash, and is compared only with servers that have the same schemas.
+ * Returns `undefined` if `work` throws. It guards the extra hash by which servers with different
+ * schemas are compared (`PresentValues`). The server then still reports its ordinary hash, and is
+ * compared only with servers that have the same schemas.
  */
 const orAbstain = <A>(work: Effect.Effect<A>): Effect.Effect<A | undefined> =>
   Effect.catchDefect(work, () => Effect.undefined)

@@ -117,7 +117,7 @@ export class DiskKeeper implements DiskAccess {
     if (isFull || costBytes > this.#leftBytes) {
       const demand = this.#parts.use?.demandOf(command) ?? "None"
       // A command with the demand "Reserve" adds a little data in order to free more later. It may
-      // use half of the reserve, and the other half stays for deletes.
+      // use half of the space that is reserved for deletes.
       const fits = demand === "None" || (demand === "Reserve" && costBytes <= this.#leftBytes + plan.reserveBytes / 2)
       if (!fits) return isFull ? "Full" : this.#refuse(plan, costBytes)
     }
@@ -151,8 +151,9 @@ export class DiskKeeper implements DiskAccess {
 
   /**
    * Deletes this server's database files if a leader's snapshot of `sizeBytes` fits only without
-   * them. This can be necessary because `DiskPlan.ts` keeps no space free for the pages that
-   * snapshots share, while the leader's snapshot may differ in all of those pages.
+   * them. This can be necessary because this server's own snapshots share most of their database
+   * pages, so `DiskPlan.ts` keeps no space free for a second copy of them. But the leader's
+   * snapshot may differ in all of those pages.
    */
   readonly makeRoomFor = Effect.fnUntraced(
     { self: this },

@@ -22,8 +22,8 @@ const marginBytesMin = 2 << 20
 const marginBytesMax = 8 << 20
 
 /**
- * When room is short, the log's tail and the history for watches may each take this share of the
- * capacity.
+ * When room is short, the log's tail and the history of changes that is kept for watches may each
+ * take this share of the capacity.
  */
 const keptShare = 1 / 64
 const keptBytesMin = 512 << 10

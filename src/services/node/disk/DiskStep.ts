@@ -42,8 +42,8 @@ export interface State {
    */
   readonly doubtedAtMs: number
   /**
-   * The room that was left after the latest attempt to make room that a write had asked for.
-   * `onRefused` uses it.
+   * The remaining room after the latest attempt to make room, counting only attempts that a write
+   * has requested. `onRefused` uses it.
    */
   readonly settledBytes: number
   /**

@@ -49,7 +49,7 @@ export interface Persister {
 }
 
 /**
- * Approximate size limit of a group, in bytes. What has queued up behind a slow disk is written in
+ * Approximate size limit of a group, in bytes. A larger backlog, as with a slow disk, is written in
  * several groups.
  */
 const groupBytesMax = 32 << 20
@@ -89,8 +89,8 @@ export const make = (
   let last: Job | undefined
 
   /**
-   * Replaces the previous queued answer if both go to the same server, so a stalled disk holds at
-   * most one.
+   * If this job and the last queued one only answer the same leader, keeps just the newer answer
+   * and returns true. So heartbeats don't grow the queue while the disk stalls.
    */
   const supersedes = (job: Job): boolean => {
     const to = onlyAnswer(job)?.to

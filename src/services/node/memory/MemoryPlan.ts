@@ -1,4 +1,7 @@
-/** Decides from measurements whether a server has room. All sizes are in bytes. */
+/**
+ * Estimates from measurements how much memory a server uses, and defines when it is full. All sizes
+ * are in bytes.
+ */
 
 /**
  * From this share of the memory on, commands that add data are refused. V8 ends a process that

@@ -1,6 +1,7 @@
 /**
- * Builds the errors for commands that are refused for lack of memory. For a caller with a limited
- * token, they don't name the data that takes the room, because it may belong to others.
+ * Builds the errors for commands that are refused for lack of memory. If the caller's token has
+ * limited rights, the errors don't name the data that fills the memory, because that data may
+ * belong to others.
  */
 import { DiskFull } from "../../errors/RaftErrors.ts"
 import { storeFullText } from "../../errors/Refusal.ts"

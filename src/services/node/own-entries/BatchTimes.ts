@@ -1,6 +1,6 @@
 /**
- * A leader with an archive begins each batch with its time of day, so that any server can tell
- * later when a write was made.
+ * If the cluster archives its log, the leader begins each batch with an entry that has the time of
+ * day, so that any server can tell later when a write was made.
  *
  * The entry is a time entry (`TimeEntries.ts`), written as a command of a session that is never
  * opened. Every release skips the commands of unknown sessions (rule R5). So no machine sees the

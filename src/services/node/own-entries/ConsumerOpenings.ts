@@ -1,7 +1,7 @@
 /**
- * Registers each consumer that the leader's program has, but the replicated state doesn't know yet.
- * The entry that does so *opens* the consumer. It precedes the commands of the next batch, so a new
- * consumer misses no event of this leader.
+ * Registers each event consumer that the leader's program has, but the replicated state doesn't
+ * know yet. The entry that does so *opens* the consumer. It precedes the commands of the next
+ * batch, so a new consumer misses no event of this leader.
  */
 import type { LeaderState } from "../../../domain/NodeState.ts"
 import { firstLevel } from "../../../support/Features.ts"
@@ -35,10 +35,10 @@ export class ConsumerOpenings implements Source {
    * Returns the reason to wait if some member's program has no schema for the machine's events.
    * Such a member keeps no events, so the consumer would miss them if it became the leader.
    *
-   * Waiting has a price too: a consumer that starts "now" never gets the events of that time. So
-   * unlike other new entries, this one doesn't wait for members with `holdUpgrades`. Nor does it
-   * wait for a member that is down, if the feature level lets that member find out later that it
-   * lacks events (`Progress.since`).
+   * Waiting has a price too: a consumer that starts "now" never gets the events that are emitted
+   * while it waits. So unlike other new entries, this one doesn't wait for members with
+   * `holdUpgrades`. Nor does it wait for a member that is down, if the feature level lets that
+   * member find out later that it lacks events (`Progress.since`).
    */
   #findLackOfEvents(state: LeaderState): string | undefined {
     const { hosted: { machine: { nodeHooks }, name }, levels, transport } = this.#parts

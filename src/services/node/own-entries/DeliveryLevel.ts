@@ -1,6 +1,6 @@
 /**
- * Refuses commands with an idempotency key, and the entries of consumers, until the cluster has the
- * feature level for them. A server of an earlier release would not understand them.
+ * Refuses commands with an idempotency key, and the entries that manage event consumers, until the
+ * cluster has the feature level for them. A server of an earlier release would not understand them.
  */
 import { firstLevel } from "../../../support/Features.ts"
 import * as ConsumerEntries from "../../machine/encoding/ConsumerEntries.ts"

@@ -8,9 +8,9 @@ import type { HostedMachines } from "../../machine/interface/NodeHooks.ts"
 import type { Source } from "./OwnEntries.ts"
 
 /**
- * Returns a source that refuses forged entries. It guards only the machines that use such entries.
- * To a machine without a clock, the bytes of a time entry are an ordinary command, and so are those
- * of a version entry to a machine without versions.
+ * Returns a `Source` that writes no entries of its own, and only refuses forged ones. It guards
+ * only the machines that use such entries. To a machine without a clock, the bytes of a time entry
+ * are an ordinary command, and so are those of a version entry to a machine without versions.
  */
 export const refusingForgeries = ({ find, requestIn }: HostedMachines): Source => ({
   entriesDue: () => [],

@@ -1,6 +1,6 @@
 /**
  * Writes the entries by which idempotency keys grow older and expire (`KeyTable.ts`). They don't
- * depend on commands, so keys also expire while a full leader refuses all commands.
+ * depend on commands, so keys also expire while the leader refuses all commands for lack of room.
  *
  * Each entry states how much time has passed on this leader since it applied the previous one. The
  * sum never exceeds the real time, so no key expires early, even if the servers' clocks differ.
@@ -59,9 +59,8 @@ export class KeyAging implements Source {
     }
     const sinceMs = this.#sinceMs ??= nowMs
     // If a leader fails, the time that it has not reported never counts towards the keys' age. So a
-    // new leader reports often at first, and keys still expire if leaders change often. The pause
-    // after `sinceMs` is at most as long as this server had led until `sinceMs`, so the pauses at
-    // most double.
+    // new leader reports often at first, and keys still expire if leaders change often. Each pause
+    // is at most as long as this server had led when the pause began, so the pauses at most double.
     const dueMs = sinceMs + Math.max(pauseMs, Math.min(keys.dueInMs, sinceMs - this.#ledSinceMs))
     const isDue = nowMs >= dueMs && !isFrozen(hosted.addressed(KeyEntries.aging(pauseMs)))
     if (!isDue) this.#timer.arm(nowMs < dueMs ? dueMs : nowMs + pauseMs)

@@ -3,9 +3,9 @@
  * `primaryKey` would not recognize a repeated command, and would apply it twice. With this record,
  * such a program refuses to start (`KeyChanges.ts`).
  *
- * The previous release would refuse to start too, if it lacks a recorded key. To keep a rollback
- * possible, the leader writes the record only once all members compute the keys alike, and leaves
- * out a procedure whose key no command has used yet.
+ * The program's previous release would refuse to start too, if it lacks a `primaryKey` that the
+ * record lists. To keep a rollback possible, the leader writes the record only once all members
+ * compute the keys alike, and leaves out a procedure whose key no command has used yet.
  */
 import type { Proposal } from "../../../domain/Event.ts"
 import type { LeaderState } from "../../../domain/NodeState.ts"

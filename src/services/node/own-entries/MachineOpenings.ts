@@ -2,7 +2,7 @@
  * Opens the state machines that share the log with the key-value store (`StateMachine.machines`),
  * and refuses their commands until then. A machine opens by an entry of the log, its *opening*,
  * which the leader appends once every member has told it that it has the machine. Later openings
- * change the machine's level or layout.
+ * raise the machine's feature level, or declare a new schema for its commands.
  *
  * In `loops/`, `requests/` and `waiting/`, an "opening" is something else: a client's request to
  * open a session.

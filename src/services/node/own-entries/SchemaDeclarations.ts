@@ -3,9 +3,10 @@
  * could misread a new command. So the leader refuses a command that it or another member can't read
  * (`Agreement.ts`).
  *
- * Before the first command that needs a new schema, it also writes that schema's layout into the
- * log, as a *declaration*. Each server can then check that it reads the following commands as they
- * were meant (`CommandGuard.ts`). For a named machine, the declaration is an opening
+ * Before the first command that needs a new schema, it also writes a *declaration* into the log: an
+ * entry with that schema's *layout*, a description of its encoding. Each server can then check that
+ * it reads the following commands as they were meant (`CommandGuard.ts`). For a named machine, the
+ * declaration is an *opening*, the kind of entry that also adds the machine to the cluster
  * (`MachineOpenings.ts`). A machine that runs *alone*, without the store, has a special entry.
  */
 import type { Configuration } from "../../../domain/Configuration.ts"

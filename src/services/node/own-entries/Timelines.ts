@@ -1,7 +1,8 @@
 /**
  * Begins the timeline of a cluster (`StateMachine.Timelines`). A timeline is a random id that the
- * cluster gets anew when it is created, restored or recovered. Requests to such a cluster wait
- * until the id is written.
+ * cluster gets anew when it is created, restored or recovered. It lets clients notice that the
+ * cluster's history has changed. The leader *begins* the timeline by writing that id into the log,
+ * and requests wait until it has.
  *
  * The command that writes it needs a feature level, which rises when all members are connected. If
  * a member runs an earlier program, or does not connect in time, requests go on without a timeline.
@@ -59,8 +60,9 @@ export class Timelines implements Source {
   readonly #parts: Parts
   readonly #requests: StateWaiters
   /**
-   * The waiting subscriptions. Those in `needing` wait even in a cluster that was upgraded from a
-   * version without timelines, and those in `any` don't.
+   * The waiting subscriptions. Those in `needing` require a timeline, so they wait even in a
+   * cluster that was upgraded from a release without timelines. Those in `any` don't wait in such a
+   * cluster.
    */
   readonly #subscriptions: { readonly any: StateWaiters; readonly needing: StateWaiters }
   /** The size of the commands that wait. */

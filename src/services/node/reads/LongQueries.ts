@@ -1,9 +1,10 @@
 /**
  * Runs long queries beside the apply loop. Such a query *detaches*: it gets its own copy of the
- * state, or of the part that it reads, and the loop goes on without it. A copy shares memory with
- * the state only until commands change it, so only a few queries may have one (a *place*) at the
- * same time, and the others wait. Brief queries have a separate limit, so that they don't wait for
- * those that take seconds. Callers with different origins (`Fairness.ts`) take turns.
+ * state, or of the part that it reads, and the loop goes on without it. A copy takes more memory as
+ * commands change the state, so only a few queries may have a copy at the same time. Such a query
+ * holds a *place*, and the others wait for one. Brief queries have a separate limit, so that they
+ * don't wait for those that take seconds. Queries of different *origins*, the named callers of
+ * `Fairness.ts`, take turns.
  */
 import * as Effect from "effect/Effect"
 import type * as Exit from "effect/Exit"

@@ -1,4 +1,7 @@
-/** Refuses a version of Effect that would misread stored logs, or order states differently. */
+/**
+ * Refuses a version of Effect that would misread stored logs, or would iterate over a `HashMap` or
+ * `HashSet` in another order.
+ */
 import * as BigDecimal from "effect/BigDecimal"
 import * as Cause from "effect/Cause"
 import * as Chunk from "effect/Chunk"

@@ -37,7 +37,7 @@ export interface Recovered {
   /** The first configuration in the storage. */
   readonly first: Configuration
   /**
-   * Carries out the writes that recovery has held back, such as the notes of this program's
+   * Carries out the writes that recovery has held back, such as the record of this program's
    * schemas. Run it only after all checks of the start, so that a refused program leaves the disk
    * as the previous one needs it.
    */
@@ -45,8 +45,8 @@ export interface Recovered {
 }
 
 /**
- * Excludes the writes of the machine's notes from the `ApplyMonitor`, so that a slow disk doesn't
- * count as a stalled state machine.
+ * Keeps the `ApplyMonitor` from timing the writes of `machineNotes`, the record of the machine's
+ * schemas, so that a slow disk doesn't count as a stalled state machine.
  */
 const unwatched = (storage: Storage["Service"], applyMonitor: ApplyMonitor): Storage["Service"] => {
   const { machineNotes } = storage

@@ -1,6 +1,7 @@
 /**
- * Applies the entries that a restore has left in a snapshot (`ReplayContent.ts`), before the node
- * runs. They keep their indices, so that keys keep their revisions.
+ * A restore from an archive writes a snapshot that holds an earlier state and the log entries after
+ * it (`ReplayContent.ts`). This module applies those entries before the node runs. They keep their
+ * indices, so that the store's keys keep their revisions.
  *
  * Only the last step is durable: the snapshot of the result replaces the one with the entries.
  * After a crash or an error, the next start replays all of them again. A database then rebuilds its
@@ -52,8 +53,8 @@ export interface State {
 const progressMs = 10_000
 
 /**
- * Wraps the machine in the same checks of commands as on a running node (`CommandGuard.ts`). The
- * schemas of commands that precede the log's first declaration are unknown.
+ * Wraps the machine in the same checks of commands as on a running node (`CommandGuard.ts`). A
+ * command's schema is known only from the first log entry on that declares a schema.
  */
 export const guarded = (machine: Machine, last: LogIndex): Machine => {
   const format = findFormat(machine)
@@ -66,8 +67,8 @@ export const guarded = (machine: Machine, last: LogIndex): Machine => {
 const notRunning = Effect.die(new Error("the node does not run during a replay"))
 
 /**
- * Gives a database the snapshot and the log from which it builds its file. It replaces the access
- * to the node, which isn't running during a replay.
+ * Gives a database the snapshot and the log from which it builds its file. A database normally gets
+ * both from the node, but the node isn't running during a replay.
  */
 const accessTo = ({ content }: Source, entryAt: (index: LogIndex) => Entry | undefined): NodeAccess => ({
   term: () => 0,

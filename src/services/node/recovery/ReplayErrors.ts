@@ -1,6 +1,6 @@
 /**
- * Builds the errors of a replay. A replay uses the checks of a running node, whose messages don't
- * suit it.
+ * Builds the errors for the replay of restored log entries (`Replay.ts`). The replay uses the same
+ * checks as a running node, but their advice doesn't apply to a restore.
  */
 import * as Effect from "effect/Effect"
 import { CommandUnreadable } from "../../machine/compatibility/CommandGuard.ts"

@@ -56,8 +56,9 @@ const checkKeys = (hosted: Hosted, log: Recovered): Effect.Effect<void, StorageE
 
 /**
  * Refuses a machine whose keys hash differently between processes, in a new cluster of several
- * servers. At the start, `isNew` can't tell that such a cluster is new. A server that wins an
- * election with a blank log proves it, so this part stops that server then.
+ * servers. At the start, `isNew` can't tell that such a cluster is new. The cluster is certainly
+ * new once a server with a blank log wins an election, so the returned part stops that server at
+ * that moment.
  */
 export const refusingNewCluster = (machine: Service): NodePart | undefined => {
   const [problem] = hostedBy(machine).all.flatMap((hosted) => {

@@ -45,8 +45,8 @@ const transferAtOnce = (
   }, isHandover)
 
 /**
- * Hands over because a state machine has asked for it. Unlike `prepared`, it doesn't let the
- * machine prepare first.
+ * Transfers the leadership because a state machine has asked for that. Unlike `prepared`, it
+ * doesn't let the machine prepare first.
  */
 export const forMachine = (parts: Requesting): Effect.Effect<void> =>
   Effect.suspend(() => {

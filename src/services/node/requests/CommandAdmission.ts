@@ -1,4 +1,7 @@
-/** Decides whether a node takes a command: by its size, the load, levels, room and quotas. */
+/**
+ * Decides whether a node takes a command: by its size, the load, feature levels, free disk space
+ * and memory, and quotas.
+ */
 import type { Sequenced } from "../../../domain/Entry.ts"
 import * as NodeState from "../../../domain/NodeState.ts"
 import {
@@ -114,7 +117,8 @@ const accepted: Admission = { _tag: "Accept", ifUnreadable: undefined }
 
 /**
  * Decides whether a command may enter the log. If `received.voided` is set, the command was refused
- * while it was translated, and `command` is a placeholder that no server applies.
+ * when it was checked against the running version's schema (its *translation*), and `command` is a
+ * placeholder that no server applies.
  */
 export type Admit = (
   command: Uint8Array,
@@ -158,8 +162,9 @@ export const make = (parts: Parts): Admit => {
     }
     // The feature level is about to rise. Refuse with `Overloaded`, so that the client tries again.
     if (tooNew === "Soon") return refuse(new Overloaded())
-    // The command was refused during its translation. In a session, its placeholder still goes
-    // through the log, which alone can tell whether an earlier attempt was applied (rule R4).
+    // The command was refused when it was checked against the running version's schema. In a
+    // session, its placeholder still goes through the log, which alone can tell whether an earlier
+    // attempt was applied (rule R4).
     if (isVoided) return sequenced === undefined ? { _tag: "Answer", answer: unreadable } : accepted
     // A copy of a session's command may arrive after the level has risen, and must get the same
     // answer (rule R4). So that command goes through the log even if it is too new.

@@ -1,5 +1,5 @@
 /**
- * Decides what a refusal says about a command of a session.
+ * Decides whether the refusal of a session's command means "not applied" or "outcome unknown".
  *
  * A client sends such a command again until it gets an answer. So when a server refuses an attempt,
  * an earlier one may be in the log, and may be applied later. Only a leader that can rule this out

@@ -34,8 +34,8 @@ const largeBytesMax = 64 << 20
 const overheadBytes = 1024
 
 /**
- * The interval at which waiting callers are checked, and the time that a polling client waits
- * before it is due the answer "still running". So that answer comes within twice this time.
+ * A polling client gets the answer "still running" once it has waited this long. Waiting callers
+ * are checked at the same interval, so that answer comes within twice this time.
  */
 const pollMs = 60
 

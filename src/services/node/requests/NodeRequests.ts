@@ -65,8 +65,9 @@ export interface NodeRequests {
    * Fails with `OutcomeUnknown` if this attempt was refused, but an earlier one may be in the log.
    * `NotLeader` only tells where to send the command.
    *
-   * `timeline` is the one in which the session was opened (`Status.timeline`). In another one, the
-   * session has expired, even if its number exists again. Without it, only the number counts.
+   * `timeline` is the cluster's `Status.timeline` at the time when the session was opened. It
+   * changes when the cluster is restored or recovered. The session then counts as expired, even if
+   * a new session has the same id. Without `timeline`, only the session's id is checked.
    *
    * ```ts
    * import { Effect } from "effect"
@@ -152,8 +153,9 @@ export interface NodeRequests {
    * Transfers leadership to `to`, or to the voter that is best suited (thesis §3.10). Resolves when
    * this server has stepped down for it. Until then this server takes no commands. It gives up
    * after an election timeout. First, SQL transactions finish and large databases are checked, for
-   * up to 3 seconds, while commands go on. Priorities then move no leadership for ten minutes, or
-   * until this server stops or the leader changes again.
+   * up to 3 seconds, while commands go on. Afterwards, `leaderPriority` is ignored for ten minutes,
+   * so that it can't undo the transfer. That ends early if this server stops or the leader changes
+   * again.
    */
   readonly transferLeadership: (to?: NodeId) => Effect.Effect<void, ChangeError>
   /**

@@ -1,12 +1,12 @@
 /**
- * Lets a limited token use only the sessions that were opened under its name. Session ids are log
- * indices, so they are easy to guess.
+ * Lets a token with limited rights use only the sessions that were opened under its name. Session
+ * ids are log indices, so they are easy to guess.
  *
  * The entry that opens a session names its owner, and the owner never changes. So a command may go
- * to the log once the applied table has its session with that owner. Any other command goes to the
- * log in a session that never exists. It then ends exactly like a command of an expired session,
- * even if the named session is opened a moment later. The leader does not answer by itself, because
- * a newer leader may have opened the session.
+ * to the log once this server has applied that entry, and the owner is the caller. Any other
+ * command goes to the log in a session that never exists. It then ends exactly like a command of an
+ * expired session, even if the named session is opened a moment later. The leader doesn't refuse
+ * such a command without the log, because a newer leader may have opened the session.
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"

@@ -1,6 +1,6 @@
 /**
  * The compact loop: takes snapshots of the state machine while everything else continues, and
- * deletes what they replace on disk.
+ * deletes the log entries and older snapshots that they replace.
  */
 import * as Cause from "effect/Cause"
 import * as Clock from "effect/Clock"
@@ -96,8 +96,8 @@ interface Parts extends Pick<NodeBase, "offer" | "state"> {
 }
 
 /**
- * The longest time that machines may delay a snapshot. It is limited because paced writes and
- * followers may be waiting for that snapshot.
+ * The longest time that machines may delay a snapshot. It is limited because rate-limited writes
+ * and followers may be waiting for that snapshot.
  */
 const deferredMsMax = 30_000
 

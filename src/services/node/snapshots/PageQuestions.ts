@@ -1,7 +1,7 @@
 /**
  * Finds out which database pages of a snapshot a follower has already, so that the leader sends
- * only the others. The leader asks by notes, each with the next keys from the snapshot's list of
- * pages.
+ * only the others. The snapshot lists a *key* for each page, which identifies the page's content.
+ * The leader sends these keys in batches, as *notes*: small messages outside of the log.
  */
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"

@@ -1,7 +1,7 @@
 /**
  * Replaces the latest snapshot by a new one if it is damaged. It looks for damage that a server
- * doesn't notice at startup: in the parts that it doesn't read then, and in the database pages that
- * later snapshots would share.
+ * doesn't notice at startup: in the parts of the snapshot that the start doesn't read, and in the
+ * database pages that later snapshots would share.
  */
 import * as Effect from "effect/Effect"
 import type { NodeId } from "../../../domain/NodeId.ts"

@@ -58,8 +58,8 @@ interface Transfer {
   readonly pageAnswers: Queue.Queue<PageQuestions.Answer>
   sending: Sending | undefined
   /**
-   * The size of the last difference (see `File`) that was abandoned for a later snapshot. Only a
-   * smaller one may be abandoned next (`isSuperseded`).
+   * The size of the last `File` whose transfer was abandoned for a later snapshot. Only a smaller
+   * file may be abandoned next (`isSuperseded`).
    */
   supersededBytes?: number
 }
@@ -87,8 +87,8 @@ const pieceBytesOf = ({ electionTimeoutMsMax, snapshotBytesPerSecondMax, snapsho
 }
 
 /**
- * The bytes of one transfer: a whole snapshot, or a *difference*, which leaves out the pages that
- * the follower has already.
+ * The bytes of one transfer: a whole snapshot, or a *difference*, which leaves out the database
+ * pages that the follower has already.
  */
 interface File extends Pick<SnapshotReader, "snapshot" | "read"> {
   readonly isDifference: boolean

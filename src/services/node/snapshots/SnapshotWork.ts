@@ -18,8 +18,9 @@ export interface SnapshotWork extends Required<Pick<NodePart, "holdsCopy" | "loo
   readonly sender: SnapshotSender.SnapshotSender
   readonly receiver: SnapshotReceiver.SnapshotReceiver
   /**
-   * Returns the fields of the node's status that concern snapshots. They don't go through the hook
-   * `report`, because its fields are all optional, so the compiler would not notice a missing one.
+   * Returns the fields of the node's status that concern snapshots. Other parts of the node add
+   * their fields through `NodePart.report`. That hook returns a `Partial<Status>`, so the compiler
+   * would not notice if one of these fields were missing.
    */
   readonly status: () => Pick<
     Status,

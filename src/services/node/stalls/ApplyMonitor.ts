@@ -1,7 +1,7 @@
 /**
  * Measures how long the state machine takes for one piece of work (rule L9): a batch of commands, a
- * query, or a copy of its state. Each blocks the apply loop. Work that never ends must cost the
- * leader its leadership, like a stalled disk. A state machine that is only slow must not.
+ * query, or a copy of its state. Each blocks the apply loop. A leader must step down if such work
+ * never ends, as it does for a stalled disk, but not if its state machine is merely slow.
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"

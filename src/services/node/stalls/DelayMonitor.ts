@@ -3,8 +3,8 @@
  * (`domain/AdaptiveTimeouts.ts`), from the delays that it observes. It watches its own timer, the
  * heartbeats of its leader, and as leader the answers of a majority.
  *
- * Grace rises at once and falls slowly, because the delays of a busy machine come in bursts, and
- * the longest are many times as long as the usual ones. After a pause that could have caused an
+ * Grace rises at once and falls slowly, because the delays of a busy host come in bursts, and the
+ * longest are many times as long as the usual ones. After a pause that could have caused an
  * election, the grace stays high enough for another such pause for a while, without falling.
  */
 import type { Event } from "../../../domain/Event.ts"
@@ -82,7 +82,7 @@ export class DelayMonitor {
 
   /**
    * Records that something came `lateMs` late. Ignores a delay that even the largest grace wouldn't
-   * have covered, as after a suspension of the machine, because it says nothing about the load.
+   * have covered, as after the host was suspended, because it says nothing about the load.
    */
   late(lateMs: number, nowMs: number): void {
     const { electionGraceMsMax, electionTimeoutMsMax, electionTimeoutMsMin } = this.#settings

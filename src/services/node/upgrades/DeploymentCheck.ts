@@ -1,4 +1,4 @@
-/** Refuses to start a program that can't run beside those of the other servers. */
+/** Refuses to start this server if its program is incompatible with the other servers' programs. */
 import * as Effect from "effect/Effect"
 import * as Log from "../../../domain/Log.ts"
 import type { NodeId } from "../../../domain/NodeId.ts"
@@ -68,9 +68,10 @@ const comparePeers = Effect.fnUntraced(function*(base: NodeBase, hosted: Hosted,
  * Refuses to start if a type or check was edited without a new version, because servers would then
  * disagree on which commands are valid.
  *
- * A difference alone doesn't show which side was edited. An edited program may have started while
- * it reached nobody, and must not keep the correct ones out. So this server refuses only if a
- * majority runs the other schema, or its own log was written with another one.
+ * A difference alone doesn't show which side was edited. A peer with an edited program may have
+ * started unchecked, because it reached no other server. It must not keep servers with the correct
+ * program from starting. So this server refuses only if a majority runs the other schema, or its
+ * own log was written with another one.
  */
 const checkSharedParts = Effect.fnUntraced(function*(base: NodeBase, hosted: Hosted, untilMs: number) {
   const compared = yield* comparePeers(base, hosted, untilMs)

@@ -1,6 +1,7 @@
 /**
  * Tries the conversion of one machine's state to its next version when the leader asks for it (a
- * *trial*, see `SwitchStep.ts`). The leader also asks itself.
+ * *trial*, see `SwitchStep.ts`). The leader runs a trial too, by sending the same request to
+ * itself.
  */
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"

@@ -22,7 +22,7 @@ import type { NodeBase, NodePart } from "../NodePart.ts"
 
 /**
  * Returns a function that recognizes unreadable commands, or `undefined` if none is needed, as when
- * this program can read everything in the layout that the log declares.
+ * this program can read every command of the schema that the log declares.
  */
 const testOf = (hosted: Hosted, declared: SchemaLayout | undefined): ((bytes: Uint8Array) => boolean) | undefined => {
   const { levels, nodeHooks: { versions } = {} } = hosted.machine

@@ -1,4 +1,7 @@
-/** The messages with which a leader has all members test a conversion (`SwitchStep.ts`). */
+/**
+ * The messages with which a leader has all members try converting a machine's state to its next
+ * version, before it switches to that version (`SwitchStep.ts`).
+ */
 import * as Schema from "effect/Schema"
 import * as PeerNotes from "../cluster/PeerNotes.ts"
 

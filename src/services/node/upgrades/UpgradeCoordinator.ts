@@ -138,7 +138,8 @@ export class UpgradeCoordinator implements Source {
   isFrozen(state: NodeState): boolean {
     if (this.#isCurrent) return false
     const { isAppended, phase, term, version } = this.#round
-    // Also freeze until a new leader has applied its log, which may contain a switch.
+    // Also return true until a new leader has applied its log, which may contain a switch of
+    // versions.
     return !isSettled(state) || term !== state.term || version !== this.machine.versions.running()
       || version < this.machine.versions.oldest
       || isAppended === true || phase._tag === "Trying" || phase._tag === "Switching"

@@ -9,8 +9,8 @@
  *   titan.apply                    ────────────         from then on, until the state machine has applied it
  * ```
  *
- * The spans are derived from the events and commands of the core, so the loops know nothing of
- * them. Without `Tracing` or `ProgramTracer`, nothing is traced.
+ * The spans are derived from the events and commands of the core, so the node's loops need no
+ * tracing code. Without `Tracing` or `ProgramTracer`, nothing is traced.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
