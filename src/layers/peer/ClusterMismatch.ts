@@ -31,7 +31,10 @@ export const sameId = (
     `anything from the other${phrases.sameClusterId}${whose}. Decide which one to keep: ${advice}`
 }
 
-/** Advice for a new server that a cluster lists as a member, although their cluster ids differ. */
+/**
+ * Advice for a new server that a cluster lists as a member, but that has computed a different
+ * cluster id from its cluster name and list of peers.
+ */
 export const wrongListAdvice = (id: NodeId): string =>
   `If ${id} is new, start it again with the cluster name and the list of peers with which the others began, spelled the same`
 

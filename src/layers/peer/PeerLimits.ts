@@ -61,7 +61,8 @@ export interface PeerLimits extends WindowLimits {
 export type Limits = PeerLimits
 
 /**
- * The default limits, for a transport whose options and node give no others.
+ * The default limits. A transport's options override them, and a long election timeout raises
+ * `pingTimeoutMs` and `connectTimeoutMs`.
  *
  * @category constants
  * @since 0.1.0
@@ -85,8 +86,8 @@ export const defaults: PeerLimits = {
 /**
  * Returns the limits for a node with these settings. An election needs several round trips within
  * an election timeout. So a peer that takes longer than an election timeout to answer is useless,
- * but the connection to a faster one must stay open. Opening a connection takes up to four round
- * trips: TCP, TLS, the upgrade and `Hello`.
+ * but the connection to a peer that answers within that time must stay open. Opening a connection
+ * takes up to four round trips: TCP, TLS, the upgrade and `Hello`.
  */
 export const limitsFor = ({ electionTimeoutMsMax }: Settings): PeerLimits => ({
   ...defaults,

@@ -16,16 +16,17 @@
  * | `AddressChecks.ts` | finds wrong and outdated addresses |
  * | `MembershipCheck.ts` | calls again to learn of changes of members that this server has missed |
  *
- * **Who may talk to this server.** Any server of the cluster that still has the disk with which it
- * was first met (`PeerDisks.ts`). A server with a new disk takes part once the others have admitted
- * it (`Admission.ts`). Until then its outgoing messages wait, and incoming ones are dropped. A new
- * server first finds out which cluster it belongs to (`ClusterChoice.ts`).
+ * **Who may talk to this server.** Any server of the cluster that still has the same disk
+ * (identified by a disk id) as when this server first met it (`PeerDisks.ts`). A server with a new
+ * disk takes part once the others have admitted it (`Admission.ts`). Until then its outgoing
+ * messages wait, and incoming ones are dropped. A new server first finds out which cluster it
+ * belongs to (`ClusterChoice.ts`).
  *
  * **Messages are queued without a connection only during the first attempt to connect.** After
  * that, messages are dropped while no connection is open, and so are those that are still queued
- * when one ends. Raft sends again what is missing, and a new message is worth more than an old one.
- * The node learns of a loss by one `PeerLost`: when the connection ends, when the next one is open,
- * or when the outbox overflows.
+ * when a connection ends. Raft sends again what is missing, and a new message is worth more than an
+ * old one. The node learns of a loss by one `PeerLost`: when the connection ends, when the next one
+ * is open, or when the outbox overflows.
  */
 import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
@@ -67,15 +68,15 @@ export interface Options extends Partial<PeerLimits> {
   readonly id: NodeId
   /**
    * The address of each server: `http://host:port`, or `https:`. This server reports its own
-   * address to the others. If it is new, the leader writes it into the configuration. The map is
-   * read again at every use, so its owner may change it. `0.0.0.0` and `[::]` are addresses to
-   * listen on, not to call; the log warns of them.
+   * address to the others. If that address has changed, the leader writes it into the
+   * configuration. The map is read again at every use, so its owner may change it. `0.0.0.0` and
+   * `[::]` are addresses to listen on, not to call; the log warns of them.
    */
   readonly urls: ReadonlyMap<NodeId, string>
   /**
-   * The time that a new server waits for voters of its list that do not answer, in milliseconds.
-   * After that, a majority begins the cluster without them. A voter that takes longer to start, and
-   * holds the data of an older cluster, is not part of the new one. Default 15,000.
+   * The time that a new server waits for initial voters that do not answer, in milliseconds. After
+   * that, a majority begins the cluster without them. A voter that takes longer to start, and holds
+   * the data of an older cluster, is not part of the new one. Default 15,000.
    */
   readonly absentVoterMs?: number
   /**
@@ -84,7 +85,10 @@ export interface Options extends Partial<PeerLimits> {
    * ones to `RaftHttp` (`rejectUnauthorized: false`).
    */
   readonly tls?: PeerTls | undefined
-  /** The URL at which this server serves clients of etcd. The other servers list it. */
+  /**
+   * The URL at which this server serves clients of etcd. The other servers report this URL when
+   * they list the members.
+   */
   readonly etcdUrl?: string | undefined
 }
 

@@ -41,8 +41,8 @@ export const websocket = { maxPayload: WebSocketRoute.frameBytesMax }
 type Door = WebSocketRoute.AccessControl<X509Certificate>
 
 /**
- * Admits only callers with a certificate of the cluster's CA. Which server the certificate names is
- * checked when the caller introduces itself.
+ * Admits only callers with a certificate of the cluster's CA. The server name in the certificate is
+ * checked later, when the caller sends `Hello`.
  */
 const peerDoor = (callers: InboundPeers.InboundPeers): Door => ({
   inside: new Map(),

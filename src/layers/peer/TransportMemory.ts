@@ -2,8 +2,8 @@
  * A network in memory with faults, for tests and simulations of clusters.
  *
  * All random numbers are drawn from the seed, in the order of the sends. Each send draws the same
- * number of times, whatever happens to the message, so cutting a link does not change the events on
- * the others. All times come from the `Clock` of the sending fiber.
+ * number of random values, whatever happens to the message, so cutting a link does not change the
+ * events on the other links. All times come from the `Clock` of the sending fiber.
  *
  * From its send to its delivery, a message is in one list, which is ordered by due time and then by
  * the order of the sends. One fiber sleeps for each message, and every fiber that wakes delivers
@@ -364,8 +364,8 @@ export const makeNetwork = (options: NetworkOptions): Network => {
  * Messages to the node itself or to an unknown node are dropped silently. A message that arrives
  * while no receiver listens is lost, so a node that restarts misses the messages that arrived while
  * it was down. Only `Network.reconnect` reports `PeerLost`. Servers are found by name, whatever
- * addresses the configuration has. Nodes don't talk to a node that supports a lower feature level
- * than their own cluster uses.
+ * addresses the configuration has. A node exchanges no messages with a peer that does not support
+ * the feature level that the cluster uses.
  *
  * **Example** (The nodes of a cluster in one process)
  *

@@ -1,11 +1,12 @@
 /**
- * The transport between processes over bare connections: frames instead of Effect RPC over
- * WebSockets. Everything else is as with `TransportHttp`. Both use the same path of the same HTTP
- * server, so servers of one cluster may use either transport.
+ * The transport between processes over bare connections: after an HTTP upgrade, servers exchange
+ * Titan's own binary frames, without Effect RPC or WebSockets. Everything else is as with
+ * `TransportHttp`. Both use the same path of the same HTTP server, so servers of one cluster may
+ * use either transport.
  *
  * `titan serve` uses it by default. It saves the work of RPC, Schema and WebSockets for each
- * message (`decisions/peer-transport.md` has figures), but no tool other than Titan can
- * read it.
+ * message (`decisions/peer-transport.md` has figures), but no tool other than Titan can decode its
+ * traffic.
  *
  * @since 0.1.0
  */

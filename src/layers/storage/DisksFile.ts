@@ -9,15 +9,15 @@
  *
  * `since` is optional, and versions before 0.7.0 ignore it.
  *
- * The first three fields say to which log the file belongs, like the header of a segment. Magic,
- * version and CRC are at the same place in every version, so that an unknown version can be told
- * from damage.
+ * The first three fields of the JSON say to which log the file belongs, like the header of a
+ * segment. Magic, version and CRC are at the same place in every version, so that an unknown
+ * version can be told from damage.
  *
  * The file is always replaced as a whole (`storage/wal/WholeFile.ts`). If a crash leaves a
- * `disks.partial`, the next start deletes it. The file is first written when the directory already
- * has a segment. So an incomplete file is damage. A file without any segment, or with another disk
- * id than the segments, means that somebody deleted the log: such a server has lost its disk, and
- * does not start.
+ * `disks.partial`, the next start deletes it. So an incomplete `disks` is damage. The file is never
+ * written before the directory has a log segment. If it exists without any segment, or has a
+ * different disk id from the segments, the log has been deleted: such a server has lost its disk,
+ * and does not start.
  */
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"

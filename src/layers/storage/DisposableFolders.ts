@@ -151,7 +151,7 @@ export const IsStaging: Context.Reference<boolean> = Context.Reference("titan/la
   defaultValue: () => false
 })
 
-/** Fails if there is a `problem`, and otherwise warns if tools may delete `directory`. */
+/** Fails if the function `problem` rejects `directory`. Otherwise warns if tools may delete it. */
 export const check = Effect.fnUntraced(function*(directory: string): Effect.fn.Return<void, StorageError> {
   if (yield* IsStaging) return
   const message = problem(directory, "directory")

@@ -1,6 +1,7 @@
 /**
  * The file `machine` of a node's directory, with the node's notes about its state machine
- * (`Storage.machineNotes`). The files `verdict` and `checksums` have the same format.
+ * (`Storage.machineNotes`), such as the schemas with which the log was written. The files `verdict`
+ * and `checksums` have the same format.
  *
  * ```
  * file = magic "TITANMAC" · version u32 = 1 · CRC u32 of the file's other bytes · id of the directory, 32 characters · notes   (integers are big-endian)
@@ -8,7 +9,7 @@
  *
  * Magic, version and CRC are at the same place in every version, so that an unknown version can be
  * told from damage. The id says to which log the notes belong. Without it, the notes of a deleted
- * log would be mistaken for those of the next one.
+ * log would be mistaken for those of a new log in the same directory.
  *
  * The file is always replaced as a whole (`storage/wal/WholeFile.ts`). If a crash leaves a
  * `machine.partial`, the next write replaces it.

@@ -47,7 +47,7 @@ export interface Disk {
   nextFailure: "DiskFull" | "Failed" | undefined
   /**
    * Returns the error of the first call that broke the contract of `Storage`, if any. Such an error
-   * is a bug in the caller, and no simulated fault of the disk.
+   * is a bug in the caller, not a simulated fault of the disk.
    */
   readonly misuse: () => StorageError | undefined
   /**
@@ -58,7 +58,8 @@ export interface Disk {
 }
 
 /**
- * The state that survives a crash. It changes with the disk, so read it when you need it.
+ * The state that survives a crash. It is a live view, not a copy, so later writes to the disk
+ * change it.
  *
  * @category models
  * @since 0.1.0
@@ -144,7 +145,7 @@ export class MemoryDisk implements Disk {
 const path = "memory"
 
 /**
- * Creates an empty disk that belongs to server `nodeId` of cluster `clusterId` permanently.
+ * Creates an empty disk that permanently belongs to server `nodeId` of cluster `clusterId`.
  *
  * **Details**
  *

@@ -24,7 +24,7 @@ import * as File from "./wal/File.ts"
  * - `Whole`: all of it, at the start and before each use. The storage keeps no checksums of blocks.
  * - `Blocks`: each block when it is read. `recover` then misses most damage, which appears only
  *   later, when restoring the state from the snapshot fails.
- * - `BlocksAfterWhole`: the same, but `recover` verifies all of it.
+ * - `BlocksAfterWhole`: like `Blocks`, but `recover` also verifies the whole snapshot.
  */
 export type Verifying = "Whole" | "Blocks" | "BlocksAfterWhole"
 

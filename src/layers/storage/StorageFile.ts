@@ -70,8 +70,8 @@ export interface Options {
    */
   readonly directory: string
   /**
-   * The first vote or entry fixes the cluster id. From then on, the stored id is used and this
-   * option has no effect.
+   * The id of the cluster. Once the server has stored a vote or a log entry, it keeps the stored
+   * id, and this option has no effect.
    */
   readonly clusterId: string
   /** Must match the stored id, if the directory has one. */

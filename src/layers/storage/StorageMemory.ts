@@ -3,9 +3,9 @@
  * crashed, and started again on it.
  *
  * The disk tracks which data is synced. A write is pending until its sync ends, and a crash loses
- * pending writes. A snapshot is prepared separately, and one sync makes it durable and the latest
- * at the same time; a crash before that loses it. The known disks of other servers become durable
- * in one step, too.
+ * pending writes. A snapshot is written apart from the log. A single sync makes it durable and
+ * makes it the latest snapshot; a crash before that sync loses it. The known disks of other servers
+ * become durable in one step, too.
  *
  * The same calls in the same order produce the same disk, except for its random id. The only clock
  * is Effect's.

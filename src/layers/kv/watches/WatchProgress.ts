@@ -1,6 +1,7 @@
 /**
  * Decides when idle watches are told the latest revision. A client that loses its connection
- * resumes after the last revision that it knows, and that one must not be compacted yet.
+ * resumes after the last revision that it knows, which fails if that revision has been compacted.
+ * The history is the list of recent changes that the store keeps for watches (`ChangeLog`).
  */
 import type { LogIndex } from "../../../domain/Entry.ts"
 import type { ChangeLog } from "../store/ChangeLog.ts"

@@ -1,6 +1,7 @@
 /**
- * Looks for the changes of a group of watchers, once for all of them. It does a limited amount of
- * work at a time, because a single command may change a million keys.
+ * Scans the store's change log once for a whole group of watchers, and finds the changes that each
+ * watcher wants. A scan does a limited amount of work at a time, because a single command may
+ * change a million keys.
  */
 import type { LogIndex } from "../../../domain/Entry.ts"
 import { lostIndicesMax } from "../../../domain/Numbering.ts"
@@ -10,7 +11,7 @@ import { WatchIndex } from "./WatchIndex.ts"
 
 /**
  * Returns true if the client knows a revision that `titan recover` or `titan snapshot restore` has
- * lost. These leave a gap of at least `lostIndicesMax` between `previous` and `next`, two
+ * lost. Both commands leave a gap of at least `lostIndicesMax` between `previous` and `next`, two
  * consecutive revisions of the change log. `revision` is the one before the first that the client
  * asks for, and is lost if it lies in that gap. A client that asks for exactly `next` is accepted.
  */

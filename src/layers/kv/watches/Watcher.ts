@@ -1,6 +1,7 @@
 /**
  * The state of one watch. It contains no changes, only their positions in the change log. So a slow
- * reader costs little memory, and finally finds that its changes are compacted.
+ * reader costs little memory, and a reader that falls too far behind finds that its changes have
+ * been compacted.
  */
 import type { LogIndex } from "../../../domain/Entry.ts"
 import type { KeySet } from "../rights/KeySet.ts"

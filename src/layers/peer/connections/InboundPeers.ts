@@ -1,11 +1,11 @@
 /**
- * The servers that have called this one: decides whose messages are accepted, and delivers them.
- * All handling up to the delivery is synchronous, so messages reach the node in the order in which
- * they were sent. The only exception is the first message after its sender became a member: it
- * waits until the sender's disk is remembered.
+ * Handles the servers that have called this one: decides whose messages are accepted, and delivers
+ * those messages. All handling up to the delivery is synchronous, so messages reach the node in the
+ * order in which they were sent. The only exception is the first message after its sender became a
+ * member: that message waits until this server has stored the id of the sender's disk.
  *
  * Bad input harms only its own connection. A server of another cluster is refused with a reason,
- * and a malformed message is dropped without the others of its batch.
+ * and a malformed message is dropped while the rest of its batch is delivered.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -117,7 +117,7 @@ const unknownToken = refuse(
 interface Caller {
   readonly from: NodeId
   readonly diskId: DiskId
-  /** The feature level that it supports. */
+  /** The highest feature level that the caller supports. */
   readonly level: number
 }
 

@@ -1,7 +1,8 @@
 /**
- * Detects a peer that hangs. The caller pings it after a silence, and closes the connection if no
- * answer arrives in time. RPC connections and bare connections both use this. The clock starts when
- * the peer has answered `Hello`, so the time it takes to connect does not count.
+ * Detects a peer that hangs. The server that opened the connection pings the peer after a silence,
+ * and closes the connection if no answer arrives in time. RPC connections and bare connections both
+ * use this. The clock starts when the peer has answered `Hello`, so the time it takes to connect
+ * does not count.
  */
 import * as Cause from "effect/Cause"
 import * as Deferred from "effect/Deferred"

@@ -1,6 +1,6 @@
 /**
- * The messages of two servers over a bare connection, as bytes. They are the same as in
- * `PeerRpc.ts`, without RPC around them.
+ * The frames that two servers exchange over a bare connection, which is an upgraded HTTP connection
+ * without WebSockets or RPC. The frames carry the same messages as `PeerRpc.ts`.
  *
  * ```
  * kind of a frame (`wire/Frames.ts`):

@@ -1,6 +1,6 @@
 /**
  * The service through which the routes at `/raft` hand incoming calls and messages to the
- * transport. Also has the errors that keep this server from taking part in its cluster.
+ * transport. Also defines the errors that keep this server from taking part in its cluster.
  */
 import * as Context from "effect/Context"
 import * as Data from "effect/Data"
@@ -46,8 +46,8 @@ export interface OtherCluster {
  *
  * **When to use**
  *
- * Use only its name, in the type of a layer that has a node and its transport: `RaftHttp.layer`
- * requires it.
+ * Use it only as a type, among the services of a layer that provides a node and its transport.
+ * `RaftHttp.layer` requires this service.
  *
  * **Example** (What the routes of a server need)
  *
@@ -85,9 +85,9 @@ export class PeerInbox extends Context.Service<PeerInbox, {
   readonly refuseOwnId?: (hello: Greeting) => Refused
   /**
    * Returns a check that must succeed before messages from `from` with that disk are accepted, or
-   * `undefined` if none is needed. One is needed if `from` became a member after it called, has
-   * since been met with another disk, or supports only a feature level that has become too low.
-   * `level` comes from its `Hello`.
+   * `undefined` if none is needed. A check is needed if, since its `Hello`, `from` has become a
+   * member, has shown up with another disk, or no longer supports the cluster's feature level.
+   * `level` is the feature level in that `Hello`.
    */
   readonly beforeHearing: (
     from: NodeId,
@@ -97,8 +97,8 @@ export class PeerInbox extends Context.Service<PeerInbox, {
   /** Counts messages of `from` that have arrived, and their bytes. */
   readonly heard?: (from: NodeId, messages: number, bytes: number) => void
   /**
-   * Returns true if this server was refused at `id`'s address when it last reached it. Clients must
-   * not be redirected there.
+   * Returns true if the server at `id`'s address refused this server the last time that it answered
+   * a call. Clients must not be redirected there.
    */
   readonly isRefusedBy: (id: NodeId) => boolean
   /** Returns the current address of `id`, for redirects of clients. */
@@ -114,12 +114,13 @@ export class PeerInbox extends Context.Service<PeerInbox, {
    *   when the process began. If the disk has taken part in the cluster before, the server only
    *   logs a warning every minute;
    * - this server's data directory is a copy of one that is in use, or has forgotten entries;
-   * - this server is new, and listens at the address that its list gives for another server.
+   * - this server is new, and listens at the address that its list of peers gives for another
+   *   server.
    */
   readonly diskRefused: Effect.Effect<never, DiskRefused>
   /**
-   * Waits until this server, while it is new, finds that a server of its list already belongs to a
-   * cluster with another id. Returns that cluster.
+   * Waits until this server, while it is new, finds that a server on its list of peers already
+   * belongs to a cluster with another id. Returns that cluster.
    */
   readonly otherCluster?: Effect.Effect<OtherCluster>
 }>()("titan/layers/PeerRpc/PeerInbox") {}

@@ -14,9 +14,9 @@
  * Each side reports the id of its own disk, and the disk id that it remembers for every other
  * server, including the other side. So if either side remembers the other with a different disk,
  * both learn of it. The called server also reports whether it counts the caller among the members.
- * It accepts the caller even if not, because a server answers every caller (rule V4). Its standing
- * (`MemberState`) and its voters tell a new server which cluster exists already
- * (`ClusterChoice.ts`).
+ * It accepts the caller even if not, because its own configuration may be out of date (rule V4).
+ * The called server's standing (`MemberState`) and its voters tell a new server which cluster
+ * exists already (`ClusterChoice.ts`).
  *
  * Every version must be able to read `Hello`, so only optional fields may be added to it.
  * Everything else may change together with `protocolVersion`.
@@ -33,8 +33,8 @@ export { peerPath as path } from "../../http/RpcPaths.ts"
 
 /**
  * The relation of a server to a cluster. `New`: its log is empty, and it does not know its cluster
- * yet. `Waiting`: a member has to add it. `Member`: it belongs to a cluster. Programs that do not
- * know this field omit it.
+ * yet. `Waiting`: a member has to add it. `Member`: it belongs to a cluster. Messages of older
+ * versions of Titan omit this state.
  */
 export const MemberState = Schema.Literals(["New", "Waiting", "Member"])
 export type MemberState = typeof MemberState.Type
@@ -79,7 +79,7 @@ export class Refused extends Schema.TaggedError<Refused>()("Refused", {
    * log index from which the id has belonged to that other disk.
    */
   since: Schema.optionalKey(Schema.Int),
-  /** If the caller's disk is refused: true if the called server leads. */
+  /** True if the called server is the leader. It is set only in a refusal of the caller's disk. */
   isLeader: Schema.optionalKey(Schema.Boolean)
 }) {}
 
@@ -126,8 +126,8 @@ export const Welcome = Schema.Struct({
 export type Welcome = typeof Welcome.Type
 
 /**
- * Opens a conversation. Every `Deliver` carries its token. A later `Hello` from the same server
- * invalidates the token.
+ * Introduces the caller. The answer has a token, which the caller sends with every `Deliver`. A
+ * later `Hello` from the same server invalidates the token.
  */
 export class Hello extends Rpc.make("Hello", {
   payload: {

@@ -51,7 +51,7 @@ type Handling = Effect.Effect<void, unknown> | undefined
 /** Handles a frame. Returns `undefined` if it is done, or an effect that finishes the work. */
 type Handle = (frame: PeerFrames.Frame) => Handling
 
-/** The frames of a connection that have arrived and are not handled. */
+/** The frames that have arrived on a connection and are not handled yet. */
 class Arrived {
   readonly reader: PeerFrames.Reader
   readonly #waiting: Array<PeerFrames.Frame> = []
@@ -60,7 +60,7 @@ class Arrived {
     this.reader = new PeerFrames.Reader(bodyBytesMax)
   }
 
-  /** Returns the error if the bytes are invalid. */
+  /** Queues the frames that `chunk` completes. Returns a failure if the bytes are invalid. */
   add(chunk: Uint8Array): Effect.Effect<never, Unexpected> | undefined {
     const read = this.reader.read(chunk)
     if ("problem" in read) return Effect.fail(new Unexpected({ message: read.problem }))

@@ -3,7 +3,7 @@
  * them, so they must cost next to nothing:
  *
  * - There are at most `unintroducedMax` of them. Beyond that the oldest is closed, because a real
- *   server introduces itself as soon as it is connected.
+ *   server introduces itself (sends `Hello`) as soon as it is connected.
  * - The server starts to serve only one of them in each turn of the event loop, however many arrive
  *   together, so that the server's work for its peers and clients goes on in between.
  * - Each has `introductionMsMax` to introduce itself, and may send only as many bytes as an

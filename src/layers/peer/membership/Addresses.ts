@@ -1,7 +1,8 @@
 /**
  * The addresses of the other servers. A server may have several:
  *
- * 1. the one that this process was started with (`urls`), which is its own view of the network;
+ * 1. the one that this process was started with (`urls`), which may be a route that only this
+ *    process uses;
  * 2. the one in the configuration in force;
  * 3. the one that the server itself reported when it called;
  * 4. the one at which it was last reached.
@@ -12,9 +13,9 @@
  *
  * This server also answers callers that the configuration does not contain, at the address they
  * reported, because every caller of this cluster is answered (rule V4). Such a stranger may be a
- * candidate whose entry has not arrived here yet, the leader that is adding this very server, or a
- * removed server that has yet to learn of its removal. Only the latest few strangers are
- * remembered, and each only while it can be reached.
+ * candidate that was added by a log entry that has not arrived here yet, the leader that is adding
+ * this very server, or a removed server that has yet to learn of its removal. Only the latest few
+ * strangers are remembered, and each only while it can be reached.
  */
 import * as Address from "../../../domain/Address.ts"
 import * as Configuration from "../../../domain/Configuration.ts"
@@ -105,8 +106,8 @@ export class Addresses {
 
   /**
    * Adopts a new configuration. If it gives a member a new address, that address is tried first.
-   * The exception is a member for which this process was started with a different address than the
-   * previous configuration had, because this process may need that other route. Keeps the address
+   * The exception is a member whose address in `urls` differs from the one in the previous
+   * configuration: this process may need that special route to reach the member. Keeps the address
    * of a removed server, so that the server can still be told of its removal.
    */
   reconfigure(next: Configuration.Configuration): void {
@@ -155,8 +156,9 @@ export class Addresses {
   }
 
   /**
-   * Returns true if the configuration should get `url` as the address of `id`, which was reached
-   * there and reports it. A loopback address never replaces an address that other machines can use.
+   * Returns true if `url` should replace the address of `id` in the configuration. The caller has
+   * already reached `id` at `url`, and `id` reports `url` as its address. A loopback address never
+   * replaces an address that other machines can use.
    */
   hasMoved(id: NodeId, url: string): boolean {
     const configured = this.configuration.addresses.get(id)
@@ -167,9 +169,9 @@ export class Addresses {
   }
 
   /**
-   * Records that `id` was not reached at any of its addresses. Returns whether to go on trying.
-   * There is no need to keep calling a non-member, because it calls this server when it is back. A
-   * stranger's address is forgotten, and learned again from that call.
+   * Records that `id` was not reached at any of its addresses. Returns true if this server should
+   * keep trying. There is no need to keep calling a non-member, because it calls this server when
+   * it is back. A stranger's address is forgotten, and learned again from that call.
    */
   unreachable(id: NodeId): boolean {
     if (this.isStranger(id)) this.#learned.delete(id)

@@ -1,14 +1,15 @@
 /**
  * Decides whether this server's disk may take part in the cluster.
  *
- * A new disk may replace one that was lost, and the server may have made promises that only the
- * lost disk recorded. So a server with a new disk that is to vote among others asks them first. It
- * takes part once it has called every other server at least once, a majority (itself included) has
- * admitted it, and none of them knows another disk under its name. Until then it neither receives
- * nor sends anything but `Hello`. The servers of a new cluster all do this at the same time.
+ * A new disk may replace one that was lost, and the server may have cast votes or acknowledged
+ * entries that only the lost disk recorded. So a voter with a new disk first asks the other servers
+ * to admit it, unless it is a majority by itself. It takes part once it has called every other
+ * server at least once, a majority (itself included) has admitted it, and none of them knows
+ * another disk under its name. Until then it neither receives nor sends anything but `Hello`. The
+ * servers of a new cluster all do this at the same time.
  *
- * A disk is admitted once in its life, and this is durable before it takes effect. Which cluster a
- * new server belongs to is another question, which `ClusterChoice.ts` answers.
+ * A disk is admitted once in its life, and the admission is stored durably before it takes effect.
+ * `ClusterChoice.ts` answers the separate question of which cluster a new server belongs to.
  */
 import * as Configuration from "../../../domain/Configuration.ts"
 import type { NodeId } from "../../../domain/NodeId.ts"
@@ -39,8 +40,8 @@ export class Admission {
 
   /**
    * Takes the configuration that this process begins with, and decides whether this server must ask
-   * the others for admission. `isEmpty` says that its log is empty. It then asks even if its disk
-   * was admitted before.
+   * the others for admission. `isEmpty` is true if the server's log is empty. The server then asks
+   * even if its disk was admitted before.
    */
   begin(configuration: Configuration.Configuration, isEmpty = false): void {
     this.#configuration = configuration

@@ -2,11 +2,11 @@
  * Decides which cluster a new server belongs to: the one that its list of voters describes, or one
  * that exists already.
  *
- * A server is started with a list of voters. Somebody may have added servers to that list without
- * adding them to the running cluster, or it may name a server whose data is elsewhere. If new
- * servers followed such a list immediately, they would elect a leader among themselves and replace
- * a cluster that holds data with an empty one. So a server with an empty log first asks every
- * server of its list, and the answers decide:
+ * A server is started with a list of voters. The operator may have added servers to that list
+ * without adding them to the running cluster, or the list may name a server whose data is
+ * elsewhere. If new servers followed such a list immediately, they would elect a leader among
+ * themselves and replace a cluster that holds data with an empty one. So a server with an empty log
+ * first asks every server of its list, and the answers decide:
  *
  * - Every listed voter is new and has the same list: they begin the cluster together.
  * - A cluster with exactly these voters exists: this server is late, and takes part in it.

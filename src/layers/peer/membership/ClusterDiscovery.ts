@@ -1,6 +1,7 @@
 /**
- * Finds the cluster of a new server: collects the answers of the servers on its list, logs what it
- * waits for, and tells its node which configuration to begin with. `ClusterChoice.ts` decides.
+ * Finds the cluster of a new server: collects the answers of the servers on its list of voters,
+ * logs which voters are missing, and tells the node which configuration to begin with.
+ * `ClusterChoice.ts` decides.
  */
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"

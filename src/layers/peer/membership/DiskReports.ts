@@ -8,12 +8,14 @@
  * - A log shows that the id is added. `since` becomes the index of the previous configuration,
  *   which is committed and lacks the id.
  * - A server that waited to be added installs its first snapshot, in which it does not vote. That
- *   snapshot covers the removal of its former self (rule M8), and the index is the snapshot's.
+ *   snapshot covers the removal of any earlier server with the same id (rule M8), so `since`
+ *   becomes the snapshot's index.
  *
  * A higher `since` in another server's report doesn't prove that the reported disk is right. The
  * reporter may have replayed the addition late, and then believed the first disk that answered. A
- * downgrade also drops these indices. So a report replaces a known disk only if this server has
- * missed the change: its own log has shown no configuration after the reported index.
+ * downgrade to an older version of Titan also loses the stored values of `since`. So a report
+ * replaces a known disk only if this server has missed the change: its own log has shown no
+ * configuration after the reported index.
  */
 import * as Configuration from "../../../domain/Configuration.ts"
 import type { LogIndex } from "../../../domain/Entry.ts"

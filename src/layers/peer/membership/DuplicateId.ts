@@ -19,10 +19,10 @@ const reportedUrl = ({ url }: Greeting): string | undefined =>
 export type Copy = Omit<NonNullable<Contact["copy"]>, "ageMs">
 
 /**
- * Refuses a caller that has the same disk as the process at `reachedAt`. Of the two, the one at the
- * member's address in the configuration counts as the original. Even if the caller is the original,
- * it is refused until the copy has stopped, because switching between two running processes would
- * let both vote.
+ * Refuses a caller that has the same disk id as the process at `reachedAt`, which means that one
+ * data directory is a copy of the other. The process at the member's address in the configuration
+ * counts as the original. Even if the caller is the original, it is refused until the copy has
+ * stopped, because switching between two running processes would let both vote.
  */
 export const copiedDisk = (
   hello: Greeting,

@@ -1,9 +1,9 @@
-/** Tells the operator when the known disks can't be written. */
+/** Tells the operator when this server can't store the disk ids that it knows for its peers. */
 import * as Effect from "effect/Effect"
 import type { NodeId } from "../../../domain/NodeId.ts"
 import type { Storage, StorageError } from "../../../services/Storage.ts"
 
-/** Logs the first failed write of the known disks, and the first success after it. */
+/** Logs the first failed write of the peers' disk ids, and the first success after it. */
 export const withFailureLog = (id: NodeId, { rememberDisks }: Pick<Storage["Service"], "rememberDisks">) => {
   let isFailing = false
   const failed = ({ message }: StorageError) =>

@@ -32,11 +32,11 @@ const isMemberOfOther = ({ disks: { known } }: Known, peer: NodeId, others: Read
 /**
  * Returns an error message if `peer` must belong to another cluster with the same id, and otherwise
  * `undefined`. That is the case if three things hold: both servers take part in a cluster, one of
- * them does not count the other among its voters, and they have never met although `peer` has met
- * other servers. The logs of such clusters contradict each other, so no message may pass between
- * them: one cluster would lose its data. A peer that is too old to report its standing may be about
- * to begin such a cluster. Unless it is a member here, it is therefore checked as if it already
- * took part in one.
+ * them does not count the other among its voters, and they have never met (exchanged disk ids)
+ * although `peer` has met other servers. The logs of such clusters contradict each other, so no
+ * message may pass between them: one cluster would lose its data. A peer that is too old to report
+ * its standing may be about to begin such a cluster. So such a peer is checked as if it already
+ * took part in a cluster, unless this server's configuration lists it as a member.
  */
 export const foreignProblem = (
   known: Known,

@@ -16,7 +16,7 @@ interface Changed {
   readonly before: Configuration.Configuration
   readonly next: Configuration.Configuration
   readonly committed: Configuration.Configuration
-  /** The members that the log shows were not removed between `before` and `next`. */
+  /** The servers that, according to the log, were members all the way from `before` to `next`. */
   readonly stayed: ReadonlyArray<NodeId>
 }
 
@@ -70,8 +70,8 @@ export class MemberChanges {
       disks.doubt(before.configurations.latestIndex)
       if (!isJoining(this.#id, before)) this.#onGap()
     }
-    // A server that catches up may have learned an id's new disk before its log reaches the removal
-    // of the former one. That old removal must not make it forget the new disk.
+    // A server that catches up may have learned an id's new disk before its log reaches the entry
+    // that removed the id's former server. That old removal must not make it forget the new disk.
     const isKept = (one: NodeId): boolean =>
       isSameServer(one, changed) || disks.sinceOf(one) > configurations.latestIndex
     const joined = hasJoined(this.#id, before, view) ? disks.join(snapshotIndex) : Effect.void

@@ -1,14 +1,18 @@
 /**
- * Decides whether this server stops when another one knows a different disk under its name.
+ * Decides whether this server stops when another server objects to it, because that server
+ * remembers a different disk for this server's id.
  *
  * A server that has lost its disk, and comes back with a new one without having been removed, must
  * stop. But the objecting server may just be out of date: it may have been down while the id was
  * removed and added again. Its objection must not stop the rightful member. So a server with a new
  * disk (`Admission.isFirstLife`) goes on in three situations:
  *
- * - Its own disk counts from a later index than the one that the other knows (`DiskReports.ts`).
- * - It waits to be added, and the other does not lead. It has no rights until a leader adds it.
- * - It is still asking the servers of its list, and one of them may tell it to wait.
+ * - Its disk got the id at a later log index than the disk that the objecting server knows (`since`
+ *   in `DiskReports.ts`).
+ * - It waits to be added, and the objecting server is not the leader. It has no rights until a
+ *   leader adds it.
+ * - It is still asking the servers on its list of voters, and an answer may show that it has to
+ *   wait to be added.
  */
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -44,7 +48,7 @@ interface Own {
   readonly standing: () => MemberState
   readonly since: () => LogIndex
   readonly view: () => NodeView | undefined
-  /** Returns true if every server of the list has been called. */
+  /** Returns true if this server has called every other member that has an address. */
   readonly hasAskedAll: () => boolean
 }
 
@@ -77,8 +81,9 @@ export class OwnDisk {
   }
 
   /**
-   * Stops this server if the objection is credible. A copy of a disk always stops, even one that
-   * was admitted long ago, because it could take part as soon as the original restarts.
+   * Stops this server if the objection is credible. A server that runs on a copy of a disk always
+   * stops, even if the disk was admitted long ago, because the copy could take part as soon as the
+   * original restarts.
    */
   onObjection(objection: Objection): void {
     const { isCopy, isLeader, message, since = 0 } = objection

@@ -4,21 +4,22 @@
  *
  * A server's promises (its votes and acknowledgements) are on its disk. A server that returns with
  * another disk under the same name does not know its promises, and could help to elect a leader
- * that lacks an entry that the server once acknowledged. So each server remembers, durably and
- * before it accepts any message of a member, with which disk it first met the member. It talks to
- * no other disk under that name (`decisions/lost-disks.md`).
+ * that lacks an entry that the server once acknowledged. So before a server accepts any message
+ * from a member, it durably stores the id of that member's disk. From then on it refuses any other
+ * disk under that member's name (`decisions/lost-disks.md`).
  *
- * Any process can call under an id, but only one answers at its address. So while this server and a
- * caller are both new, the caller's disk is only tentative until this server has reached the caller
- * at that address. Otherwise a second server with the same id could lock out the right one by
- * calling first.
+ * Any process can call under an id, but only one process answers at that id's address. So while
+ * this server and a caller are both new, the caller's disk is only tentative until this server has
+ * reached the caller at that address. Otherwise a second server with the same id could lock out the
+ * right one by calling first.
  *
- * A disk that has forgotten entries counts as lost: its id is replaced by a tombstone, which
- * spreads with the reports about disks.
+ * A disk that lacks entries that it once acknowledged has *forgotten entries*, and counts as lost.
+ * Its id is replaced by a tombstone. Servers report the disk ids that they know whenever they
+ * connect, and so spread the tombstone.
  *
  * Only members are remembered, because the promises of other servers do not count. A server that
  * leaves the configuration for good is forgotten, and may be added again. `DiskReports.ts` explains
- * how a server that has missed this learns of the new disk.
+ * how a server that has missed both changes learns of the new disk.
  */
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
@@ -142,7 +143,7 @@ export class PeerDisks {
   /**
    * Returns true if `id`, on this disk, and this server are known to belong to one cluster: one has
    * met the other, or both have met a third server. Any two majorities of a cluster share a server,
-   * so this holds for all servers that have taken part in it.
+   * so this holds for all servers that have taken part in the cluster.
    */
   haveMet(id: NodeId, diskId: DiskId, others: ReadonlyMap<NodeId, DiskId>, own: DiskId): boolean {
     return this.known.get(id) === diskId || others.get(this.#id) === own ||
@@ -159,10 +160,10 @@ export class PeerDisks {
   }
 
   /**
-   * Adopts the entries of another server's report whose `since` is later than the known one. An
-   * entry replaces a known disk only if this server has missed the change. Both servers must also
-   * belong to one cluster (`haveMet`), because the indices of another cluster with the same id mean
-   * nothing here.
+   * Adopts the entries of another server's report whose `since` is later than the one that this
+   * server knows. An entry replaces a known disk only if this server's log has not shown that the
+   * id was removed and added again. Both servers must also belong to one cluster (`haveMet`),
+   * because the indices of another cluster with the same id mean nothing here.
    */
   update(report: Report, { configurationIndex, diskId, id, own }: Source): Effect.Effect<void, StorageError> {
     return this.#oneByOne(() => {
@@ -193,10 +194,10 @@ export class PeerDisks {
   }
 
   /**
-   * Remembers the disk of `id`, if `id` is a member. From its report, also adopts the disks of
-   * members that this server doesn't know yet, and the tombstones. Returns once this is durable.
-   * Fails if `id` is known with another disk. `isNewCaller` is true if `id` has called this server,
-   * and is new.
+   * Remembers the disk of `id`, if `id` is a member. From the `report` of `id`, also adopts the
+   * disks of members that this server doesn't know yet, and the tombstones. Returns once this is
+   * durable. Fails if `id` is known with another disk. `isNewCaller` is true if `id` opened the
+   * connection and does not know its cluster yet.
    */
   meet(
     id: NodeId,

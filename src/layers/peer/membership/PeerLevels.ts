@@ -1,10 +1,10 @@
 /**
  * The feature level that this server supports, and the one that its cluster uses. Servers announce
- * what they support when they connect; those that announce nothing support level 0.
+ * their highest level when they connect. A server that announces none supports level 0.
  *
- * A server that supports less than the cluster uses could not read the log. The members neither
- * call it nor listen to it. They still answer a server that is no member yet, so that it learns
- * that the cluster exists.
+ * A server that does not support the cluster's level could not read the log, so the members
+ * exchange no Raft messages with it. If such a server is not a member yet, they still answer its
+ * `Hello`, so that it learns that the cluster exists.
  */
 import type { NodeId } from "../../../domain/NodeId.ts"
 import type { Transport } from "../../../services/Transport.ts"

@@ -1,6 +1,6 @@
 /**
  * Finds two processes that run under one id. A copy of a data directory has the same disk id as the
- * original, so each process also draws a process id when it starts.
+ * original, so each process also generates a random process id when it starts.
  *
  * A caller with an unknown process id is normally a restarted server. It is a second process only
  * if the first one still answers on the connection that this server has to it. The connection to a
@@ -126,9 +126,9 @@ export class PeerProcesses {
   }
 
   /**
-   * Returns true if the caller is another process than the one that this server is connected to.
-   * Earlier versions send no process id, so such a caller counts as another one only if it reports
-   * another address.
+   * Returns true if the caller is a different process from the one that this server is connected
+   * to. Earlier versions send no process id, so such a caller counts as a different process only if
+   * it reports a different address.
    */
   #isOther({ from, processId, url }: Greeting, { connection: { welcome }, url: at }: Reached): boolean {
     if (processId === welcome.processId) return false

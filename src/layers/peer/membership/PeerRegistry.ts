@@ -1,8 +1,8 @@
 /**
- * The knowledge of a server about the others, and what it tells them when it calls or is called:
- * their addresses (`Addresses.ts`), disks (`PeerDisks.ts`) and processes (`PeerProcesses.ts`),
- * whether its own disk may take part (`Admission.ts`), and which cluster a new server belongs to
- * (`ClusterDiscovery.ts`).
+ * Holds this server's knowledge of its peers, and builds and checks the handshake (`Hello` and its
+ * answer) of each connection. That knowledge covers the peers' addresses (`Addresses.ts`), disks
+ * (`PeerDisks.ts`) and processes (`PeerProcesses.ts`), whether this server's own disk may take part
+ * (`Admission.ts`), and which cluster a new server belongs to (`ClusterDiscovery.ts`).
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -44,9 +44,9 @@ export interface PeerRegistry {
   /** Returns true if this server has found a cluster that has to add it. */
   readonly isWaiting: () => boolean
   readonly view: Options["view"]
-  /** Returns the server that has proved that the cluster has removed this one. */
+  /** Returns the peer whose report proves that this server was removed from the cluster, if any. */
   readonly removedBy: () => NodeId | undefined
-  /** Returns the introduction for a call to `to`. */
+  /** Returns the `Hello` for a call to `to`. */
   readonly helloTo: (to: NodeId) => PeerRpc.Greeting
   /** Handles the welcome of `peer`, which was called. Returns once messages may be sent to it. */
   readonly onWelcome: (peer: NodeId, welcome: PeerRpc.Welcome) => Effect.Effect<void, PeerRpc.Refused>
@@ -55,7 +55,9 @@ export interface PeerRegistry {
   readonly greet: PeerInbox["Service"]["greet"]
   readonly refuseOwnId: (hello: PeerRpc.Greeting) => PeerRpc.Refused
   readonly beforeHearing: PeerInbox["Service"]["beforeHearing"]
-  /** Adopts a configuration. Returns immediately; the writes that follow from it come later. */
+  /**
+   * Adopts a configuration. Returns immediately, and updates the stored disk ids in the background.
+   */
   readonly reconfigure: (
     next: Configuration.Configuration,
     committed: Configuration.Configuration,
@@ -63,8 +65,8 @@ export interface PeerRegistry {
     empty?: EmptyLog
   ) => Effect.Effect<void>
   /**
-   * Refuses the present disk of `peer` from then on, because it has forgotten entries. Returns once
-   * this is durable, however long that takes.
+   * Refuses the present disk of `peer` from then on, because that disk lacks entries that `peer`
+   * once acknowledged. Returns once this is durable, however long that takes.
    */
   readonly refuseDisk: (peer: NodeId) => Effect.Effect<void>
   readonly diskRefused: PeerInbox["Service"]["diskRefused"]
@@ -94,8 +96,8 @@ interface Options {
   /** Called when this server starts to take part. */
   readonly onAdmitted: () => void
   /**
-   * Called when a new server knows the first configuration of its cluster: its own list, or
-   * `unknown` if it has to be added to an existing cluster.
+   * Called when a new server knows the first configuration of its cluster: the list of voters that
+   * it was started with, or `Configuration.unknown` if it has to be added to an existing cluster.
    */
   readonly onBeginning: (configuration: Configuration.Configuration) => void
 }
@@ -136,7 +138,7 @@ const admit = (known: Known): Effect.Effect<unknown> =>
     Effect.forkIn(known.scope)
   )
 
-/** Starts to take part if the answers so far allow it. */
+/** Lets this server take part in the cluster if its peers' answers so far allow it. */
 const decide = (known: Known): Effect.Effect<unknown> =>
   Effect.suspend(() => {
     const mayBegin = known.discovery.decide()
@@ -242,8 +244,8 @@ const rememberCaller = Effect.fnUntraced(function*(known: Known, hello: PeerRpc.
 })
 
 /**
- * Refuses a caller that knows another disk under this server's id. Accepts it if that disk is
- * merely outdated: it had the id before this server was added.
+ * Refuses a caller that knows another disk under this server's id. Accepts the caller if that disk
+ * is merely outdated, which means that it had the id before this server was added.
  */
 const checkOwnDisk = (known: Known, hello: PeerRpc.Greeting): PeerRpc.Refused | undefined => {
   const { disks, id, identity: { diskId } } = known

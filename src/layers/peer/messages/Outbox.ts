@@ -1,4 +1,4 @@
-/** The bounded queue of messages for one peer, and whether messages were lost. */
+/** The bounded queue of messages for one peer. It also records whether messages were lost. */
 import * as Latch from "effect/Latch"
 import type { AppendEntries } from "../../../domain/Message.ts"
 import type { NodeId } from "../../../domain/NodeId.ts"
@@ -23,7 +23,8 @@ export interface Outbox {
   readonly retryNow: Latch.Latch
   /**
    * Open this latch to end the connection, for example because the peer's preferred address has
-   * changed. `first` is the address that was preferred when the connection was made.
+   * changed since the connection was made. The field `first` holds the address that was preferred
+   * at that time.
    */
   readonly moved: Latch.Latch
   first: string | undefined

@@ -44,8 +44,8 @@ export class PeerTraffic {
   }
 
   /**
-   * Returns the counts of the other members and of every other connected server. A missing
-   * connection to a removed server is not reported.
+   * Returns the counts of the other members and of every other connected server. A removed server
+   * is left out once it has disconnected, so that it doesn't look like a peer that is down.
    */
   among(members: ReadonlyArray<NodeId>): ReadonlyArray<Traffic> {
     return [...this.#peers.values()].filter(({ isConnected, peer }) => isConnected || members.includes(peer))

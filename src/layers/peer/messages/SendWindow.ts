@@ -4,8 +4,8 @@
  */
 export interface WindowLimits {
   /**
-   * A batch asks for an acknowledgement if the last one was requested at least this many
-   * milliseconds ago.
+   * A batch asks for an acknowledgement if the previous acknowledgement was requested at least this
+   * many milliseconds ago.
    */
   readonly answerIntervalMs: number
   /**

@@ -1,6 +1,6 @@
 /**
- * Finds addresses of servers that are wrong or outdated: for the log, and for the leader, which
- * corrects them in the configuration.
+ * Finds addresses of servers that are wrong or outdated. Wrong addresses are logged, and the leader
+ * corrects outdated ones in the configuration.
  */
 import * as Effect from "effect/Effect"
 import { addressProblem } from "../../../domain/Address.ts"

@@ -26,8 +26,8 @@ import { compareAddresses } from "./AddressChecks.ts"
 import * as MessageSender from "./MessageSender.ts"
 
 /**
- * Ends a connection on purpose, because the peer has a new address, can't follow the cluster any
- * more, or needs a new `Hello`.
+ * Ends a connection on purpose, because the peer has a new address, no longer supports the
+ * cluster's feature level, or needs a new `Hello`.
  */
 class Moved extends Data.TaggedError("Moved")<{ readonly message: string }> {}
 

@@ -1,6 +1,7 @@
 /**
- * Calls the peers again to learn of changes of members that this server has missed. Only the answer
- * to `Hello` tells of them, and a connection may be older than the change.
+ * Calls the peers again to learn of changes of members that this server has missed. A peer reports
+ * such changes only in its answer to `Hello`, so a connection that was opened before a change never
+ * reveals it.
  */
 import * as Effect from "effect/Effect"
 import type * as Latch from "effect/Latch"
@@ -25,8 +26,9 @@ export const afterGaps = (state: TransportState, gap: Latch.Latch, callAgain: Ef
   }))
 
 /**
- * Lets a server without a leader ask whether it is still a member (`Removal.ts`). It calls one peer
- * at a time, and rarely, because that must not disturb an election.
+ * Lets a server without a leader ask whether it is still a member (`Removal.ts`). The server asks
+ * by reconnecting to a peer. It reconnects rarely, and to one peer at a time, so that it does not
+ * disturb an election.
  */
 export const run = Effect.fnUntraced(function*(state: TransportState, outboxes: ReadonlyMap<NodeId, Outbox>) {
   let checks = 0

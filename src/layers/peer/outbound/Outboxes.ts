@@ -2,9 +2,10 @@
  * The outboxes of a node, one for each peer, each with the fiber that sends from it.
  *
  * The node calls every other member of the configuration in force as soon as the configuration
- * names it. So all servers know each other, and each other's disks, before that matters. The node
- * also calls every server that it sends to and whose address it knows (`Addresses.ts`). A peer that
- * calls is up, so it is called back without waiting.
+ * names it. So all servers know each other, and each other's disks, even if they have no messages
+ * to exchange yet. The node also calls every server that it sends to and whose address it knows
+ * (`Addresses.ts`). When a peer calls this server, that peer is evidently running, so the node
+ * calls it back without waiting for the backoff.
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
@@ -91,8 +92,8 @@ export const make = (state: TransportState, scope: Scope.Scope) => {
     }
   }
   /**
-   * Tells all peers about the known disks. Only `Hello` carries them, so this reconnects to each
-   * peer.
+   * Tells all peers the disk ids that this server knows. Only the handshake carries those ids, so
+   * this reconnects to each peer.
    */
   const reportDisks = Effect.sync(() => {
     for (const outbox of outboxes.values()) {

@@ -6,9 +6,9 @@
  * ```
  *
  * The number orders the backups, because the clock can be set back. The part "disk" is the first
- * characters of the data directory's id. A server deletes only files with its own name and disk. So
- * servers can share the directory, and a server that starts empty or restored keeps all earlier
- * backups.
+ * characters of the data directory's id. A server deletes only files whose names have its own
+ * server id and disk. So servers can share the directory, and a server that starts empty or
+ * restored keeps all earlier backups.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"

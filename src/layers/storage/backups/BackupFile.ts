@@ -270,7 +270,10 @@ const openRereadable = async (path: string, spare: string | undefined): Promise<
 
 const repair = "Start its server, which repairs it from its database or from the leader, or use another backup"
 
-/** Opens a server's own snapshot, whose pages are in another file. */
+/**
+ * Opens a snapshot from a server's data directory, whose database pages are in the file `pages`
+ * beside it.
+ */
 const openShared = Effect.fnUntraced(function*(path: string): Effect.fn.Return<Backup, StorageError, Scope.Scope> {
   const pages = path === "-" ? undefined : Path.join(Path.dirname(path), pagesName)
   if (pages === undefined || !existsSync(pages)) {

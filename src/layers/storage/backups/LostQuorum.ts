@@ -4,12 +4,13 @@
  *
  * The new cluster keeps the server's whole log, including entries that may not have been committed.
  * Configuration entries become no-ops. The cluster gets a new id, so that the old servers and this
- * one refuse each other. The disk gets a new id, because promises made on the old disk no longer
- * hold. The term is higher than any term that the old cluster can have reached.
+ * one refuse each other. The disk gets a new id, because the votes and acknowledgements on the old
+ * disk no longer count. The term is higher than any term that the old cluster can have reached.
  *
  * Clients hold indices as session ids and revisions, and the lost servers may have written further
- * entries. So new entries get higher indices than all of those. Old entries are applied at their
- * old indices, because later commands may refer to them, as a conditional write does:
+ * entries. So the log skips ahead to an index S, above any index that those servers can have used.
+ * Old entries are applied at their old indices, because later commands may refer to them, as a
+ * conditional write does:
  *
  * ```
  *   before        snapshot 1 … 400 · 401 … 450      (lost: 451 … 9000)
@@ -80,8 +81,8 @@ export interface Held {
   readonly prev: EntryId
   readonly entries: ReadonlyArray<Entry>
   /**
-   * The index to which the log must still skip ahead when the server starts (S in the header of
-   * this file), or 0.
+   * The index to which the log must still skip ahead when the server starts (S in this module's
+   * head comment), or 0.
    */
   readonly movesTo: LogIndex
   readonly files: SnapshotRecovery.Found
@@ -236,7 +237,9 @@ export function* batchesOf(entries: ReadonlyArray<Entry>, after: LogIndex): Gene
   if (batch.length > 0) yield batch
 }
 
-/** Copies the snapshot, with a new head for this storage's cluster. */
+/**
+ * Copies the snapshot into the `Storage` of the context. The copy's header names the new cluster.
+ */
 const copySnapshot = Effect.fnUntraced(function*(
   from: string,
   { files, identity }: Held,
@@ -309,8 +312,9 @@ const write = Effect.fnUntraced(function*(
   options: Pick<Options, "segmentBytes">
 ) {
   const { entries, identity: { nodeId }, snapshot } = held
-  // The new cluster id begins with the last 8 characters of the old disk id. By these, clients
-  // recognize that the cluster was recovered from a member of theirs (`OwnCluster.ts`).
+  // The new cluster id begins with the last 8 characters of the old disk id. By these characters,
+  // clients recognize that the new cluster was recovered from a server of the cluster that they
+  // were using (`OwnCluster.ts`).
   const clusterId = held.identity.diskId.slice(-8) + randomBytes(4).toString("hex")
   const layer = StorageFile.layer({ ...options, directory: to, clusterId, nodeId })
   const written = Effect.gen(function*() {

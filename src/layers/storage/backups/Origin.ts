@@ -1,6 +1,7 @@
 /**
  * Records from which point in an archive a cluster was restored, as JSON in the file `origin`
- * beside the log. The restore may only read the archive, so the server later uploads this record.
+ * beside the log. The restore may have only read access to the archive, so the server uploads this
+ * record later.
  */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
@@ -32,7 +33,10 @@ export const bytesMax = 64 << 10
 
 export const encode = (origin: Origin): Buffer => Buffer.from(Schema.encodeSync(Json)(origin))
 
-/** Returns `undefined` for a damaged record. It only informs people, so damage is no error. */
+/**
+ * Returns `undefined` for a damaged record. The record is only information for operators, so damage
+ * is not an error.
+ */
 export const decode = (bytes: Buffer): Origin | undefined =>
   Option.getOrUndefined(Schema.decodeUnknownOption(Json)(bytes.toString("utf8")))
 

@@ -9,16 +9,17 @@
  *
  * The log continues at a higher index than in the backup (`skippedIndices`, `restoredAtMs`). Writes
  * made after the backup are lost, but clients may still hold revisions and session ids from that
- * time. These are indices, so none of them may be reused. Other systems may have seen revisions as
- * fencing tokens, also those of a cluster that was restored from the same backup before.
+ * time. These are indices, so none of them may be reused. Other systems may also hold revisions as
+ * fencing tokens, including revisions of an earlier cluster that was restored from the same backup.
  *
  * Normally a cluster reaches the highest feature level only once all members are connected. At a
  * lower level, the store can't tell leases of the lost cluster from its own. So the new cluster
  * begins at the highest level right away (`levelMin`).
  *
  * A restore from an archive also has the entries that follow the backup. They go into the snapshot,
- * and the server applies them at its first start (`services/node/recovery/Replay.ts`). The
- * beginning then depends on the last entry only, so servers may be created from different backups.
+ * and the server applies them at its first start (`services/node/recovery/Replay.ts`). The new
+ * cluster's first index and id then depend on the last of those entries and not on the backup, so
+ * servers may be created from different backups in the archive.
  *
  * ```
  * DIR/restoring/*      DIR/*.snapshot    DIR/*.wal
@@ -65,8 +66,8 @@ import * as Succession from "./Succession.ts"
 /** A backup, and the committed entries that follow it. Each stream is read once. */
 export interface Source extends Pick<Backup, "path" | "head" | "snapshot" | "content"> {
   /**
-   * The archive's folder with the source's history. It is needed to identify the source, because
-   * different histories may have the same cluster id and indices.
+   * The folder of the archive that the source comes from. It is needed to identify the source,
+   * because different folders may hold different logs with the same cluster id and indices.
    */
   readonly folder?: string | undefined
   readonly log?: {
@@ -89,8 +90,8 @@ export interface Options extends Pick<StorageFile.Options, "segmentBytes"> {
   /**
    * The time of the restore, in milliseconds since 1970. It must be the same on all servers.
    *
-   * With it, the log begins no lower than the clock's index (`Succession.ts`). Without it, only
-   * `skippedIndices` counts.
+   * With it, the log begins no lower than an index that is computed from this time
+   * (`Succession.indexAt`). Without it, only `skippedIndices` counts.
    */
   readonly restoredAtMs?: number | undefined
   /**
@@ -179,8 +180,9 @@ export const planBeginning = (
 
 /**
  * Returns true if Titan 0.2.0 and earlier can't start from a backup of this level. A `levelMin` of
- * 0 means that the state machine is a user's. Such a machine numbers its own levels, so this checks
- * Titan's part of the level instead.
+ * 0 means that the state machine is a user's. A feature level has one part for the state machine
+ * and one for Titan. A user's machine numbers its own levels, so for such a machine this checks
+ * Titan's part.
  */
 const needsLevel5 = (level: number | undefined, levelMin: number): boolean =>
   (levelMin > 0 ? Levels.ofMachine(level) : Levels.ofTitan(level)) >= firstLevel.ownMachines
@@ -251,7 +253,10 @@ export const contentOf = (
   return level === undefined ? content : SessionContent.withLevel(content, level)
 }
 
-/** Writes this state, with the content of the source, to the storage of a server. */
+/**
+ * Writes the first snapshot of the new cluster to a server's storage. `beginning` describes the
+ * snapshot, and `source` provides its content.
+ */
 export const begin = Effect.fnUntraced(function*(
   source: Pick<Source, "content" | "log">,
   beginning: Beginning

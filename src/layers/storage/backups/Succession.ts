@@ -1,7 +1,7 @@
 /**
  * Chooses the index after which a restored or recovered cluster begins. Indices are fencing tokens,
- * so it must be above those of the clusters before it. A backup or a directory knows only its own
- * cluster, so the order comes from the time.
+ * so that index must be above all indices of the earlier clusters. A backup or a data directory
+ * knows only its own cluster's indices, so the new index is derived from the wall clock.
  *
  * Normally, the cluster begins at the *clock's index*, which is computed from the present time
  * (`indexAt`). Servers recognize lost indices by a gap of at least `lostIndicesMax`. If the source
@@ -24,9 +24,10 @@
  * That index rises more slowly than the clock's index, so that clusters return to the clock, and
  * restores use up no indices.
  *
- * Until the clock has caught up, a source from before B leads to lower indices than such a cluster
- * has, and the source itself doesn't reveal that. An archive does reveal it (`UsedRevisions.ts`).
- * Without an archive only the operator can know, so the operator gets a warning.
+ * Suppose that cluster C replaced B, and began ahead of the clock. Until the clock has caught up
+ * with C, restoring a source from before B gives lower indices than C has used. The source itself
+ * doesn't reveal that, but an archive does (`UsedRevisions.ts`). Without an archive only the
+ * operator can know, so the operator gets a warning.
  */
 import type { EntryId, LogIndex } from "../../../domain/Entry.ts"
 import { firstIndexAt, indicesPerMs, indicesPerTerm, lostIndicesMax, termAt } from "../../../domain/Numbering.ts"

@@ -2,7 +2,7 @@
  * Before a leader sends a snapshot, it asks which database pages the follower already has. This
  * module keeps those pages from being freed, so that the leader need not send them. It also keeps
  * the pages received in interrupted transfers. A restart keeps only the pages that `KeptFile.ts`
- * lists.
+ * lists. Each page is stored in a slot of the file `pages`.
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"

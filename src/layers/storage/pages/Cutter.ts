@@ -1,6 +1,7 @@
 /**
- * Cuts bytes that arrive in pieces of any size into the parts that a plan asks for. Unlike a
- * `ChunkReader`, it keeps no piece, because the writer of a snapshot may reuse its memory.
+ * Cuts bytes that arrive in pieces of any size into parts. A `Plan` is a generator that gives the
+ * kind and size of each next part. Unlike a `ChunkReader`, a cutter keeps no reference to a piece,
+ * because the writer of a snapshot may reuse the piece's memory.
  */
 import { Buffer } from "node:buffer"
 import type { Part, Plan } from "../../../support/CuttingPlan.ts"

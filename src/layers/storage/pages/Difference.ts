@@ -1,14 +1,16 @@
 /**
- * A *difference* is a snapshot for a follower that already has some of its pages. It contains only
- * the missing pages, and refers to pages by their keys. It is sent like a snapshot, and ends with
- * the same check of all bytes.
+ * A *difference* is a snapshot for a follower that already has some of the snapshot's database
+ * pages. It contains only the missing pages, and refers to pages by their keys (hashes). A *run* is
+ * a piece of the snapshot that is stored as pages, and *plain* bytes are the rest. It is sent like
+ * a snapshot, and ends with the same check of all bytes.
  *
  * ```
  * difference = "TITANDIF" · size of the snapshot u48 · count u32 · page × count · part…   (big-endian)
  * part       = length of the plain bytes u48 · length of the run u32 · plain bytes · key…
  * ```
  *
- * The pages come first and in any order, so those of an interrupted transfer serve the next one.
+ * The pages come first and in any order, so the next transfer can reuse the pages that an
+ * interrupted one has delivered.
  */
 import * as Effect from "effect/Effect"
 import { Buffer } from "node:buffer"

@@ -1,15 +1,19 @@
 /**
- * The file `pages.kept` lists the pages of an unfinished transfer that a restart may use.
+ * The file `pages.kept` lists the database pages that an unfinished snapshot transfer has
+ * delivered, so that the server can reuse them after a restart. Each entry has the page's slot in
+ * the file `pages`, and its key (hash).
  *
  * ```
  * file = "TITANKPT" · version u32 · (slot u32 · key)…                                  (big-endian)
  * ```
  *
- * After a failed sync, the page cache shows bytes that the disk lacks, so reading proves nothing.
- * A page is therefore listed only after its sync, and the file is deleted before a slot is freed.
+ * After a failed sync, the page cache shows bytes that the disk lacks, so reading a page back
+ * doesn't prove that it is durable. A page is therefore listed only after its sync, and the file is
+ * deleted before a slot is freed.
  *
  * The file itself needs no sync. A power loss can leave it outdated or torn, but also empties the
- * cache, and each listed page is compared with its whole key before it is used.
+ * page cache. Each listed page is hashed and compared with its key before it is used, so a wrong
+ * entry is detected.
  */
 import * as Effect from "effect/Effect"
 import { Buffer } from "node:buffer"

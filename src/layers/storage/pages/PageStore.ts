@@ -2,8 +2,8 @@
  * The file `pages`, in which all snapshots of a directory keep the pages of databases. It consists
  * only of slots of 4096 bytes. The keys (hashes) of the pages are stored in the snapshots.
  *
- * A slot is written only while no snapshot needs it, and synced before the next snapshot gets its
- * name. So a crash can't hurt the latest snapshot.
+ * A slot is written only while no snapshot needs it, and synced before the next snapshot's file is
+ * renamed into place. So a crash can't hurt the latest snapshot.
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"

@@ -1,7 +1,7 @@
 /**
  * A run is a piece of a snapshot that is stored as pages. If its length is no multiple of the page
- * size, it is padded with zeros at the front. A database's pages are at the end of their piece, so
- * they then line up with the stored pages.
+ * size, it is padded with zeros at the front. A piece from a database has a few leading bytes and
+ * then whole database pages, so the padding aligns those pages with the stored ones.
  */
 import * as Effect from "effect/Effect"
 import { Buffer } from "node:buffer"

@@ -1,7 +1,8 @@
 /**
- * A *shared* snapshot: one whose database pages are stored as runs (`Run.ts`) in the file `pages`.
- * Its own file has version 3 of `SnapshotFormat.ts`, and only exists on a server's disk. Readers
- * get the original snapshot, with the runs put back in.
+ * A *shared* snapshot: one whose database pages are stored in the file `pages`, where other
+ * snapshots can use them too. Each piece that is stored there is a *run* (`Run.ts`). The snapshot's
+ * own file has version 3 of `SnapshotFormat.ts`, and only exists on a server's disk. Readers get
+ * the original snapshot, with the runs put back in.
  *
  * ```
  * file  = plain · table · trailer                                                      (big-endian)

@@ -1,7 +1,7 @@
 /**
- * Finds damaged pages, and gaps of free slots, in the file `pages`. Both need their own upkeep. A
- * new snapshot reuses stored pages without writing them again, so it neither repairs unnoticed
- * damage nor closes the gaps.
+ * Finds damaged pages, and gaps of free slots, in the file `pages`. Taking a new snapshot is not
+ * enough: it reuses stored pages without writing them again, so it neither repairs unnoticed damage
+ * nor closes the gaps.
  */
 import * as Effect from "effect/Effect"
 import type { PageStorage } from "../../../services/snapshot-content/SharedPages.ts"
