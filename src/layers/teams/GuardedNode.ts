@@ -4,8 +4,9 @@
  * get the same decision.
  *
  * The state machine names the role that a request needs (`roleFor`). If the token is limited to
- * parts of the data, the machine must also permit the request (`permit`). The node then counts
- * the request against the share of the token's team (`Teams.ts`).
+ * parts of the data, the machine must also permit the request (`permit`). The node then counts the
+ * request against that token's share of the server's resources. All clients of one limited token
+ * form a *team* (`Teams.ts`).
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"

@@ -1,9 +1,12 @@
 /**
- * Divides the bounded resources of a server between teams. A team is the name of a limited token.
+ * Divides the bounded resources of a server between teams. A team is all clients that use the same
+ * limited token, which is a token with rights to only parts of the data. The token's name
+ * identifies the team.
  *
- * One rule holds for all resources: a team gets more only while it holds less than is still free.
- * So one team takes at most half, two take a third each, and the next team always finds room. The
- * rule needs no setting and no list of teams. Callers without a team have only the overall limit.
+ * One rule holds for all resources: a team gets more only while it holds less than the amount that
+ * is still free. So one team takes at most half, two take a third each, and the next team always
+ * finds room. The rule needs no setting and no list of teams. Callers without a team have only the
+ * overall limit.
  */
 
 /** `undefined` stands for the server itself, and for clients without a limited token. */

@@ -1,6 +1,6 @@
 /**
- * Removes from a status what a limited token may not see: other teams' parts of the data, and the
- * locations of backups and the archive.
+ * Removes from a status what a limited token (one with rights to only parts of the data) may not
+ * see: the other parts of the data, and the locations of backups and the archive.
  */
 import * as Struct from "effect/Struct"
 import * as Rights from "../../services/machine/interface/Rights.ts"
@@ -19,7 +19,10 @@ const hiddenCause = "a limited token can't see the cause"
 const withoutCause = <A extends { readonly problem?: string }>(report: A): A =>
   report.problem === undefined ? report : { ...report, problem: hiddenCause }
 
-/** Hides the errors of consumers from a limited token. They may quote URLs and their secrets. */
+/**
+ * Hides the errors of consumers from a limited token. Those errors may quote URLs that contain
+ * secrets.
+ */
 const withoutErrors = (machine: OwnMachine): OwnMachine => {
   const consumers = machine.consumers?.map((one) => one.error === undefined ? one : { ...one, error: hiddenCause })
   return consumers === undefined ? machine : { ...machine, consumers }

@@ -1,12 +1,13 @@
 /**
- * Paces the commands of each team (`Teams.ts`) on a leader.
+ * Paces the commands of each team on a leader. A team is all clients that use the same limited
+ * token (`Teams.ts`).
  *
- * The log is one queue for all, so a command waits until every earlier one is written, replicated
- * and applied. A team therefore has only a small window of commands in the log that are not applied
+ * All teams share the log, so a command waits until every earlier one is written, replicated and
+ * applied. A team therefore has only a small window of commands in the log that are not applied
  * yet. Its further commands wait here, in their order, while those of other teams pass them.
  *
- * A command in the log keeps its part of the window even if its caller gives up. Otherwise a client
- * that times out and retries would fill the log faster the slower the server is.
+ * A command in the log keeps its part of the window even if its caller gives up. Otherwise each
+ * retry after a timeout would add another command to the log, and slow the server further.
  */
 import type { Sequenced } from "../../domain/Entry.ts"
 import type { Proposal, RequestId } from "../../domain/Event.ts"

@@ -1,14 +1,14 @@
 /**
- * Configurations as JSON: in the log, at the start of the log, in the head of a snapshot, and in
- * messages.
+ * Encodes configurations as JSON. This format is used in log entries, in the record of where the
+ * log begins, in the head of a snapshot, and in messages.
  *
  * ```json
  * { "voters": ["n1"], "learners": ["n2"], "joining": ["n2"], "outgoing": ["n1"], "addresses": [["n1", "http://127.0.0.1:7101"]] }
  * ```
  *
- * Addresses are pairs instead of properties, because the id of a server may be the name of a
- * property that every object has. Empty fields are omitted, except for voters and learners, which
- * earlier programs always wrote.
+ * Addresses are pairs instead of properties, because the id of a server may be a name such as
+ * `__proto__`, which every object has. Empty fields are omitted, except for voters and learners,
+ * which earlier programs always wrote.
  */
 import * as Schema from "effect/Schema"
 import { Buffer } from "node:buffer"

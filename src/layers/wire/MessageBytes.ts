@@ -147,7 +147,10 @@ export class Input {
     return this.#bytes.subarray(this.#at - length, this.#at)
   }
 
-  /** Called before a `shortList` of `Encoding.ts` is read. Limits how deeply those lists nest. */
+  /**
+   * Called before a `shortList` of `Encoding.ts` is read. Throws if such lists are nested more than
+   * `depthMax` deep.
+   */
   enterShort(): void {
     if (++this.#depth > depthMax) malformed(`lists are nested more than ${depthMax} deep`)
   }

@@ -1,7 +1,7 @@
 /**
  * Messages between servers in their wire format. Headers have schemas. The entries of an
  * AppendEntries are the block of `EntryCodec.encodeEntries`, which is encoded once for the disk and
- * all peers. The bytes of a snapshot are those on disk.
+ * all peers. A snapshot is sent in the format of its file.
  *
  * The schemas only define the types of the fields. `fromWire` checks the values of each message, so
  * that one bad message is dropped without affecting the others in its batch.
@@ -167,8 +167,8 @@ const answerProblem = ({ result, round }: typeof WireAppendEntriesResponse.Type)
 }
 
 /**
- * Checks the last entry of a snapshot: the snapshot must cover at least one entry, and no term
- * later than the sending leader's.
+ * Checks the last entry of a snapshot: the snapshot must cover at least one entry, and that last
+ * entry's term must not be later than the message's `term`.
  */
 const lastIncludedProblem = (last: EntryId, term: Term): string | undefined => {
   if (!isId(last)) return `the last entry of its snapshot is ${JSON.stringify(last)}`

@@ -11,7 +11,7 @@
  *
  * Nearly all messages are of the last two kinds. They are encoded by hand because Schema processes
  * each field several times. Titan's own encodings, here and in `ByteLists.ts`, together save 25 of
- * 83 µs of CPU time per put, with 1,000 in flight.
+ * 83 µs of CPU time per put, with 1,000 puts in flight.
  *
  * Numbers are f64, which holds any number that the schema accepts, so that `MessageCodec.fromWire`
  * performs the same checks for all kinds.

@@ -283,8 +283,9 @@ export const mismatch = (checked: Checked, announced: Snapshot, clusterId: strin
 
 /**
  * Returns true if a log with `entries` after `prev` contains `last`, the last entry of a snapshot.
- * It may not, if the server crashed after it installed the snapshot and before it reset its log.
- * The log then ends too early or has another entry there, and the snapshot replaces the whole log.
+ * The log can lack that entry if the server crashed after it installed the snapshot and before it
+ * reset its log. The log then ends too early or has another entry there, and the snapshot replaces
+ * the whole log.
  */
 export const logContains = (last: EntryId, prev: EntryId, entries: ReadonlyArray<Entry>): boolean =>
   (last.index === prev.index ? prev : entries[last.index - prev.index - 1])?.term === last.term

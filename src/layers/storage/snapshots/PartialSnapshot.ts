@@ -1,6 +1,7 @@
 /**
- * A snapshot that is being written under a `.partial` name. Its pages go to the
- * file `pages`, and everything else to its own file.
+ * A snapshot that is being written under a `.partial` name. Its database pages go to the file
+ * `pages`, which all snapshots share, and everything else goes to its own file. A *run* is one
+ * piece of the snapshot that is stored as pages.
  *
  * Files are written in small pieces and synced every few MiB, because one long sync at the end
  * would delay the syncs of the log.
@@ -41,7 +42,7 @@ function* plan(): Plan<"Plain" | "Pages"> {
 export interface Options {
   readonly path: string
   readonly store: PageStore
-  /** True if the storage verifies blocks as they are read. */
+  /** True if the storage keeps a checksum for each block of a snapshot, to verify it when read. */
   readonly isInBlocks: boolean
 }
 
@@ -123,7 +124,10 @@ export class PartialSnapshot {
     })
   }
 
-  /** Adds a run. This snapshot takes over the caller's hold on it, and will release it. */
+  /**
+   * Adds a run. Runs are reference-counted: this snapshot takes over the caller's reference, and
+   * will release it.
+   */
   addRun(run: Run): Effect.Effect<void, StorageError> {
     this.#runs.push({ plainAt: this.#position + this.#collectedBytes, run })
     return this.#sharing === undefined ? this.#beginSharing() : Effect.void

@@ -2,11 +2,12 @@
  * The snapshot files in a server's directory, beside its write-ahead log. `SnapshotFormat.ts`
  * defines the format of a file.
  *
- * - `<index, 15 digits>-<term>.snapshot`: covers the entries up to that one. The latest file is the
- *   one in use.
+ * - `<index, 15 digits>-<term>.snapshot`: covers the entries up to that index. The latest file is
+ *   the one in use.
  * - `<index>-<term>.received`: complete and durable, sent by a leader, not installed yet.
  * - `<index>-<term>.<n>.partial`: still being written.
- * - `<index>-<term>.checksums`: lets a server with databases skip parts (`SnapshotBlocks.ts`).
+ * - `<index>-<term>.checksums`: lets a server verify only the blocks that it reads
+ *   (`SnapshotBlocks.ts`).
  * - `pages`: the pages of databases, which these files share (`pages/PageStore.ts`).
  * - `pages.kept`: the synced pages of an unfinished transfer (`pages/KeptFile.ts`).
  *
@@ -24,10 +25,9 @@
  * because it may help to repair the disk. If only some of its pages are damaged, a transfer from
  * the leader reuses the intact ones.
  *
- * If an older, intact snapshot has not been deleted yet, the server
- * uses that one. If the log is complete, the state can be rebuilt from it. Otherwise this server
- * has lost its state, and recovery reports it; the log stays, with everything that it promised to
- * other servers.
+ * If an older, intact snapshot has not been deleted yet, the server uses that one. If the log is
+ * complete, the state can be rebuilt from it. Otherwise this server has lost its state, and
+ * recovery reports it; the log stays, with the server's votes and acknowledged entries.
  */
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -80,8 +80,8 @@ export interface Snapshots {
   readonly latest: () => Snapshot | undefined
   readonly save: Storage["Service"]["saveSnapshot"]
   /**
-   * Writes a snapshot of this server's own state as if a leader had sent it, so that `install` can
-   * use it.
+   * Writes a snapshot of this server's own state to a `.received` file, as if a leader had sent it,
+   * so that `install` can use it.
    */
   readonly prepare: Storage["Service"]["saveSnapshot"]
   readonly open: Storage["Service"]["openSnapshot"]
@@ -106,7 +106,7 @@ interface State {
   readonly whileFull?: WhileFull
   /** Makes the log fail, because a write or a sync has failed in the background. */
   readonly fail?: (error: StorageError) => Effect.Effect<never, StorageError>
-  /** True if the storage verifies blocks as they are read. */
+  /** True if the storage keeps a checksum for each block of a snapshot, to verify it when read. */
   readonly isInBlocks?: boolean
   /** Held while files are renamed. */
   readonly naming: Semaphore.Semaphore
@@ -125,8 +125,9 @@ interface State {
   readonly claims: Claims
   readonly known: SnapshotSaving.KnownRuns | undefined
   /**
-   * The fiber that closes the gaps in the file `pages` after an installation. Readers of the
-   * snapshot wait for it, because they need the disk room that it frees.
+   * The fiber that closes the gaps (free slots between used ones) in the file `pages` after an
+   * installation. Readers of the snapshot wait for it, because they need the disk room that it
+   * frees.
    */
   shrinking?: Fiber.Fiber<void>
   /**
@@ -378,9 +379,9 @@ const discard = (state: State): Snapshots["discard"] => (last) =>
   )
 
 /**
- * Copies the content of another storage's snapshot into this one, with a head of this storage, so
- * that a write with `install` can use it. Returns the new snapshot, or a description of the problem
- * if the copy is not valid.
+ * Copies the content of another storage's snapshot into the `Storage` of the context, so that a
+ * write with `install` can use it. The copy's header names that storage's cluster and server.
+ * Returns the new snapshot, or a description of the problem if the copy is not valid.
  */
 export const copyContent = Effect.fnUntraced(function*(
   of: Pick<Snapshot, "last" | "configuration" | "level">,

@@ -74,7 +74,10 @@ const inBlocks = (path: string, read: Read, { checksums, contentAt }: Layout): S
   return SnapshotSeek.attach(blocks.content(contentAt, Infinity), (bytes) => blocks.content(contentAt, bytes))
 }
 
-/** Opens a shared snapshot. Its pages stay until the scope closes, even after a later snapshot. */
+/**
+ * Opens a snapshot whose database pages are in the file `pages`. Those pages are not freed until
+ * the scope closes, even if a later snapshot replaces this one.
+ */
 export const openSource = Effect.fnUntraced(function*(
   path: string,
   checksums: Checksums,
@@ -102,8 +105,8 @@ const sharedReader = Effect.fnUntraced(function*(source: SharedSnapshot.Source, 
     Effect.suspend(() => isOpen ? all.read(offset, length) : Effect.fail(failed(path, `${path} was closed`)))
   SharedPages.attachList(read, () => Difference.listOf(source))
   const end = all.sizeBytes - trailerBytes
-  // Never read ahead beyond the present part. A starting server must read only the pages that it
-  // needs, because another one may be damaged.
+  // End each piece at the end of its part (one stretch of pages, or of other bytes). A starting
+  // server must read only the pages that it needs, because other pages may be damaged.
   const endOfPiece = (at: number): number => Math.min(all.endOfPart(at), at + 2 * pieceBytes)
   const readPiece: Read = (at, length) =>
     Effect.flatMap(SharedPages.Substitute, (substitute) => {

@@ -1,4 +1,7 @@
-/** Writes a snapshot that a leader sends, whole or as a difference (`pages/Difference.ts`). */
+/**
+ * Writes a snapshot that a leader sends, either whole or as a *difference*, which leaves out the
+ * database pages that this server already has (`pages/Difference.ts`).
+ */
 import * as Effect from "effect/Effect"
 import { Buffer } from "node:buffer"
 import { keyBytes } from "../../../services/snapshot-content/SharedPages.ts"

@@ -64,7 +64,7 @@ export interface Layout {
   readonly contentAt: number
   /** True if only the first and the last block have been verified. */
   readonly isUnchecked?: boolean
-  /** Present if the pages of its databases are in the file `pages`. */
+  /** Present if the snapshot's database pages are in the file `pages`. */
   readonly shared?: SharedSnapshot.Shared | undefined
 }
 
@@ -89,7 +89,7 @@ const checkEnds = Effect.fnUntraced(function*(path: string, read: SnapshotBlocks
   return { _tag: "Whole", head, snapshot, layout } as const
 })
 
-/** Options for a storage that verifies blocks. */
+/** Options for a storage that verifies each block of a snapshot when it reads that block. */
 export interface InBlocks {
   /** Returns true if a start may use this snapshot without verifying all of it. */
   readonly maySkip: (snapshot: Snapshot) => boolean
@@ -262,11 +262,16 @@ export interface Decision {
   readonly snapshot: Snapshot | undefined
   /** True if the log must be reset to begin after the snapshot. */
   readonly isReset: boolean
-  /** If the state before the log is missing, the reason. */
+  /**
+   * Explains why the state before the log's first entry is missing, or is `undefined` if it isn't.
+   */
   readonly damage: string | undefined
 }
 
-/** Decides which snapshot to use, as the header of `SnapshotFile.ts` describes. */
+/**
+ * Chooses the latest intact snapshot, unless it ends before the log begins. If the log lacks the
+ * snapshot's last entry, a crash has interrupted its installation, and the log must be reset.
+ */
 export const decide = (directory: string, found: Found, { entries, prev }: Log): Decision => {
   const { latest, problems } = found
   // A snapshot that ends at the index of `prev` must also have the term of `prev`. Otherwise it

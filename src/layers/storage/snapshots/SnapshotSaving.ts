@@ -18,7 +18,8 @@ export type KnownRuns = WeakMap<object, Run>
 
 /**
  * The memory of all *stand-ins*: placeholders that the state machine yields instead of an unchanged
- * piece. Nobody reads or writes it, so the system never has to provide real memory for it.
+ * piece. This buffer is never read or written, so the operating system need not back it with real
+ * memory.
  */
 let unread: ArrayBuffer | undefined
 
@@ -116,7 +117,7 @@ export const save = Effect.fnUntraced(function*(
   return yield* file.complete(encoder.head.length)
 })
 
-/** The size of one read of plain bytes. */
+/** The size of one read from the snapshot's own file, in bytes. */
 const pieceBytes = 1 << 18
 
 /**

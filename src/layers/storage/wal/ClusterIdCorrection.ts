@@ -1,7 +1,7 @@
 /**
- * Corrects the cluster id of a directory. The first vote or entry fixes the id. Until then, the
- * directory takes the id that it is opened with, so that the operator can correct a mistake in the
- * first list of servers.
+ * Corrects the cluster id of a directory. The id becomes permanent with the first vote or entry.
+ * Until then, the directory takes the id that it is opened with, so that the operator can correct a
+ * mistake in the first list of servers.
  */
 import * as Effect from "effect/Effect"
 import type { Configuration } from "../../../domain/Configuration.ts"
@@ -26,9 +26,9 @@ export const unused = Effect.fnUntraced(function*(stored: ReadonlyArray<Recovery
 
 /**
  * Replaces the only segment of an unused log with one for another cluster. The disk keeps its id,
- * because other servers may already know it. The caller deletes the file `disks` first, because it
- * names the old cluster, too. A crash in between leaves a directory of the old cluster that knows
- * no other disks.
+ * because other servers may already know it. The caller deletes the file `disks` first, because
+ * that file also names the old cluster. A crash in between leaves a directory of the old cluster
+ * that knows no other disks.
  */
 export const renew = Effect.fnUntraced(function*(directory: string, identity: Identity, segmentBytes: number) {
   for (const path of (yield* Segment.list(directory)).blanks) yield* File.unlink(path)

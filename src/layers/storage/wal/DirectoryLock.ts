@@ -331,13 +331,13 @@ const probeHolder = (directory: string): Effect.Effect<Option.Option<Holder>> =>
       reason === "Locked" ? Option.some({ description: "another process", isStopping: false }) : Option.none()
   })
 
-/** The pause between two questions to a holder, in milliseconds. */
+/** The pause between two checks whether the lock is still held, in milliseconds. */
 const askAgainMs = 100
 
 /**
- * Waits until no process has the directory, because supervisors such as pm2 start a new process
- * before they stop the old one. Fails after `lockHolderMs`, unless the holder has begun to stop by
- * then. Returns true if the directory had a holder.
+ * Waits until no process holds the directory's lock, because supervisors such as pm2 start a new
+ * process before they stop the old one. Fails after `lockHolderMs`, unless the holder has begun to
+ * stop by then. Returns true if the directory had a holder.
  */
 export const awaitFree = Effect.fnUntraced(function*(given: string): Effect.fn.Return<boolean, StorageError> {
   const directory = Path.resolve(given)

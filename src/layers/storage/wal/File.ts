@@ -85,7 +85,7 @@ export const open = (path: string, flags: string | number): Effect.Effect<number
  * A file descriptor whose writes are durable, together with the metadata for reading them, once
  * they return. With O_DSYNC, one system call and one trip to the thread pool replace a write and an
  * fdatasync. Only Linux uses it: macOS accepts O_DSYNC but leaves the bytes in the drive's cache,
- * which its fdatasync does not.
+ * whereas Node's fdatasync flushes that cache.
  */
 export type SynchronousFd = number & { readonly [synchronous]: true }
 declare const synchronous: unique symbol
@@ -272,7 +272,7 @@ export const isFailedDirectorySync = (error: StorageError): boolean => failedDir
 
 /**
  * Makes created, renamed and deleted names in a directory durable. A failed sync never has the
- * reason "DiskFull", because callers retry after that reason. A second sync can report success
+ * reason "DiskFull", because callers would then retry it, and a second sync can report success
  * although the names never reached the disk.
  */
 export const syncDirectory = (directory: string): Effect.Effect<void, StorageError> =>

@@ -28,11 +28,11 @@ export interface Inspected {
   readonly sizeBytes: number
   readonly firstSequence: number
   readonly lastSequence: number
-  /** The offset at which its records end. */
+  /** The offset at which the file's records end. */
   readonly endsAt: number
   /**
-   * The offset of a torn record at its end, which a crash left and which was never acknowledged.
-   * The next start removes it.
+   * The offset of a torn record at the end of the file, which a crash left and which was never
+   * acknowledged. The next start removes it.
    */
   readonly tornAt: number | undefined
 }

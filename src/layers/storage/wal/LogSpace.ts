@@ -8,7 +8,7 @@ import type { Older } from "./Recovery.ts"
 const orUndefined = <A>(ask: () => Promise<A>): Effect.Effect<A | undefined> =>
   Effect.orElseSucceed(Effect.tryPromise(ask), () => undefined)
 
-/** Returns `undefined` for a file system that reports no size, as some of FUSE do. */
+/** Returns `undefined` for a file system that reports no size, as some FUSE file systems do. */
 const sizesOf = async (directory: string): Promise<{ totalBytes: number; freeBytes: number } | undefined> => {
   const { bavail, blocks, bsize } = await statfs(directory)
   return blocks > 0 ? { totalBytes: blocks * bsize, freeBytes: bavail * bsize } : undefined

@@ -3,9 +3,9 @@
  * segment is half full. A rotation then syncs only a header and a directory instead of a whole
  * file, and a full disk is detected while the log still has room.
  *
- * On a full disk, creating the file is retried until it succeeds. That is safe because no promise
- * depends on the new file yet, and each retry first deletes its remains. `Writer.ts` describes the
- * handling of a failed write into a segment.
+ * On a full disk, creating the file is retried until it succeeds. That is safe because the new file
+ * holds no acknowledged data yet, and a failed attempt deletes its incomplete file. `Writer.ts`
+ * describes the handling of a failed write into a segment.
  */
 import * as Cause from "effect/Cause"
 import * as Deferred from "effect/Deferred"

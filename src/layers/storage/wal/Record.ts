@@ -44,12 +44,12 @@
  *   zeros and syncs before it writes anything there, so that none of its bytes can later look like
  *   a record. A crash in between leaves another torn tail.
  *
- * This has limits for the very last record, unless the server was stopped cleanly, when a stop mark
- * follows it. Damage that replaces one of its sectors, or its end, with zeros looks like a torn
- * tail. So does any other damage to a record that has a sector of zeros, or whose last byte is
- * zero. The method also assumes that after a power loss, a sector has either its old or its new
- * bytes and never others, because the end of one record and the beginning of the next may share a
- * sector.
+ * This method can misjudge the very last record, except after a clean stop, which appends a record
+ * without parts. Damage that replaces one of the last record's sectors, or its end, with zeros
+ * looks like a torn tail. So does any other damage to a record that has a sector of zeros, or whose
+ * last byte is zero. The method also assumes that after a power loss, a sector has either its old
+ * or its new bytes and never others, because the end of one record and the beginning of the next
+ * may share a sector.
  */
 import * as Schema from "effect/Schema"
 import { Buffer } from "node:buffer"
@@ -188,7 +188,7 @@ export const encode = (record: Unplaced, mark: Uint8Array, sequence: number, int
   return bytes
 }
 
-/** Returns the record in consecutive pieces. Those of its block are not copied. */
+/** Returns the record in consecutive pieces. The encoded entries are not copied. */
 export const encodeInPieces = (record: Unplaced, mark: Uint8Array, sequence: number): ReadonlyArray<Uint8Array> => {
   const blockBytes = countBytes(record.block)
   const head = Buffer.allocUnsafeSlow(headerBytes + record.bodyBytes - blockBytes)

@@ -40,7 +40,10 @@ export interface Log {
   readonly entries: ReadonlyArray<Entry>
   /** All segments but the last one, oldest first. */
   readonly older: ReadonlyArray<Older>
-  /** See `Recovered.movesTo`. It is 0 unless `titan recover` has made this log. */
+  /**
+   * The index to which the log must skip ahead when the server starts (`Recovered.movesTo`). It is
+   * 0 unless `titan recover` has made this log.
+   */
   readonly movesTo: LogIndex
 }
 
@@ -61,8 +64,8 @@ export interface Found {
   readonly stored: Stored
   readonly end: number
   /**
-   * The segment before the last one, if the last one has no records yet. A crash may then have come
-   * before that segment was marked as closed (`Segment.close`), so `settle` marks it.
+   * The segment before the last one, if the last one has no records yet. The server may then have
+   * crashed before it marked the earlier segment as closed (`Segment.close`), so `settle` marks it.
    */
   readonly toClose: Stored | undefined
   /** Segments that are no longer needed. The caller deletes them. */
@@ -177,8 +180,8 @@ const replay = (state: Replay, { configuration, entries, hardState, start }: Rec
 
 /**
  * Starts the replay at a segment that is not the first one ever created. The first record of such a
- * segment describes the log before it. The log is complete only if a later start moves its
- * beginning past all missing entries, which `gap` checks at the end.
+ * segment describes the log before it. The log is complete only if the `start` part of a later
+ * record moves the log's beginning past all missing entries, which `gap` checks at the end.
  */
 const continueAfterMissing = (state: Replay, parts: Record.Parts): string | undefined => {
   if (parts.start === undefined) return "the files before it are missing, and it does not say where the log begins"

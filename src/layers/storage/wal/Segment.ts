@@ -16,13 +16,13 @@
  *
  * Version 5 is version 4 with another field in the header's last 6 bytes before the closing: the
  * first index of a recovered cluster, u48 (`LostQuorum.ts`). Programs that don't know this index
- * would continue the log at indices that lost servers may have used. The field of the last segment
- * counts, as long as the log begins before that index. Segments that are created after the log has
- * moved there have version 4 again.
+ * would continue the log at indices that lost servers may have used. Only the last segment's field
+ * is used, and only while the log still begins before that index. Segments that are created after
+ * the log has skipped ahead to that index have version 4 again.
  *
- * Version 6 is version 5 whose entries may open sessions with owners. Its field for the first index
- * is 0 unless the log still has to skip ahead after a recovery. The version changes in place before
- * the first such entry. Later segments keep it.
+ * Version 6 is like version 5, but its entries may open client sessions that have an owner. Its
+ * field for the first index is 0 unless the log still has to skip ahead after a recovery. The
+ * version changes in place before the first such entry. Later segments keep it.
  *
  * Version 2 is the same as 3, but without a closing: the CRC covers the zeros in its place. Version
  * 2 segments can be read and written to, but are never closed.
@@ -43,8 +43,8 @@
  * Its record of where the earlier log ended proves that nothing in the deleted segments is needed.
  *
  * A segment is created in these steps: write a file `<n>.tmp` full of zeros and sync it; when it is
- * needed, write its header and sync; rename it and sync the directory; close the segment before it
- * and sync; write records. A crash can therefore leave:
+ * needed, write its header and sync; rename it and sync the directory; *close* the segment before
+ * it (write that segment's closing) and sync; write records. A crash can therefore leave:
  *
  * - a `.tmp` file with any contents, which is never used, and which the next start deletes;
  * - a `.wal` file with a complete header and at most one unsynced record, which `Record.ts`
@@ -102,7 +102,10 @@ export interface Header {
   readonly hasLevels: boolean
   /** True in version 6, whose entries may open sessions that have owners. */
   readonly hasOwners: boolean
-  /** See `Recovered.movesTo`. It is 0 before version 5. */
+  /**
+   * The first index of a recovered cluster, to which the log must skip ahead (`Recovered.movesTo`).
+   * It is 0 before version 5.
+   */
   readonly movesTo: LogIndex
 }
 

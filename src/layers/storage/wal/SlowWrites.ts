@@ -27,7 +27,7 @@ export class SlowWrites {
 
   /**
    * Records a write that began at `beganMs` and was durable at `nowMs`. Returns an effect that logs
-   * it, if it is to be logged.
+   * a warning if the write was slow and no warning was logged in the last `lineMs`.
    */
   wrote(bytes: number, beganMs: number, nowMs: number): Effect.Effect<void> | undefined {
     const ms = nowMs - beganMs

@@ -1,6 +1,6 @@
 /**
- * Appends records, each with one write and one sync, to the last segment, or to a new one when that
- * is full (`NextSegment.ts`).
+ * Appends records, each with one write and one sync, to the last segment, or to a new segment when
+ * the last one is full (`NextSegment.ts`).
  *
  * A failed write or sync is not retried, because its effect on the disk is unknown until the next
  * start reads it.
@@ -441,8 +441,8 @@ export const make = (options: Options, recovery: Recovery): Writer => {
     }))
 
   const tryAppend = raisingVersion(state, whileFull, tryAppendTo(false))
-  // `append` may use the reserve at the end of a segment (`spareBytes`). Its callers have reserved
-  // the room, or write the servers' own data and no commands of clients.
+  // `append` may use the reserve at the end of a segment (`spareBytes`). Its callers have either
+  // called `reserve`, or write only the server's own data, without commands of clients.
   const append = retryingUntilWritten(
     raisingVersion(state, whileFull, tryAppendTo(true)),
     Effect.catch(next.madeAtOnce, fail)
