@@ -40,8 +40,9 @@ const cacheDirectory = (): string | undefined => {
 }
 
 /**
- * Runs the command from `short.cjs`, a small bundle with only the short commands. Returns false if
- * the command needs the whole program, or if the build has no such bundle.
+ * Runs the command from `short.cjs`, a small bundle that starts fast, because it has only a few
+ * short-lived commands (`ShortCommands`). Returns false if the command needs the whole program, or
+ * if the build has no such bundle.
  */
 const runShort = (args: ReadonlyArray<string>, directory: string | undefined): boolean => {
   const path = `${import.meta.dirname}/cli/short.cjs`
@@ -68,7 +69,7 @@ const runWhole = (args: ReadonlyArray<string>, directory: string | undefined): b
   const v8 = isServer && isNode ? process.getBuiltinModule("node:v8") : undefined
   const runtime = `${process.version}-${process.arch}`
   // V8 accepts cached code only if it was compiled with the same V8 options. `titan dev` starts
-  // servers with other options, so the name of a server's cache includes V8's tag for them.
+  // servers with other options, so the name of a server's cache includes V8's tag for its options.
   const name = v8 === undefined ? `other-${runtime}` : `serve-${runtime}-${v8.cachedDataVersionTag()}`
   const { exports, keepCode } = CompiledScript.run(path, isNode ? directory && `${directory}/${name}` : undefined)
   const { main } = exports as typeof import("./cli/Titan.ts")

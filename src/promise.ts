@@ -13,8 +13,8 @@
  * shortens later starts.
  *
  * A program may also use `titan-raft` with its own Effect. Transactions, durations, `Redacted`
- * tokens and `instanceof` for errors work on both sides. If you bundle such a program, pass tokens
- * as text.
+ * tokens and `instanceof` for errors work with both copies of Effect. If you bundle such a program,
+ * pass tokens as text.
  *
  * @since 0.1.0
  */
@@ -103,13 +103,14 @@ export type { InMemoryClock, InMemoryOptions, InMemoryServers } from "./promise/
  * **Details**
  *
  * `watch`, `watchRevisions` and `events` deliver the changes of all programs. They begin at the
- * call, not at the first `next()`. They miss no later write of this client, because its writes wait
- * until the watch has begun. `leaders`, `scan`, `jobs` and the `watch` of a state machine begin at
- * the first `next()`.
+ * call, not at the first `next()`. They miss no later write of this client, because the client's
+ * writes wait until the watch has begun. `leaders`, `scan`, `jobs` and the `watch` of a state
+ * machine begin at the first `next()`.
  *
  * `break`, `return()`, an aborted `signal` and `close` end an iterable at once; the last two reject
- * a pending `next()`. An async generator in between, such as `Readable.map`, passes on the end only
- * after the next change, so call `return()` yourself.
+ * a pending `next()`. If you wrap the iterable in an async generator, as `Readable.map` does,
+ * ending the wrapper takes effect only after the next change. In that case, call `return()` on the
+ * iterable yourself.
  *
  * @see {@link connect} for making one
  * @category models
@@ -153,8 +154,9 @@ export interface TitanClient extends Store.PromiseStore, Locks.PromiseLocks, Asy
    * aborts at once, and that work has the same time to end. A second call of `close` without
    * `finishWithin` ends all work at once.
    *
-   * Waits for locks, elections, permits and barriers reject with `Closed` at once. If a leader's
-   * work throws after the abort, `elect` rejects with `Closed` and that `cause`.
+   * Waits for locks, elections, permits and barriers reject with `Closed` at once. If the work
+   * under `elect` throws after the abort, `elect` rejects with `Closed`, which has the work's error
+   * as its `cause`.
    *
    * A job or scheduled run that returns within a second of its abort counts as finished, unless it
    * has read its `signal`. In that case it may have returned early because of the abort. Work that
@@ -165,8 +167,8 @@ export interface TitanClient extends Store.PromiseStore, Locks.PromiseLocks, Asy
    */
   readonly close: (options?: Runner.CloseOptions) => Promise<void>
   /**
-   * Aborts when `close` is called. Work without an end of its own, such as a loop under a lock,
-   * should then finish.
+   * Aborts when `close` is called. Work that never ends by itself, such as a loop under a lock,
+   * should then stop.
    */
   readonly closing: AbortSignal
 }
@@ -242,8 +244,8 @@ export interface TitanServer extends TitanClient, Serve.EmbeddedServer {}
  * leader. If this server leads, `close` first hands over the leadership. The options are those of
  * `Server.layer`.
  *
- * If another process has the directory, `serve` waits 10 seconds for it to stop, and longer once
- * that process has called `close`.
+ * If another process has locked the data directory, `serve` waits 10 seconds for it to stop, and
+ * longer once that process has called `close`.
  *
  * If `heartbeatMs` is above 75 and you set no election timeout, the timeout becomes three to six
  * times `heartbeatMs`.
@@ -256,9 +258,9 @@ export interface TitanServer extends TitanClient, Serve.EmbeddedServer {}
  * A server that stops by itself, for example because its disk has failed, does not end the program.
  * `stopped` then rejects.
  *
- * With `listen: false` and `tls`, create the program's server with the same certificate and CAs,
- * and with `requestCert: true` and `rejectUnauthorized: false`. Titan checks the certificates of
- * the other servers. Close Titan before that server.
+ * With `listen: false` and `tls`, create the program's HTTPS server with the same certificate and
+ * CAs, and with `requestCert: true` and `rejectUnauthorized: false`. Titan checks the certificates
+ * of the other servers. Close Titan before you close the HTTPS server.
  *
  * **Example** (A program that is one of three servers)
  *
@@ -333,9 +335,10 @@ export interface TitanInMemory extends TitanClient, InMemory.InMemoryCluster<Tit
  *
  * **Details**
  *
- * Time passes while the test awaits a call, for up to a minute, and with `clock.advance`. The same
- * seed gives the same run. `close` ends all clients and servers, and rejects if a server has broken
- * a rule of Raft or has stopped with a defect.
+ * Simulated time passes when the test calls `clock.advance`. It also passes by itself, for up to a
+ * minute, while the test awaits a call of the client. The same seed gives the same run. `close`
+ * ends all clients and servers, and rejects if a server has broken a rule of Raft or has stopped
+ * with a defect.
  *
  * **Gotchas**
  *

@@ -4,7 +4,8 @@
  *
  * `loadInMemory` loads the test kit from here, and not from `promise.ts`, for the sake of users'
  * bundlers. Rolldown can't bundle a program into a single file if the program leaves a dynamic
- * import unused, and every program with a server does use the import of this file.
+ * import unused. So `promise.ts` dynamically imports only this file, which every program with a
+ * server uses.
  */
 export { start } from "./promise/Serve.ts"
 

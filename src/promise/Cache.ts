@@ -23,7 +23,7 @@ import { type Abortable, onlySignal, type Promises } from "./Runner.ts"
  * @since 0.2.0
  */
 export interface CacheOptions<A> {
-  /** Returns the value of a key that is not in the cache. An error is not remembered. */
+  /** Returns the value of a key that is not in the cache. If it fails, the error is not cached. */
   readonly lookup: (key: string) => Promise<A> | A
   /**
    * The time after which a value is looked up again, such as "1 hour". It also applies to values

@@ -154,8 +154,8 @@ const recordMsMax = 250
  * Runs work under `guard`, which is Effect's breaker. If the caller's signal aborts because of a
  * timeout, this fails the work instead of interrupting it. The breaker ignores interrupted calls,
  * so a service that only hangs would otherwise never open the circuit. The breaker runs in its own
- * fiber, so that a caller who aborts waits at most `recordMsMax` while it records an outcome, which
- * can't be interrupted.
+ * fiber, so that a caller who aborts waits at most `recordMsMax`. Recording an outcome can't be
+ * interrupted, and may take longer.
  */
 const guarded = <A, E>(
   work: (signal: AbortSignal) => Promise<A> | A,

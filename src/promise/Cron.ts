@@ -49,8 +49,8 @@ export interface CronPromises {
     options?: Abortable & { readonly limit?: number }
   ) => Promise<ReadonlyArray<Date>>
   /**
-   * Starts a run now, as if the schedule had this time. Returns the time, or `undefined` if there
-   * is no such job.
+   * Starts a run now, as if it were scheduled for this moment. Returns the run's time, or
+   * `undefined` if there is no such job.
    */
   readonly start: (name: string, options?: Abortable) => Promise<Date | undefined>
   /** Lets a job begin no more runs until `resume`. Returns false if there is no such job. */

@@ -62,7 +62,8 @@ const ofProgram = new WeakSet<object>()
 export const passOn = <E>(error: E): E => {
   // Don't use `instanceof Error` here. When a job runs again, a failed step throws a copy of its
   // stored error (`WatchedCopy.ts`). That copy can record `instanceof` tests, to learn whether the
-  // handler depends on the error's class. It would count a test here as the handler's.
+  // job's handler depends on the error's class. A test here would be mistaken for one in the
+  // handler.
   if (types.isNativeError(error)) ofProgram.add(error)
   return error
 }

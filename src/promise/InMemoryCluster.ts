@@ -16,7 +16,10 @@ import type { ServeOptions } from "./Serve.ts"
 export interface InMemoryOptions
   extends SharedOptions, Pick<ServeOptions, "databases" | "log" | "logLevel" | "machines">
 {
-  /** Decides the ids, delays and elections of the run. Default: 1. */
+  /**
+   * The seed for the random choices of the simulation, such as ids, delays and elections. Default:
+   * 1.
+   */
   readonly seed?: number | undefined
   /** The number of servers, which are named n1, n2 and so on. Default: 3. */
   readonly size?: number | undefined
@@ -28,9 +31,9 @@ export interface InMemoryOptions
    *
    * The function must be synchronous. With `tick`, move time only with `clock.advance`.
    *
-   * Prefer `clock.sleep` to fake timers, because they move in steps of up to a minute. A loop that
-   * waits for a fake timer runs only once in each step. If a callback does real input or output and
-   * then waits for a fake timer, the test loses two real seconds.
+   * Prefer `clock.sleep` to fake timers, because fake timers move in steps of up to a minute. A
+   * loop that waits for a fake timer runs only once in each step. If a callback does real input or
+   * output and then waits for a fake timer, the test loses two real seconds.
    */
   readonly tick?: ((ms: number) => unknown) | undefined
 }
@@ -85,8 +88,8 @@ export interface InMemoryCluster<C> {
    */
   readonly realWork: <A>(work: () => PromiseLike<A> | A) => Promise<A>
   /**
-   * Returns the client of another program. `kill` ends it like a crash: its locks and jobs stay
-   * taken until their `ttl` is over. The signals of its work abort.
+   * Returns a further client, which simulates another program. `kill` ends that client as a crash
+   * would: its locks and jobs stay taken until their `ttl` is over. The signals of its work abort.
    */
   readonly connect: () => C & { readonly kill: () => void }
 }

@@ -97,8 +97,8 @@ class Iteration<A> implements AsyncIterableIterator<A>, AsyncDisposable {
 
 /**
  * Returns an iterator. `prepare` runs now, and the function that it returns runs at the first
- * `next`. The first `for await` loop uses this iteration. Each further loop calls `prepare` again,
- * and gets an iteration of its own.
+ * `next`. Direct calls of `next` and the first `for await` loop share one iteration. Each further
+ * loop calls `prepare` again, and gets an iteration of its own.
  */
 export const make = <A>(prepare: () => () => Source<A>, site: CallSite): AsyncIterableIterator<A> & AsyncDisposable => {
   const first = new Iteration(prepare(), site)

@@ -259,9 +259,10 @@ export const unlessStranded = <A>(ended: Promise<A>): Promise<A> =>
     : ended.catch((error: unknown) => error instanceof Stranded ? error.outcome() : Promise.reject(error))
 
 /**
- * Registers a lock or lease with the calling code, until it is released or lost. If it is taken
- * inside a step, only a lock is also registered with the job, because a lock that outlasts its step
- * would block the job's next run. A lease is not, because the program may keep it on purpose.
+ * Registers a lock or lease with the calling code and its job, until it is released or lost. A
+ * lease that is taken inside a step is not registered with the job, because the program may keep it
+ * on purpose. A lock is registered even there, because a lock that outlasts its step would block
+ * the job's next run.
  */
 export const counted = async <H extends { readonly signal: AbortSignal; readonly release: () => Promise<void> }>(
   kind: "lock" | "lease",

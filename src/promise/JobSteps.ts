@@ -21,9 +21,10 @@ import { type Attempt, StepHost } from "./StepHost.ts"
 type Json = any
 
 /**
- * The steps of a running job. After a failure or a wait, the work runs from its start again. Its
- * calls then get their stored results and errors, by name and in their original order.
- * Results are stored as JSON, so a date becomes text. Take locks and leases inside a step.
+ * The steps of a running job. After a failure or a wait, the work runs from its start again. Calls
+ * of `step`, `sleep` and the other methods that have already ended then get their stored results
+ * and errors. They are matched by name, and settle in their original order. Results are stored as
+ * JSON, so a date becomes text. Take locks and leases inside a step.
  *
  * **Details**
  *
@@ -37,28 +38,28 @@ type Json = any
  * reads only their new records.
  *
  * Code outside of steps keeps running after the job has left its worker, and `job.signal` does not
- * abort. If that code returns or reaches a step, the program warns and wakes the job. Later runs
- * then give such code more time before they leave. If the program has stopped before that code gets
- * so far, the job stays delayed until the wait ends or you `retry` it.
+ * abort. If that code returns or reaches a step, Titan logs a warning and wakes the job. Later runs
+ * of the job then give such code more time before they leave the worker. If the program has stopped
+ * before that code gets so far, the job stays delayed until the wait ends or you `retry` it.
  *
- * A step that is never awaited causes a warning if it fails, and no unhandled rejection. If the
- * job's history doesn't fit the handler's code, the run is stuck: `job.signal` aborts, the run's
- * steps reject, and no step in `catch` runs.
+ * If a step fails and is never awaited, Titan logs a warning instead of causing an unhandled
+ * rejection. If the job's history doesn't fit the handler's code, the run is stuck: `job.signal`
+ * aborts, the run's steps reject, and no step in `catch` runs.
  *
  * **Pauses of steps**
  *
  * If a job left its worker in the middle of a step, your concurrency limiter around that step would
- * never get its slot back. That happens with a wait, or with a result that can't be stored. So for
- * a backoff or `RetryLater`, the job pauses in its worker and stays `running`. This applies to
- * pauses of up to five minutes, within the first half of `timeLimit`. The job still counts for its
- * group and for `totalConcurrency`.
+ * never get its slot back. So during a step's backoff or `RetryLater`, the job pauses in its worker
+ * and stays `running`. This applies to pauses of up to five minutes, within the first half of
+ * `timeLimit`. The job still counts for its group and for `totalConcurrency`. A limiter does lose
+ * its slot if it surrounds a wait, or a step whose result can't be stored.
  *
  * The worker takes other jobs meanwhile, and runs the steps of at most `concurrency` jobs at once.
  * Code outside of steps can overlap beyond that. A step that is due goes before new jobs. A job
  * that waits for your limiter, or that pauses inside another step, does not free its slot for
  * another job.
  *
- * A job leaves without using an attempt in these cases:
+ * A job leaves its worker without using up an attempt in these cases:
  *
  * - It pauses, and its worker stops or already has 256 pausing jobs.
  * - Its step has waited for the steps of other jobs for a minute, or until half of `timeLimit`.
@@ -99,8 +100,9 @@ export interface Steps {
     options?: JobQueue.StepRetries
   ) => Promise<AsJson<A>>
   /**
-   * Runs a transaction, which takes effect exactly once. With Kysely or Drizzle, `tx` is theirs.
-   * `body` runs again after a conflict, so it must have no other effects.
+   * Runs a transaction, which takes effect exactly once. If `database` is from Kysely or Drizzle,
+   * `tx` is that library's transaction object. `body` runs again after a conflict, so it must have
+   * no other effects.
    */
   readonly transaction: <A, D extends StepDatabase = Database>(
     name: string,
@@ -118,8 +120,9 @@ export interface Steps {
    * `undefined` after `timeout`. A `Date` in the message arrives as text, so write
    * `waitFor<AsJson<Message>>(…)`.
    *
-   * The promise stays open when it loses a race. A later wait for the same name then fails the job,
-   * unless both begin together. In a loop, use `timeout`, or keep one promise for all rounds.
+   * If the promise loses a `Promise.race`, it keeps waiting for the message. A later wait for the
+   * same name then fails the job, unless both begin together. In a loop, use `timeout`, or keep one
+   * promise for all rounds.
    */
   waitFor<A = Json>(name: string, options?: { readonly timeout?: Until }): Promise<A | undefined>
   /**

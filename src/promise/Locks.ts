@@ -47,8 +47,8 @@ export interface HeldLock {
    */
   readonly token: number
   /**
-   * The key in the store that belongs to this holder. With several locks, it is the key of the
-   * first.
+   * The key in the store that belongs to this holder. If several locks are held together, it is the
+   * key for the first lock.
    */
   readonly key: string
   /** A condition for transactions that is true while the lock is held. */
@@ -121,9 +121,10 @@ export interface PromiseLocks {
   /** Returns who holds a lock and who waits for it. */
   readonly lockStatus: (name: string, options?: Abortable) => Promise<Standing>
   /**
-   * Runs work on one of the programs that call this with the same name. Others take over if it ends
-   * or dies. After a loss of the leadership, this program takes part again. The `signal` of the
-   * work aborts as soon as `close` is called, and the work has `finishWithin` to end.
+   * Runs work on one of the programs that call this with the same name. Another program takes over
+   * if the work ends or its program dies. After a loss of the leadership, this program enters the
+   * election again. The `signal` of the work aborts as soon as `close` is called, and the work has
+   * `finishWithin` to end.
    */
   readonly elect: <A>(name: string, work: Work<A>, options?: WorkOptions) => Promise<A>
   /** Returns the present leader. */
@@ -132,7 +133,7 @@ export interface PromiseLocks {
   readonly leaders: (name: string, options?: Abortable) => AsyncIterableIterator<Contender | undefined>
   /**
    * Waits for permits of a semaphore that all programs share, and runs work while it holds them. A
-   * number as the options, such as `3`, is short for `{ permits: 3 }`.
+   * number as `permits`, such as `3`, is short for `{ permits: 3 }`.
    */
   readonly semaphore: <A>(
     name: string,
@@ -146,7 +147,7 @@ export interface PromiseLocks {
   readonly barrier: (name: string, parties: number, options?: Omit<WorkOptions, "grace">) => Promise<void>
   /** Returns a number that is higher than all that were returned before. */
   readonly nextId: (name: string, options?: Abortable) => Promise<number>
-  /** Returns several such numbers at once. */
+  /** Like `nextId`, but returns `count` numbers at once. */
   readonly nextIds: (name: string, count: number, options?: Abortable) => Promise<Counter.Block>
 }
 

@@ -45,7 +45,8 @@ export type Json = any
 export interface QueueOptions<A = Json> extends Jobs.QueueDefaults {
   /**
    * Checks the jobs: a schema of zod, valibot or another library with Standard Schema, or a
-   * function that parses a value. A job that it refuses is not added, or is left to other workers.
+   * function that parses a value. `add` rejects a payload that fails the check, and a worker leaves
+   * such a job to other workers.
    */
   readonly schema?: Given<A, A>
 }
@@ -67,7 +68,9 @@ export interface QueueOptions<A = Json> extends Jobs.QueueDefaults {
  * @since 0.2.0
  */
 export interface RunningJob extends Omit<JobQueue.RunningJob, "progress" | "log" | "finish" | "isLost"> {
-  /** The results of its children, in their order. A child that was removed has `undefined`. */
+  /**
+   * The results of the job's children, in their order. A child that was removed has `undefined`.
+   */
   readonly children: ReadonlyArray<Json>
   /**
    * Aborts when the attempt must end: after its time limit, when the client closes, or with
@@ -76,7 +79,10 @@ export interface RunningJob extends Omit<JobQueue.RunningJob, "progress" | "log"
   readonly signal: AbortSignal
   /** Publishes the job's progress, which can be any JSON value. */
   readonly progress: (value: unknown) => Promise<void>
-  /** Adds a line to the log of the job, formatted as by `console.log`. The latest 64 KiB stay. */
+  /**
+   * Adds a line to the log of the job, formatted as by `console.log`. Only the latest 64 KiB are
+   * kept.
+   */
   readonly log: (...values: ReadonlyArray<unknown>) => Promise<void>
 }
 
@@ -183,9 +189,10 @@ export interface Queue<A = Json, B = Json> {
    * Runs jobs that have steps, like `work`. A step retries in place, and its stored outcome never
    * changes. A job whose history does not fit the handler waits for a worker with other code.
    *
-   * `timeLimit` and `limit` apply to each run. A dead worker or the `timeLimit` uses an attempt of
-   * the job, and stores no error for the step. A failed attempt waits for its running steps up to
-   * `timeLimit`, and aborts `job.signal` after 30 seconds.
+   * `timeLimit` and `limit` apply to each run. If the worker dies or a run reaches `timeLimit`,
+   * that uses up an attempt of the job, but no error is stored for the interrupted step. A failed
+   * attempt waits for its running steps up to `timeLimit`, and aborts `job.signal` after 30
+   * seconds.
    *
    * @since 0.4.0
    */
@@ -247,7 +254,8 @@ export interface Queue<A = Json, B = Json> {
   readonly retry: (id: string, options?: Abortable) => Promise<void>
   /**
    * Starts a job anew, without its history, messages and log. All steps run again, with new
-   * idempotency keys. The job must not run, or have children that have yet to complete.
+   * idempotency keys. The job must not be running, and must not have children that have yet to
+   * complete.
    */
   readonly restart: (id: string, options?: Abortable) => Promise<void>
   /**

@@ -59,8 +59,8 @@ export interface RateLimitResult {
  *
  * **Details**
  *
- * Each key has a limit of its own, such as the address or the id of a user. Without a key, all
- * calls share one. A call counts as `cost` calls, by default 1.
+ * Each key, such as the address or the id of a user, is limited separately. All calls without a key
+ * share one limit. A call counts as `cost` calls, by default 1.
  *
  * **Example** (Refusing a user who asks too often)
  *

@@ -109,8 +109,9 @@ const checkSignal = ({ signal }: Abortable): void => {
 }
 
 /**
- * Provides the client's `StopRequest`, with which `close` asks work to finish. Refuses the option
- * `finishWithin`, because `close` sets that time for all work of the client.
+ * Gives `work` the service `StopRequest`, an effect that completes when `close` asks work to
+ * finish. Refuses the option `finishWithin`, because `close` sets that time for all work of the
+ * client.
  */
 const asWork = <A, E>(options: unknown, work: Effect.Effect<A, E>, stopRequest: Effect.Effect<void>) => {
   const hasTime = typeof options === "object" && options !== null && "finishWithin" in options
@@ -144,8 +145,8 @@ const endLeases = Effect.fnUntraced(function*(workEnded: Effect.Effect<void>, le
 type RunOutside = (effect: Effect.Effect<void>) => Promise<void>
 
 /**
- * Builds the client's `close`. If that is called several times, the `finishWithin` that runs out
- * first ends the work.
+ * Builds the client's `close`. If `close` is called several times, the work is aborted when the
+ * earliest `finishWithin` runs out.
  */
 const closeWith = (
   runtime: Runtime,

@@ -133,8 +133,8 @@ export class RunningWork {
 }
 
 /**
- * Runs work, and calls `finish` if the work has certainly finished. If the work has read its signal
- * and the signal has aborted, it may have returned early, so `finish` is not called.
+ * Runs work, and calls `finish` if the work has certainly run to completion. If the work has read
+ * its signal and the signal has aborted, it may have returned early, so `finish` is not called.
  */
 export const noticingEnd = async <G extends { readonly signal: AbortSignal }, A>(
   given: G,

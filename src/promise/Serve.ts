@@ -60,7 +60,7 @@ export interface ServeOptions extends Omit<Options, "archive" | "listen">, Store
   readonly databases?: Databases | undefined
   /**
    * The address to listen on, as `HOST:PORT`. Default: the one in this server's URL. With `false`,
-   * Titan has no port of its own, and an HTTP server of the program passes on its requests with
+   * Titan has no port of its own, and an HTTP server of the program passes Titan's requests on with
    * `handler` or `attach`.
    */
   readonly listen?: string | false | undefined
@@ -70,7 +70,7 @@ export interface ServeOptions extends Omit<Options, "archive" | "listen">, Store
   readonly log?: ((line: LogLine) => void) | undefined
   /** The lowest level that is logged. Default: `warn`, or `info` with `log`. */
   readonly logLevel?: LogLevel.Name | undefined
-  /** The format of the lines on stderr, without `log`. Default: `logfmt`. */
+  /** The format of the lines on stderr. It can't be combined with `log`. Default: `logfmt`. */
   readonly logFormat?: Logging.Format | undefined
   /** The URL of an OpenTelemetry collector that receives traces by OTLP over HTTP. */
   readonly otlpEndpoint?: string | undefined

@@ -47,7 +47,10 @@ export interface MachineClient<M extends PlainMachine.PlainMachine = PlainMachin
     question?: PlainMachine.Question<M>,
     options?: Abortable
   ) => AsyncIterableIterator<PlainMachine.Answer<M>>
-  /** Delivers the events from this call on, or after `after`. Rejects rather than skip any. */
+  /**
+   * Delivers the events from this call on, or after `after`. If events would be missing, the
+   * iterator rejects instead of skipping them.
+   */
   readonly events: (options?: EventOptions & Abortable) => AsyncIterableIterator<Emitted<PlainMachine.Event<M>>>
 }
 

@@ -1,4 +1,8 @@
-/** Turns the steps and waits of one run of a job into promises. */
+/**
+ * Turns the steps and waits of one run of a job into promises. A *run* is one call of the job's
+ * handler. A job that has to wait, as in `job.sleep`, *leaves* its worker, and the handler is
+ * called again later.
+ */
 import * as Cause from "effect/Cause"
 import type * as Context from "effect/Context"
 import * as Effect from "effect/Effect"

@@ -53,7 +53,7 @@ export interface PromiseStore {
   ) => Promise<{ readonly revision: number }>
   /** Returns `undefined` if there is no such key. `(await titan.get("a")).text()` is its text. */
   readonly get: (key: string, options?: GetOptions & Abortable) => Promise<Value | undefined>
-  /** `deleted` says whether the key existed. */
+  /** Deletes a key. In the result, `deleted` says whether the key existed. */
   readonly delete: (
     key: string,
     options?: Condition & Abortable
@@ -90,8 +90,9 @@ export interface PromiseStore {
    *
    * To feed an `EventSource`, send each change's `position` as its id, and pass the header
    * `Last-Event-ID` as `after`. A browser that reconnects then misses nothing, even at another
-   * process. After `Compacted`, it must read the keys again. Call `return()` when the response
-   * closes. Abort `signal` at SIGTERM, because `server.close` waits for all open responses.
+   * process. After the error `Compacted`, the browser must read the keys again. Call `return()`
+   * when the response closes. Abort `signal` at SIGTERM, because `server.close` waits for all open
+   * responses.
    */
   readonly watch: (keys: KeyRange, options?: WatchOptions & Abortable) => AsyncIterableIterator<Change>
   /** Like `watch`, with all changes of one revision together. */

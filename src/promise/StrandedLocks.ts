@@ -1,6 +1,6 @@
 /**
- * Releases the locks that a run of a job has left behind. It waits until the job has ended, because
- * later runs of the job still rely on holding these locks.
+ * Releases the locks that a run of a job (one call of its handler) has left behind. This module
+ * waits until the job has ended, because later runs of the job still rely on holding these locks.
  *
  * A lock is *stranded* if the code that holds it awaits a step that never returns, or if a step has
  * acquired it and ended without releasing it. Other locks that were taken in the run's asynchronous

@@ -1,4 +1,4 @@
-/** Values with a type for programs without Effect. */
+/** Stores JSON values that a schema checks, for programs without Effect. */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Json from "../layers/kv/client/Json.ts"
@@ -57,7 +57,7 @@ export interface PromiseTypedStore<in In, out Out> {
     key: string,
     options?: GetOptions & Abortable
   ) => Promise<{ readonly value: Out; readonly revision: number; readonly version: number } | undefined>
-  /** `deleted` says whether the key existed. */
+  /** Deletes a key. In the result, `deleted` says whether the key existed. */
   readonly delete: (
     key: string,
     options?: Condition & Abortable

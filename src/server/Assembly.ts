@@ -14,7 +14,9 @@ export interface Options {
   readonly settings: Partial<Settings>
   /** The longest value of the key-value store. Absent if the server has another state machine. */
   readonly valueBytesMax?: number | undefined
-  /** The longest command of another state machine. */
+  /**
+   * The longest command, in bytes, if the server has another state machine instead of the store.
+   */
   readonly commandBytesMax?: number | undefined
   readonly holdUpgrades?: boolean | undefined
   readonly ignoreMemory?: boolean | undefined

@@ -43,7 +43,10 @@ export interface Options {
    * Set this to true if the servers ran this machine as their `stateMachine`, without the store.
    */
   readonly alone?: boolean | undefined
-  /** Switches to the newest version before the first command, and compares results and events. */
+  /**
+   * Switches to the machine's newest version before the first command, and compares its results and
+   * events with those of the version that the cluster ran.
+   */
   readonly upgrade?: boolean | undefined
 }
 
@@ -63,8 +66,9 @@ export type Outcome<P extends Procedure> = P extends unknown ?
  *
  * **Gotchas**
  *
- * The states of an earlier version are converted to the newest when you read them, which copies
- * the whole state each time. Test `version` first, or begin later with `from`.
+ * If an earlier version of the machine ran this step, reading `before` or `state` converts that
+ * state to the newest version, which copies it each time. To avoid that cost, test `version` first,
+ * or begin later with `from`.
  *
  * @category models
  * @since 0.6.0
@@ -106,7 +110,8 @@ export interface Command<S, C extends Procedure, E = unknown> extends Change<S> 
   readonly exception?: string
   /**
    * True if the servers have kept this result, or a checksum of it. Otherwise it is only what your
-   * handlers compute today, and an edited function may have changed it.
+   * handlers compute today, which may differ from the original result if a handler was edited
+   * since.
    *
    * @since 0.7.0
    */
@@ -218,13 +223,15 @@ const isRefusal = (defect: unknown): defect is CommandUnreadable | HistoryError 
 
 /**
  * Streams each command of a machine with its result, and the states before and after it. A repeated
- * command appears once. It only reads its source, and needs no other machine of the cluster.
+ * command appears once. The replay only reads its source, and needs none of the cluster's other
+ * state machines.
  *
  * **Details**
  *
- * Pass the implementation that the servers ran, with every version of the range. Before it emits a
- * step, the replay runs ahead to the next snapshot or checksum, and fails if the state, a kept
- * reply or a kept event differs. Each step says which of its parts these records verify.
+ * Pass the implementation that the servers ran, including every version that was in use between
+ * `from` and `to`. Before it emits a step, the replay runs ahead to the next snapshot or checksum,
+ * and fails if the state, a kept reply or a kept event differs. Each step says which of its parts
+ * these records verify.
  *
  * **Example** (The first command that overdrew an account)
  *

@@ -84,8 +84,9 @@ export interface Options extends Omit<OptionNames.FlagOptions, WithOtherTypes | 
   readonly tokens?: string | undefined
   /**
    * The program's token, which is required if the cluster has `tokens` and other servers. While
-   * this server is a voter, its program has all rights. The program has only the rights of this
-   * token while the server joins or is a learner, or while the leader runs Titan 0.6 or older.
+   * this server is a voter, the program that embeds it has all rights. The program has only the
+   * rights of this token while the server joins or is a learner, or while the leader runs Titan 0.6
+   * or older.
    */
   readonly token?: string | Redacted.Redacted | undefined
   /** A file with that token, instead of `token`. */
@@ -101,7 +102,7 @@ export interface Options extends Omit<OptionNames.FlagOptions, WithOtherTypes | 
   readonly holdUpgrades?: boolean | undefined
   /**
    * The number of voters to keep, at least 3. Further servers wait as spares, and take the place of
-   * a silent voter. Give the same to every server. Default 0, which turns this off.
+   * a silent voter. Give every server the same value. Default 0, which turns this off.
    *
    * @since 0.7.0
    */
@@ -128,8 +129,8 @@ export interface Options extends Omit<OptionNames.FlagOptions, WithOtherTypes | 
   /** The most watches and other subscriptions. Default: 50,000, or less with little memory. */
   readonly subscriptionsMax?: number | undefined
   /**
-   * The most bytes of events that a consumer of a machine may be behind. Beyond that, the leader
-   * refuses the machine's commands. Default 64 MiB.
+   * The size of the largest backlog of events that a consumer of a state machine may have. Beyond
+   * that, the leader refuses the machine's commands. Default 64 MiB.
    */
   readonly backlogBytesMax?: number | string | undefined
   /**
@@ -297,8 +298,8 @@ export const describe = Effect.fnUntraced(function*(options: Given): Effect.fn.R
 })
 
 /**
- * Raises the election timeout if the program sets none, and its `heartbeatMs` is too slow for the
- * default. The new timeout has the same ratio to the heartbeat as the defaults have.
+ * Raises the election timeout if the program sets none, and its `heartbeatMs` is too long for the
+ * default timeout. The new timeout has the same ratio to the heartbeat as the defaults have.
  */
 const withElectionTimeout = (options: Given, described: Described): Described => {
   const heartbeatMs = Durations.normalized(options.heartbeatMs)

@@ -11,7 +11,8 @@ import { SettingsError } from "../services/errors/RaftErrors.ts"
  * - `Listen`: the address cannot be used, for example because another program listens on the port.
  * - `Directory`: the data directory belongs to another cluster, or has lost its data.
  * - `Join`: the cluster does not accept this server.
- * - `OtherCluster`: the new server belongs to a cluster that exists already.
+ * - `OtherCluster`: this server is new, but one of its peers already belongs to a cluster with
+ *   another id.
  *
  * @category errors
  * @since 0.2.0

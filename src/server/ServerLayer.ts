@@ -57,7 +57,9 @@ import type { Values } from "./settings/ServerSettings.ts"
 import { SettingNames } from "./settings/SettingNames.ts"
 import * as SqlDatabases from "./SqlDatabases.ts"
 
-/** The protocol with which a server calls its peers. Every server accepts calls in all of them. */
+/**
+ * The protocol with which a server calls its peers. Every server accepts calls in all protocols.
+ */
 export type PeerProtocol = NonNullable<Values["peerProtocol"]>
 
 const transports = { rpc: TransportHttp.layer, frames: TransportSocket.layer }
@@ -131,7 +133,8 @@ const ownHosts = (
 }
 
 /**
- * Returns the layer that collects the server's metrics, and shares them if `shareMetrics` is set.
+ * Returns the layer that collects the server's metrics. With `shareMetrics`, it also adds them to
+ * Effect's registry, so that the exporters of the program around this server send them.
  */
 const observed = (
   connections: ConnectionLimits.Connections,
@@ -255,8 +258,9 @@ export const served = <E, R>(
       ServerTransport.routes,
       observed(connections, eventLoop, options)
     ).pipe(
-      // A request passes these in order, from the bottom up: the connection limits, the gateway
-      // that forwards to the leader, and the dashboard. Then it reaches the API's access control.
+      // A request passes the next three layers from the bottom up: the connection limits, the
+      // gateway that forwards to the leader, and the dashboard. Then it reaches the API's access
+      // control.
       Layer.provideMerge(DashboardRoutes.layer(options, urlOf)),
       Layer.provideMerge(Gateway.layer({ node: raftNode, urlOf, tls: authorities, forwardAll })),
       Layer.provideMerge(ConnectionLimits.layer({ connections, node: id, drain: RequestBody.drain })),

@@ -1,5 +1,6 @@
 /**
- * A compact binary encoding. Its formats also declare the types of the messages (`TypeOf`).
+ * A compact binary encoding. Each `Format` writes and reads one kind of value, and also defines
+ * that value's TypeScript type (`TypeOf`).
  *
  * ```
  * number, bytes: see `MessageBytes.ts`
@@ -30,8 +31,8 @@ export interface Format<T> {
   readonly write: (out: Output, value: T) => void
   readonly read: (input: Input) => T
   /**
-   * Variants of `write` and `read` that yield from time to time. Absent if no value contains a
-   * list.
+   * Variants of `write` and `read` that yield from time to time. Absent if the format's values
+   * can't contain a list.
    */
   readonly sliced?: Sliced<T>
 }
@@ -153,8 +154,8 @@ export const list = <T>(item: Format<T>): Format<ReadonlyArray<T>> => ({
 })
 
 /**
- * The format of a list in a request. Its length is limited, because a server reads it without
- * yielding. Its items may contain such lists themselves.
+ * The format of a list in a request. Its length is limited, because a server reads the request
+ * without yielding to the event loop. The list's items may contain such lists themselves.
  */
 export const shortList = <T>(item: () => Format<T>): Format<ReadonlyArray<T>> => ({
   write: (out, values) => writeAll(out, item(), values),

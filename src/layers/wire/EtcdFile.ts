@@ -2,9 +2,10 @@
  * The file that clients of etcd save when they ask Titan for a backup.
  *
  * etcd sends its database, which has the format of bbolt. `etcdctl snapshot save` checks the length
- * of the file, and `etcdctl snapshot status` opens it as a database. So Titan sends its backup
- * inside of one. The database has a row for each key, without its content, because the status
- * counts the rows. Only Titan can restore the file: etcd refuses the rows.
+ * of the file, and `etcdctl snapshot status` opens it as a database. So Titan wraps its backup in a
+ * bbolt database. That database has one placeholder row for each key, because
+ * `etcdctl snapshot status` counts the rows. Only Titan can restore the file: etcd refuses the
+ * rows.
  *
  * ```
  * file   = pages of 4096 bytes · SHA-256 of all pages

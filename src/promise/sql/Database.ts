@@ -76,7 +76,9 @@ export interface OpenTransaction extends Transaction, AsyncDisposable {
    * others have changed what it read.
    */
   readonly commit: () => Promise<void>
-  /** Takes everything back, and lets other writes go on at once. It does nothing after `commit`. */
+  /**
+   * Undoes the transaction, and releases the write lock at once. It does nothing after `commit`.
+   */
   readonly rollback: () => Promise<void>
 }
 
@@ -106,11 +108,13 @@ export interface Database extends Statements<Reading & Abortable> {
    * Waits for the write lock, and begins a transaction. It is not run again after a conflict. With
    * `deferred`, it reads a snapshot, and takes the lock at its first write. Disposal rolls back.
    *
-   * Await no other write of this database before its end, because that write waits for the lock.
+   * Don't await another write to this database while the transaction is open, because that write
+   * would wait for the transaction's lock.
    *
-   * SQLite decides which statement is that first write. `explain`, savepoints, pragmas that store
-   * nothing, and statements that don't compile take no lock. A temporary table takes it, and so do
-   * `create … if not exists` and `drop … if exists` when they find nothing to do.
+   * With `deferred`, SQLite decides which statement counts as the first write. `explain`,
+   * savepoints, pragmas that store nothing, and statements that don't compile take no lock. A
+   * temporary table takes it, and so do `create … if not exists` and `drop … if exists` when they
+   * find nothing to do.
    */
   readonly begin: (options?: { readonly deferred?: boolean | undefined } & Abortable) => Promise<OpenTransaction>
   /**

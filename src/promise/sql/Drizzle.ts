@@ -233,7 +233,7 @@ const schemaOf = (fullSchema: Schema): Setup["schema"] => {
  * Returns a database of Drizzle for a database of the cluster.
  *
  * `.get()` reads all rows, so add `.limit(1)`. If a single query fails, Drizzle's error has Titan's
- * as its `cause`.
+ * error as its `cause`.
  *
  * **Example** (Adding an order together with its job)
  *

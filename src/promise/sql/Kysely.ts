@@ -22,9 +22,9 @@ export interface TitanDialectConfig {
   /** The result of `titan.database(name)`. */
   readonly database: Database
   /**
-   * Reports `insertId` in transactions too. Kysely reads it after every insert, which makes the
-   * transaction depend on the rowid. So `transaction(db, …)` then has more conflicts, and runs
-   * again more often. Default `false`.
+   * Reports `insertId` in transactions too. The driver must then read the new rowid after every
+   * insert, and a transaction that has read a rowid can conflict with other inserts. So
+   * `transaction(db, …)` then has more conflicts, and runs again more often. Default `false`.
    */
   readonly insertIdInTransactions?: boolean | undefined
 }
@@ -227,7 +227,8 @@ export const transaction = async <DB, A>(
 }
 
 /**
- * Returns the transaction of Titan behind any transaction of Kysely. It takes jobs and keys.
+ * Returns the transaction of Titan behind any transaction of Kysely. Use it to add jobs and keys to
+ * the transaction.
  *
  * **Example** (Adding a job to a transaction that the caller has begun)
  *

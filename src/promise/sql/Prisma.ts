@@ -1,6 +1,6 @@
 /**
- * Gives Prisma's adapter for libSQL the error codes that it has with a local file. This module
- * imports nothing.
+ * Makes Prisma's adapter for libSQL report the same error codes with Titan as with a local SQLite
+ * file. This module imports nothing.
  *
  * @since 0.3.0
  */

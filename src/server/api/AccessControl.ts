@@ -3,9 +3,10 @@
  * pages. A request needs the role `admin` unless this module names a lower one. The routes for
  * servers and for `/rpc` have their own access control.
  *
- * A web page could use its reader's machine to reach this server. Two signs reveal such a request:
- * an `Origin` header, which browsers always send and programs do not; and a `Host` header that is
- * not a server's name, if the page's own name was made to resolve to this server.
+ * A malicious web page could make its visitor's browser send requests to this server. Two signs
+ * reveal such a request: an `Origin` header, which browsers always send and programs do not; and a
+ * `Host` header that is not a server's name, if the page's own name was made to resolve to this
+ * server.
  */
 import * as Effect from "effect/Effect"
 import { isIP } from "node:net"
@@ -32,7 +33,8 @@ const isOpen = (path: string): boolean => publicPaths.has(path) || RpcPaths.all.
  *
  * "all": the route needs the role for all data, so a limited token is refused.
  *
- * "part": a limited token is allowed, because the node from `nodes` checks each access.
+ * "part": a limited token is allowed, because the route uses the function `nodes` below, whose node
+ * checks each access.
  *
  * "status": a limited token is allowed, because the route reveals no data. Unlike "part", this also
  * holds on a server without the store.
@@ -166,8 +168,8 @@ export const nodes = (tokens: Tokens.Tokens | undefined): Effect.Effect<(request
   })
 
 /**
- * Like `nodes`, but checks the role of every token, and not only of limited ones. A procedure may
- * require any role, so the route alone can't decide.
+ * Like `nodes`, but checks the role of every token, and not only of limited ones. A procedure of a
+ * state machine may require any role, so the route alone can't decide.
  */
 export const guardedNodes = (
   tokens: Tokens.Tokens | undefined
