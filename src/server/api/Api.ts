@@ -67,8 +67,8 @@ export const Successor = Schema.Struct({ to: Schema.optionalKey(serverId) })
 export const Members = Schema.Struct({
   clusterId: Schema.String,
   /**
-   * `index` is the index of the configuration's log entry, or 0 for the first configuration. A
-   * committed configuration cannot be rolled back.
+   * The index of the configuration's log entry, or 0 for the first configuration. Once `committed`
+   * is true, that entry cannot be rolled back.
    */
   index: Schema.Int,
   committed: Schema.Boolean,

@@ -21,8 +21,8 @@ interface Tags {
 }
 
 /**
- * Matches one element of a list, which may be empty, with the comma or the end after it. Tags may
- * contain commas.
+ * Matches one element of a list of entity tags, and the comma or the end of the text after it. The
+ * element may be empty. Tags may contain commas.
  */
 const element = /[\t ]*(?:(W\/)?("[!#-~\u0080-\u00FF]*")[\t ]*)?(,|$)/y
 

@@ -1,6 +1,7 @@
 /**
  * The bodies of the HTTP API's errors, for the routes and for `/openapi.json`. The classes are the
- * errors that the API creates itself. `ErrorTable.ts` has the statuses.
+ * errors that the API creates itself, and the constants made with `body` describe errors of the
+ * node and the store. `ErrorTable.ts` has the statuses.
  */
 import * as Effect from "effect/Effect"
 import * as HttpApiMiddleware from "effect/http-api/HttpApiMiddleware"
@@ -102,7 +103,10 @@ const body = <Tag extends ErrorTable.Tag, Fields extends Schema.Struct.Fields>(t
  */
 export const NotLeader = body("NotLeader", { leader: Schema.String, ...refused })
 export const NoLeader = body("NoLeader", { message: Schema.optionalKey(Schema.String), ...refused })
-/** The leader has no room: on its disk, or, with `isStoreFull`, in the store or its `quota`. */
+/**
+ * The leader has no room for the write. With `isStoreFull`, the store or the quota that `quota`
+ * names is full. Otherwise the leader's disk is full.
+ */
 export const DiskFull = body("DiskFull", {
   message,
   isStoreFull: Schema.optionalKey(Schema.Boolean),
@@ -112,7 +116,7 @@ export const DiskFull = body("DiskFull", {
 export const Overloaded = body("Overloaded", refused)
 export const ReadUnconfirmed = body("ReadUnconfirmed", notApplied)
 export const Stopped = body("Stopped", refused)
-/** This server did not apply `minIndex` in time, so it did not answer the query. */
+/** This server did not apply its log up to `minIndex` in time, so it did not answer the query. */
 export const Behind = body("Behind", { minIndex: Schema.Int, ...notApplied })
 export const OutcomeUnknown = body("OutcomeUnknown", { outcome: Schema.tag("unknown") })
 /**

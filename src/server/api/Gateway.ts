@@ -1,7 +1,7 @@
 /**
  * Forwards requests of the HTTP API to the leader, for callers that can't follow a redirect: web
- * pages, clients that would drop their token, and clients that reach only one address. The leader
- * gets the caller's token, and so applies the caller's rights and limits.
+ * pages, clients that would drop their token on a redirect, and clients that reach only one
+ * address. The leader gets the caller's token, and so applies the caller's rights and limits.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -46,8 +46,9 @@ const leaderlessMsMax = RaftNode.defaults.requestTimeoutMs
 const retryMs = 50
 
 /**
- * After a forwarded request's leader has been replaced, the gateway waits this many more
- * milliseconds for its answer. A former leader that takes longer is assumed to hang.
+ * If the leader changes while a forwarded request is unanswered, the gateway waits this many more
+ * milliseconds for the former leader's answer. A former leader that takes longer is assumed to
+ * hang.
  */
 const replacedMs = 2000
 

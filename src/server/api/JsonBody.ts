@@ -40,7 +40,10 @@ const isExcessive = (value: unknown): boolean => {
   return false
 }
 
-/** Reads a body that may contain stored values. */
+/**
+ * Reads a body that may be large, such as a transaction with its values. `items` names the body's
+ * contents in the error for a body that has too many of them.
+ */
 export const readLong = Effect.fnUntraced(function*<A>(
   request: Request,
   schema: Schema.Codec<A, unknown>,

@@ -65,7 +65,8 @@ export interface Options {
   /**
    * Returns true if a host name belongs to a server of the cluster. Requests with another name are
    * then refused, because without tokens and TLS a web page could make its own name resolve to this
-   * server. IP addresses and `localhost` are always accepted. Without this option, every name is.
+   * server. IP addresses and `localhost` are always accepted. Without this option, every name is
+   * accepted.
    */
   readonly isOwnHost?: ((host: string) => boolean) | undefined
 }
@@ -85,8 +86,9 @@ export const routerConfig = {
 }
 
 /**
- * Answers a health check. With `verbose`, the response has a line for each check. Otherwise `asked`
- * builds it from the first problem, which is `undefined` if all checks pass.
+ * Answers a health check. With `verbose`, the response has a line for each check. Otherwise the
+ * function `asked` builds the response from the first problem, which is `undefined` if all checks
+ * pass.
  */
 const checked = <A, E>(
   name: string,

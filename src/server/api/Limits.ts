@@ -1,4 +1,4 @@
-/** The limits of the HTTP API. Those of keys and values are in `kv/model/Limits.ts`. */
+/** The limits of the HTTP API. The limits of keys and values are in `kv/model/Limits.ts`. */
 
 /**
  * The longest header of a request, in bytes, for `createServer`. In a URL, each byte of a key may
@@ -15,7 +15,10 @@ export const jsonValuesMax = 20_000
 /** A JSON body that is nested deeper than this is refused. No valid transaction reaches it. */
 export const jsonDepthMax = 64
 
-/** A response that lists leases stops adding their keys once these take this many bytes. */
+/**
+ * A response that lists leases stops adding the leases' keys once the listed keys take this many
+ * bytes.
+ */
 export const listedBytesMax = 4 << 20
 
 /**

@@ -11,8 +11,8 @@ import { writes } from "./store/KeysApi.ts"
 export const machinesPath = "/v1/machines"
 
 /**
- * This header marks a procedure's declared error, whose tag and status may be the same as those of
- * one of Titan's errors.
+ * This response header marks an error that the procedure itself declares. Clients need it because
+ * such an error may have the same tag and status as one of Titan's errors.
  */
 export const failureHeader = "titan-failure"
 

@@ -46,7 +46,7 @@ const timelineId = text((value) =>
     ? undefined
     : "must be a timeline from POST /v1/sessions, which has 16 hexadecimal digits"
 )
-/** Headers that make a write safe to retry (thesis §6.3). */
+/** Headers that make a write safe to retry (Ongaro's Raft thesis, §6.3). */
 export const session = {
   "titan-session": Schema.optionalKey(
     Digits(1, sequenceMax, whole).annotate({

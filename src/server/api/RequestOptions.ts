@@ -1,5 +1,6 @@
 /**
- * Reads the headers and parameters of requests that say how the node executes a command or a query.
+ * Reads the headers and parameters that say how the node executes a request: the session of a
+ * command, and the consistency of a query.
  */
 import * as Effect from "effect/Effect"
 import type { Sequenced } from "../../domain/Entry.ts"
@@ -45,7 +46,10 @@ export type SessionHeaders = Partial<
   Record<"titan-session" | "titan-sequence" | "titan-first-unanswered" | "titan-timeline", string>
 >
 
-/** The number of a write in a session, and the timeline in which the session was opened. */
+/**
+ * The number of a write in a session, and the id of the timeline in which the session was opened. A
+ * cluster gets a new timeline whenever it is created, restored or recovered.
+ */
 export interface InSession extends Sequenced {
   readonly timeline?: string
 }
@@ -84,7 +88,8 @@ export const otherWrite: Effect.Effect<never, Errors.BadRequest> = bad(
 )
 
 /**
- * Sends a write with its number in a session, if it has one. `send` gets the node as its target.
+ * Sends a write with its number in a session, if it has one. `send` gets a node whose `propose`
+ * attaches that number to the command.
  *
  * For a repeated sequence number, the store returns its first answer, which may belong to another
  * kind of write. `send` then dies on an answer that it can't decode or doesn't expect. That is the

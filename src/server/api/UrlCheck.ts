@@ -11,9 +11,10 @@ const ofKeys = ["prefix", "limit", "after", "if-revision", "consistency", "min-i
 const ofRanges = ["key", "prefix", "start", "end"].flatMap((name) => [name, `${name}Base64`])
 
 /**
- * The allowed query parameters for a single key (`ofKey`) and for ranges (`ofList`), by method. A
- * parameter that the method ignores can do harm: `DELETE /v1/kv/a?revision=7` would delete the key
- * at any revision, and `DELETE /v1/kv?prefix=a&limit=1` would delete all keys with this prefix.
+ * The allowed query parameters for a single key (`ofKey`) and for ranges (`ofList`), by method.
+ * Accepting a parameter and then ignoring it can do harm: `DELETE /v1/kv/a?revision=7` would delete
+ * the key at any revision, and `DELETE /v1/kv?prefix=a&limit=1` would delete all keys with this
+ * prefix.
  */
 const ofKey: Readonly<Record<string, ReadonlySet<string>>> = {
   GET: new Set([...ofKeys, "revision"]),
@@ -120,7 +121,8 @@ const checkOther = (url: string, method: string, path: string, query: string): C
 
 /**
  * Checks the URL of a request, with path and query as they were sent, and returns the URL to route.
- * URLs pass unchanged unless they belong to keys or to changes of the cluster.
+ * Under `/v1/kv`, `;` and `#` are escaped, so that the router doesn't cut the URL there. Other
+ * valid URLs are returned unchanged.
  */
 export const check = (url: string, method = "GET"): Checked => {
   const queryAt = url.indexOf("?")

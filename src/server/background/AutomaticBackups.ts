@@ -48,7 +48,7 @@ export const placeProblem = (key: "backupDir" | "archive", values: Complete, nam
     : undefined
 }
 
-/** Returns the options in the settings, or `undefined` if they ask for no backups. */
+/** Reads the backup options from the server's settings. Returns `undefined` if backups are off. */
 export const parse = (values: Complete, name: Name): Effect.Effect<Options | undefined, SettingsError> => {
   const { backupDir: directory, backupEvery, backupKeep: keep, directory: dataDirectory } = values
   if (directory === undefined) {

@@ -1,4 +1,7 @@
-/** Warns while a server has no leader for long, which usually means that others are missing. */
+/**
+ * Warns when a server has had no leader for a long time, which usually means that other servers are
+ * down or unreachable.
+ */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import * as Configuration from "../../domain/Configuration.ts"

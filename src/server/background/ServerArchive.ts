@@ -56,9 +56,9 @@ const locate = Effect.fnUntraced(function*(location: string, values: Complete, n
 })
 
 /**
- * Returns the options in the settings, or `undefined` if they have no archive. `own` is the
- * program's own archive Layer, if it has one. Sends no request, so that an unreachable archive
- * never prevents a start.
+ * Reads the archive's options from the server's settings. Returns `undefined` if there is no
+ * archive. `own` is the program's own archive Layer, if it has one. Sends no request, so that an
+ * unreachable archive never prevents a start.
  */
 export const parse = Effect.fnUntraced(function*(
   values: Complete,

@@ -74,7 +74,10 @@ const makeClockReport = () => {
     }, { discard: true })
 }
 
-/** Adds recent events, backups and the archive to the status. Samples while the scope lasts. */
+/**
+ * Wraps the node so that its status includes the counts of recent events, and the state of backups
+ * and the archive. Samples the counters until the scope closes.
+ */
 export const watched = Effect.fnUntraced(function*(
   node: RaftNode["Service"],
   sources: Sources

@@ -44,9 +44,15 @@ export interface Here {
   readonly header: (revision: number) => Header
   /** Returns the highest revision that this server has sent in any response. */
   readonly told: () => number
-  /** Waits until this server has caught up with a leader since its start. See `LocalState.ts`. */
+  /**
+   * Waits until this server has caught up with a leader at least once since it started. Fails if
+   * that takes too long (`LocalState.untilCaughtUp`).
+   */
   readonly caughtUp: Effect.Effect<void, EtcdError>
-  /** Waits until this server has applied all acknowledged writes. Without a leader, it gives up. */
+  /**
+   * Waits until this server has applied all acknowledged writes. If no leader confirms that in
+   * time, it succeeds anyway.
+   */
   readonly catchUp: Effect.Effect<void>
   /** Reads the size and the last revision of this server's store. This needs no permission. */
   readonly described: Effect.Effect<Description, EtcdError>

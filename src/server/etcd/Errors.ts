@@ -110,7 +110,10 @@ export const counterparts: Readonly<Record<string, () => EtcdError>> = {
 export const isTooNew = (error: object): boolean =>
   "reason" in error && (error.reason === "TooNew" || error.reason === "Unreadable")
 
-/** Returns etcd's error for one of Titan's. An error without a counterpart keeps its text. */
+/**
+ * Converts an error of Titan into the corresponding error of etcd. An error without a counterpart
+ * keeps its text.
+ */
 export const from = (error: { readonly _tag: string; readonly message: string }): EtcdError => {
   if (error instanceof EtcdError) return error
   // `Unauthorized` with `part` means that the token is valid, but lacks the right for this data.

@@ -2,8 +2,8 @@
  * Serves the etcd v3 protocol beside a server's own API. Everything here is loaded only by servers
  * that use it.
  *
- * Titan reports the version 3.4.34. Every JSON path also takes a WebSocket, with one request or
- * response in each message. A client can offer its token as a protocol:
+ * Titan reports itself as etcd 3.4.34. Every JSON path also takes a WebSocket, with one request or
+ * response in each message. A client can send its token as a WebSocket subprotocol:
  * `new WebSocket(url, ["Bearer", token])`. Revoking a token ends its streams.
  *
  * These differences from etcd 3.4.23 add to those in `docs/features/other-clients.md`:
@@ -15,14 +15,15 @@
  * - A stream with a watch that begins in the future gets no answer to a request for progress.
  * - Alarms end as soon as there is capacity again.
  *
- * A limited token is a user with the one role `token:NAME`. Titan is stricter than etcd with it:
+ * A limited token (one with rights to only some keys) appears as an etcd user with the single role
+ * `token:NAME`. Titan is stricter than etcd with such a user:
  *
- * - Nested transactions and watches with `--from-key` need all their keys.
+ * - Nested transactions and watches with `--from-key` need rights to all their keys.
  * - Open streams end with `Unavailable` when rights change, and clients open them again.
  * - Granting or renewing a lease needs `write`, and a chosen lease ID is refused if the server may
  *   have given it out before.
- * - A lease with keys of others can't be read, listed or renewed. Another user's lease without keys
- *   can't be revoked. The user can't attach keys to either kind of lease.
+ * - A lease with other users' keys can't be read, listed or renewed. Another user's lease without
+ *   keys can't be revoked. The user can't attach keys to either kind of lease.
  * - Compaction needs `write` for all keys. `move-leader` and `alarm disarm` need an admin without
  *   limits.
  */

@@ -24,7 +24,7 @@ export const ttlMin = 2
 /** The longest time to live that etcd grants, in seconds. */
 export const ttlMax = 9_000_000_000
 
-/** The time to live of the lease that a caller of a lock or an election gets if it has none. */
+/** A lock or election call that names no lease gets a new lease with this time to live. */
 export const lockLeaseMs = 60_000
 
 /**

@@ -37,8 +37,8 @@ const patience = "1 second"
 /**
  * Returns an effect that waits until this server has caught up with a leader since its start. It
  * fails after `patience`. A server that has just started can't tell which entries of its log are
- * committed, and its store may lack keys that clients have read here before. etcd's server also
- * answers no request until then.
+ * committed, and its store may lack keys that clients have read here before. An etcd server
+ * likewise answers no request until it has caught up.
  */
 export const untilCaughtUp = (
   node: Pick<Node, "read">
@@ -108,8 +108,8 @@ const nothing: Description = {
 
 /**
  * Returns the size and the last revision of this server's store. If the store can't answer and
- * there is no leader, it describes an empty store instead of failing. Operators need the status of
- * a server that has restarted without a leader, too.
+ * there is no leader, it describes an empty store instead of failing. That way, operators still get
+ * the status of a server that has restarted and has no leader.
  */
 export const describe = (node: RaftNode["Service"]): Effect.Effect<Description, EtcdError> =>
   Effect.catch(
@@ -133,7 +133,7 @@ export const summary = ({ described }: Pick<Call, "described">): Effect.Effect<D
 export const header = (call: Pick<Call, "described" | "header">): Effect.Effect<Header, EtcdError> =>
   Effect.map(summary(call), ({ revision }) => call.header(revision))
 
-/** The time limit for the leader's confirmation. Clients often wait for 5 seconds. */
+/** The time limit of `catchUp`. It is well below the 5 seconds for which clients often wait. */
 const confirmationPatience = "2 seconds"
 
 /**

@@ -32,7 +32,7 @@ interface Field<T> {
   readonly value?: T
 }
 
-/** A group of fields. A message has at most one of them. */
+/** A group of fields, of which at most one is set in a message. */
 interface OneOf<T> {
   readonly oneof: Fields
   readonly value?: T
@@ -297,8 +297,8 @@ const isBase64 = (text: string): boolean => {
 
 /**
  * Throws if the value of a bytes field is not valid Base64. The library's `fromJson` is more
- * lenient. If a client forgot to encode its keys, it would decode them anyway, and the wrong bytes
- * would be stored.
+ * lenient. If a client forgot to encode its keys, `fromJson` would decode them anyway, and the
+ * wrong bytes would be stored.
  */
 const checkBytes = (field: DescField, value: JsonValue): JsonValue => {
   if (field.scalar !== ScalarType.BYTES || typeof value !== "string" || isBase64(value)) return value

@@ -1,6 +1,7 @@
 /**
- * Counts each connection of the etcd port for the team whose token it sends. A team's share of
- * connections covers this port and the main port together.
+ * Counts each connection of the etcd port for the team whose token it sends. A team is all clients
+ * that use the same limited token (`Teams.ts`). A team's share of connections covers this port and
+ * the main port together.
  */
 import type { IncomingMessage, Server } from "node:http"
 import type { Socket } from "node:net"

@@ -1,7 +1,7 @@
 /**
- * Counts the calls that wait for a lock or an election. When the server stops, it lets them leave
- * their queues before it closes its connections to the other servers. Otherwise the callers behind
- * them would have to wait until their leases expire.
+ * Counts the calls that wait for a lock or an election. A stopping server lets these calls leave
+ * the queues of their locks or elections before it closes its connections to the other servers.
+ * Otherwise the callers behind them would have to wait until the stopped calls' leases expire.
  */
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"

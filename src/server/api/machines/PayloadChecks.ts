@@ -1,4 +1,7 @@
-/** Refuses payloads that a schema would accept, but that would stall the server or be misread. */
+/**
+ * Refuses JSON payloads of procedure calls that the procedure's schema would accept, but that would
+ * stall the server or be misread.
+ */
 import * as HashSet from "effect/HashSet"
 import * as Option from "effect/Option"
 import * as Result from "effect/Result"
@@ -149,8 +152,8 @@ const withRule = (ast: SchemaAST.AST, rule: Rule | undefined): SchemaAST.AST =>
   })
 
 /**
- * Applies `replace` to each schema that is nested directly in `ast`. Returns the fields of `ast`
- * that hold the results.
+ * Applies `replace` to each schema that is nested directly in `ast`. Returns the results as an
+ * object whose properties replace those of `ast`.
  */
 const mappedParts = (ast: SchemaAST.AST, replace: (part: SchemaAST.AST) => SchemaAST.AST): object => {
   switch (ast._tag) {
@@ -177,7 +180,7 @@ const mappedParts = (ast: SchemaAST.AST, replace: (part: SchemaAST.AST) => Schem
 }
 
 /**
- * Returns the fields of `ast` that apply `recordCheck` to a record before it is decoded. An
+ * Returns the properties to set on `ast` so that `recordCheck` runs before a record is decoded. An
  * ordinary check runs after decoding, when keys such as `"1"` and `"01"` have already merged into
  * one.
  */

@@ -53,7 +53,8 @@ export const lacks = (owner: string, kind: string, given: string, names: Readonl
 
 /**
  * Makes the fields with a constructor default optional, so that JSON may leave them out. The new
- * struct loses the checks of the whole payload, but the constructor runs those afterwards.
+ * struct loses the checks that apply to the payload as a whole, but `decoderOf` later passes the
+ * payload to its constructor, which runs them.
  */
 const withOptionalDefaults = (schema: AnySchema): AnySchema => {
   if (!isStruct(schema)) return schema

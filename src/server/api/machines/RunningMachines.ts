@@ -79,7 +79,10 @@ const runningOf = (hosted: Hosted): Running | undefined => {
   return running
 }
 
-/** A caller's machines and rights. `holder` is `undefined` for a caller without a token. */
+/**
+ * The state machines of this server, and the rights of the caller's token. `holder` is `undefined`
+ * for a caller without a token.
+ */
 export interface Caller {
   readonly hosted: ReadonlyArray<Hosted>
   readonly holder: GuardedNode.Holder | undefined

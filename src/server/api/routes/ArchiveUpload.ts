@@ -1,4 +1,7 @@
-/** `POST /v1/archive/snapshot`: uploads a new snapshot, such as to replace a damaged one. */
+/**
+ * `POST /v1/archive/snapshot`: uploads a new snapshot to the archive, for example to replace a
+ * damaged one.
+ */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import { SnapshotFailed } from "../../../services/errors/RaftErrors.ts"
@@ -7,7 +10,9 @@ import type { Service } from "../../../services/RaftNode.ts"
 import { BadRequest, type UploadedSnapshot } from "../Api.ts"
 import { atFollower } from "../RequestOptions.ts"
 
-/** Takes a snapshot and uploads it to the archive. It is `undefined` on a server without one. */
+/**
+ * Takes a snapshot and uploads it to the archive. It is `undefined` on a server without an archive.
+ */
 export type Upload = Effect.Effect<typeof UploadedSnapshot.Type, Error> | undefined
 
 export const Upload: Context.Reference<Upload> = Context.Reference<Upload>("titan/layers/api/ArchiveUpload", {

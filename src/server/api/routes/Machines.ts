@@ -1,4 +1,7 @@
-/** `/v1/machines`: describes and calls procedures. A server loads this module when it needs it. */
+/**
+ * `/v1/machines`: describes and calls procedures. A server loads this module at the first such
+ * request.
+ */
 import * as Effect from "effect/Effect"
 import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import * as Result from "effect/Result"
@@ -60,8 +63,8 @@ export const describe = (caller: Caller, machine: string) =>
 
 /**
  * Returns a typed client of the machine. The client puts the running version's number into each
- * request (`Envelope.ts`). Without it, a request that is still waiting when the machine switches to
- * the next version could be misread.
+ * request (`Envelope.ts`). Without that number, a request that is still waiting when the machine
+ * switches to the next version could be misread.
  */
 const accessOn = ({ address, on }: Running, { propose, read, readStale }: Target) =>
   on(passingAll({ propose, read, readStale }), address)

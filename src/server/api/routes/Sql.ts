@@ -101,8 +101,9 @@ const onlyReading = (node: Node, message: string): Target => {
 }
 
 /**
- * Wraps `target` so that a second command fails with a conflict instead of being sent. The request
- * has a single sequence number, so a retry after a conflict would only get the first answer again.
+ * Wraps `target` so that a second command fails with a conflict instead of being sent. `Database`
+ * may send another command to retry after a conflict. But a request in a session has a single
+ * sequence number, so that retry would only get the first answer again.
  */
 const once = (target: Target): Target & Pick<SqlAccess.Client, "hasOneCommand"> => {
   let isUsed = false
@@ -163,8 +164,9 @@ const run = Effect.fnUntraced(function*(node: Node, options: Options, asked: Ask
 }, Effect.scoped)
 
 /**
- * Runs the request, and includes the messages of database errors in the response. The default
- * response hides them from a program's clients, but this caller wrote the SQL and needs them.
+ * Runs the request, and includes the messages of database errors in the response. The default error
+ * response hides those messages, because a program's own routes use it too. The caller of this
+ * route wrote the SQL, and needs them.
  */
 export const answer = (node: Node, options: Options, asked: Asked) =>
   Effect.catchTags(run(node, options, asked), {

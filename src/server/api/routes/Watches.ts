@@ -1,8 +1,9 @@
 /**
  * `GET /v1/watch`: delivers the changes of this server's store as server-sent events.
  *
- * The response writes only what its client reads. In the meantime, the store keeps nothing but the
- * position of a slow client, and ends the watch when the changes after it are compacted.
+ * Events are sent only as fast as the client reads them. For a slow client, the store keeps only
+ * the position in the change log, and ends the watch if the changes after that position are
+ * compacted.
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -77,9 +78,9 @@ const ending = ({ message }: SubscriptionFailed | Forbidden): string => `: ${mes
 const refuse = (request: Request, error: SubscriptionFailed): Effect.Effect<Answer, Errors.BadRequest | Malformed> => {
   const { message, reason } = error
   if (reason === "Refused") return bad(message)
-  // All other reasons are temporary, so give an `EventSource` a stream that ends instead of an
-  // error, which makes it reconnect. For example, a server that has just started may not know yet
-  // that the cluster is upgraded.
+  // All other reasons are temporary, so an `EventSource` should reconnect. It does so only after a
+  // stream that ends normally, so send such a stream instead of an error. For example, a server
+  // that has just started may not know yet that the cluster is upgraded.
   if (isEventSource(request)) return Effect.succeed(eventStream(Stream.make(ending(error))))
   return reason === "Unsupported"
     ? Effect.fail(new Malformed({ message, reason: "TooNew" }))
@@ -120,8 +121,8 @@ export const watch = Effect.fnUntraced(function*(
   const asked = watchRequest.encode(toRequest(query, lastEventId))
   const events = Stream.map(
     node.subscribe(asked),
-    // Send an empty comment for a message without events, as the node sends while the cluster can't
-    // serve watches yet.
+    // Send an empty comment line for a message without events. The node sends such messages while
+    // the cluster can't serve watches yet.
     (message) => WatchFrames.decode(message).map((event) => formatter.format(event)).join("") || comment
   )
   const pull = yield* Stream.toPull(Stream.merge(events, heartbeats, { haltStrategy: "left" }))

@@ -34,8 +34,8 @@ const bodyOf = <V extends Schema.Codec<unknown>>(values: V) => {
 }
 
 /**
- * The request body. Its values are not checked here but in `SqlJson.ts`, whose error messages
- * explain how to write them.
+ * The request body. The statements' `values` are checked in `SqlJson.ts` instead of here, because
+ * its error messages explain how to write a valid value.
  */
 export const Body = bodyOf(Schema.Unknown)
 

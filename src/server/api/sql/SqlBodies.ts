@@ -17,8 +17,8 @@ export const smallBytesMax = 2 << 20
 const budget = Semaphore.makeUnsafe(2 * sqlBodyBytesMax)
 
 /**
- * The longest wait for room in the budget. The requests that use the budget may be waiting for this
- * request's transaction, so an unlimited wait could deadlock.
+ * The longest wait for room in the budget. The requests that hold the budget may be waiting for the
+ * transaction that this request belongs to, so an unlimited wait could deadlock.
  */
 const waitMsMax = 10_000
 

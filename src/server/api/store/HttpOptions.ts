@@ -1,4 +1,7 @@
-/** Turns the table `OperationOptions.ts` into JSON fields and query parameters. */
+/**
+ * Derives JSON fields and query parameters from the tables in `OperationOptions.ts`, which list the
+ * options of the store's operations.
+ */
 import * as Record from "effect/Record"
 import * as Schema from "effect/Schema"
 import { keysAfter, toKeys } from "../../../layers/kv/client/KeyRange.ts"

@@ -1,6 +1,6 @@
 /**
- * Keys and ranges of keys, as JSON and query parameters have them. Both use the same names. Bytes
- * that are not text have names that end in `Base64`, such as `keyBase64`.
+ * Parses keys and ranges of keys from JSON fields and from query parameters, which have the same
+ * names. A key that is not text goes in a field whose name ends in `Base64`, such as `keyBase64`.
  */
 import * as Schema from "effect/Schema"
 import { Buffer } from "node:buffer"

@@ -1,4 +1,7 @@
-/** Reads transactions for the client from the JSON of `POST /v1/txn`. */
+/**
+ * Converts JSON in the format of `POST /v1/txn` into a transaction that a client of the store can
+ * run.
+ */
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import type * as Txn from "../../../layers/kv/client/Txn.ts"

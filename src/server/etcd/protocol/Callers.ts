@@ -1,6 +1,7 @@
 /**
- * Admits callers, and gives each a client with its own permissions. The server passes on the
- * caller's token when it forwards a request to the leader, so it needs none itself.
+ * Admits callers, and gives each a client of the cluster that has the caller's permissions. The
+ * server passes on the caller's token when it forwards a request to the leader, so the server needs
+ * no token of its own.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
