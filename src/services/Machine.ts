@@ -75,11 +75,15 @@ export interface Machine<Id, C extends Procedure, Q extends Procedure, E = never
    * every server; `handler` runs only on the one that leads. If it fails, it gets the same event
    * again after a growing pause. The cluster stores the consumer's position under `name`, and keeps
    * all later events.
+   *
+   * The handler's second argument has the event's `id`. Send it to the receiver, so that the
+   * receiver can drop a repetition. The id is the same in every repetition, and no other event has
+   * it, even after a restore or a recovery.
    */
   readonly layerConsumer: <R = never>(
     name: string,
     options: Consumers.ConsumerOptions,
-    handler: Consumers.EventHandler<E, R>
+    handler: Consumers.HandlerWithId<E, R>
   ) => Layer.Layer<never, never, Id | Exclude<R, Scope.Scope>>
   /** All procedures, for `RpcServer` and `RpcClient`. Each can also fail with `MachineError`. */
   readonly protocol: RpcGroup.RpcGroup<Rpc.AddError<C | Q, typeof MachineError>>

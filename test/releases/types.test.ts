@@ -42,6 +42,10 @@ const madeByTitan = new Set([
   "Job.Job",
   "Queue.RunningJob",
   "WorkLoop.RunningJob",
+  "MachineHistory.Change",
+  "MachineHistory.Command",
+  "MachineHistory.Compared",
+  "MachineHistory.Switch",
   // A node, its state and its output.
   "NodeService.Service",
   "NodeState.NodeState",

@@ -32,14 +32,20 @@ export interface ConsumerOptions {
 }
 
 /**
- * Handles one event. Send `id` to the receiver, so that it can drop a repetition. The id is the
- * same in every repetition, and no other event has it, even after a restore or a recovery. `index`
- * is the log index of the command, which several events can share.
+ * Handles one event. `index` is the log index of the command, which several events can share. A
+ * consumer also passes the event's `id`. To read it, give your function's second parameter the type
+ * `{ id: string }`, or write the function inside the call of `layerConsumer`.
  *
  * @category models
  * @since 0.6.0
  */
-export type EventHandler<E, R> = (
+export type EventHandler<E, R> = (event: E, at: { readonly index: LogIndex }) => Effect.Effect<unknown, unknown, R>
+
+/**
+ * A handler as a consumer calls it. `EventHandler` can't require `id`, because the tests of users
+ * call functions of that type with only an `index`.
+ */
+export type HandlerWithId<E, R> = (
   event: E,
   at: { readonly index: LogIndex; readonly id: string }
 ) => Effect.Effect<unknown, unknown, R>
@@ -58,7 +64,7 @@ export interface Host {
 
 export interface Consumer<R> extends ConsumerOptions {
   readonly name: string
-  readonly handler: EventHandler<unknown, R>
+  readonly handler: HandlerWithId<unknown, R>
 }
 
 export const check = (name: string, options: ConsumerOptions, handler: unknown): void => {
