@@ -114,7 +114,7 @@ describe("titan serve", () => {
   )
 
   it.live(
-    "advises to replace a voter that returns with an empty directory and another list, and never to add it",
+    "advises to replace a voter that returns with an empty directory and another list, or to remove it first",
     () =>
       Effect.gen(function*() {
         const port = yield* Titan.freePorts(3)
@@ -137,7 +137,7 @@ describe("titan serve", () => {
 
         const { code, stderr, stdout } = yield* Effect.flatMap(serve(1, 2), ({ ended }) => ended)
         assert.strictEqual(code, 1)
-        assert.notInclude(stdout + stderr, "titan member add")
+        assert.notMatch(stdout + stderr, /(?<!titan member remove n1 first, [^.]*)titan member add/)
         assert.match(stdout + stderr, /existing cluster.* has a member n1 already.* titan member replace n1 NEW=URL/)
         const added = yield* Effect.repeat(titan("member", "add", "n1", url(1)), {
           until: ({ stdout }) => stdout.includes("does not hear from it")
