@@ -1,4 +1,4 @@
-/** Sizes with units, as all settings take them. */
+/** Parses the byte sizes in settings, which may have a unit. */
 
 /** A number of bytes, or text with a unit, such as `"64MiB"` or `"1.5GB"`. */
 export type ByteSize = number | string

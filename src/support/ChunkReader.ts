@@ -9,7 +9,10 @@ export class ChunkReader<Bytes extends Uint8Array = Uint8Array> {
   readonly #waiting: Array<Bytes> = []
   #waitingBytes = 0
 
-  /** If `allocate` reuses its memory, the result of a read is valid only until the next one. */
+  /**
+   * `allocate` provides the memory for a read that spans several chunks. If it reuses that memory,
+   * the result of a read is valid only until the next read.
+   */
   constructor(allocate: (length: number) => Bytes) {
     this.#allocate = allocate
     this.#bytes = allocate(0)
@@ -39,8 +42,8 @@ export class ChunkReader<Bytes extends Uint8Array = Uint8Array> {
   }
 
   /**
-   * Returns the position of the next `length` bytes in `bytes`, valid until the next call. Returns
-   * `undefined` if they have not all arrived.
+   * Makes the next `length` bytes contiguous in `this.bytes`, and returns their offset there. The
+   * offset is valid until the next call. Returns `undefined` if the bytes have not all arrived.
    */
   at(length: number): number | undefined {
     if (this.#bytes.length - this.#at >= length) return this.#at

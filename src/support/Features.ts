@@ -1,7 +1,10 @@
 /**
- * The feature level from which each of Titan's features applies. Servers replay old entries with
- * the rules of their level. So never change the level of a released feature, and never add a
- * feature to a released level. To add a level, give a new feature the next number.
+ * The feature level from which each of Titan's features applies. A feature level is a cluster-wide
+ * version number that lets servers of different releases apply the log in the same way.
+ *
+ * Servers replay an old entry with the rules of the level that was in force for it. So never change
+ * the level of a released feature, and never add a feature to a released level. To add a level,
+ * give a new feature the next number.
  */
 export const firstLevel = {
   // The node
@@ -78,8 +81,8 @@ export const firstLevel = {
   /** Snapshots keep the keys that were deleted at the revision up to which history is compacted. */
   compactedDeletions: 3,
   /**
-   * The command with a SQL transaction's writes to the store may have more operations than other
-   * transactions, and may change a key twice (`DatabasePart.ts`).
+   * A SQL transaction can also write to the store. The command with those writes may have more
+   * operations than an ordinary store transaction, and may change a key twice (`DatabasePart.ts`).
    */
   databaseParts: 4,
   /** Servers compare hashes of their stores. */
@@ -141,8 +144,8 @@ export const firstLevel = {
   debounceOrder: 5,
 
   /**
-   * A job that its group has allowed to run, but that hasn't begun, can lose that permission, for
-   * example to a more urgent job.
+   * In a group of jobs with a limit, a job that has got its turn but hasn't begun can lose that
+   * turn, for example to a more urgent job.
    */
   revocableTurns: 4,
   /** A worker's limit for groups replaces the limits that the jobs set for their groups. */

@@ -1,4 +1,4 @@
-/** A binary heap in which each entry knows its place, so that it can be moved or deleted. */
+/** A binary heap whose entries store their index in `place`, so they can be moved or deleted. */
 export class Heap<Entry extends { place: number }> {
   /** The entry at index n never sorts after its children, which are at 2n + 1 and 2n + 2. */
   readonly #entries: Array<Entry> = []

@@ -1,7 +1,8 @@
 /**
  * Copies bytes and strings that will be kept for long, so that they don't keep more memory alive. A
- * view keeps its whole buffer alive, a small `Buffer` a slab of Node's pool, and a substring the
- * whole string. Size limits count only the visible part, and would miss the rest.
+ * view keeps its whole buffer alive, a small `Buffer` keeps a slab of Node's pool alive, and a
+ * substring keeps the whole string alive. Size limits count only a value's own length, and would
+ * miss that memory.
  */
 
 /** Returns the bytes, or a copy of the same class if they are a small part of their buffer. */

@@ -36,15 +36,15 @@ const distance = (a: string, b: string): number => {
 }
 
 /**
- * Like `distance`, but counts a name as close if `given` is its beginning, as when a unit is left
- * out. A long name is also close if `given` extends it, as `backupDirectory` extends `backupDir`.
+ * Like `distance`, but returns 1 if `name` begins with `given`, as `timeoutMs` begins with
+ * `timeout`. Also returns 1 if `given` extends a long name, as `backupDirectory` does `backupDir`.
  */
 const apart = (given: string, name: string): number =>
   (given.length > 2 && name.startsWith(given)) || (name.length > 6 && given.startsWith(name))
     ? 1
     : distance(given, name)
 
-/** Returns the most similar of `names`, or the shortest of several, if any is similar enough. */
+/** Returns the name most similar to `given`, if it is similar enough. The shorter wins a tie. */
 export const nearest = (given: string, names: ReadonlyArray<string>): string | undefined => {
   const ranked = names
     .map((name) => ({ name, apart: apart(plain(given), plain(name)) }))
@@ -60,7 +60,7 @@ export const nearest = (given: string, names: ReadonlyArray<string>): string | u
 const listedMax = 20
 
 /**
- * Returns the problem with the first option that has no such name, or `undefined`.
+ * Returns an error message for the first option in `given` that is not in `names`, or `undefined`.
  *
  * **Details**
  *

@@ -1,5 +1,5 @@
 /**
- * A map for keys that are whole numbers and mostly increase, such as those of requests. It keeps
+ * A map for keys that are whole numbers and mostly increase, such as request numbers. It keeps
  * the values of a range of keys, the *window*, side by side in an array.
  *
  * The built-in `Map` replaces its table again and again while entries come and go, and each old

@@ -64,7 +64,10 @@ export class Draws {
     return items.map((item) => ({ item, at: this.unit() })).toSorted((a, b) => a.at - b.at).map(({ item }) => item)
   }
 
-  /** Returns a new generator, so that the draws of one part do not change those of another. */
+  /**
+   * Returns a new generator, seeded from this one. Give each part of a test its own, so that an
+   * extra draw in one part doesn't change the numbers that the others get.
+   */
   fork(): Draws {
     return new Draws(this.below(2 ** 32))
   }

@@ -1,6 +1,6 @@
 /**
- * A `TestCluster` for your own `stateMachine`, which loads no queues. A seed gives the same run as
- * with `titan-raft/testing`.
+ * A `TestCluster` for your own `stateMachine`. Unlike `titan-raft/testing`, this module doesn't
+ * load the code of the job queues. A seed gives the same run with either module.
  *
  * @since 0.5.0
  */

@@ -467,8 +467,8 @@ export const check = <
       DerivedRequests.complete(previous?.machine, previous) as Previous,
       { ...workload, machine } as DeploymentWorkload.Changed
     )
-    // A deployment runs without the simulated operator, who could remove the last server with the
-    // previous program, which would make the rollback impossible. It also runs without
+    // The run that tests a rolling deployment has no simulated operator, who could remove the last
+    // server with the previous program and so make the rollback impossible. The run also has no
     // `SessionClient`, which expects a log entry for each answer. `RaftClient` still uses its own
     // sessions.
     const deploying = { ...overrides, operator: false, sessions: false }

@@ -1,10 +1,10 @@
-/** Turns values of users into JSON of limited size. */
+/** Turns a user's values, such as a state machine's state, into text or JSON of limited size. */
 import * as Formatter from "effect/Formatter"
 import * as Predicate from "effect/Predicate"
 import type { Json } from "effect/Schema"
 import { Buffer } from "node:buffer"
 
-/** The most characters of a text before it is cut. */
+/** The default length, in characters, beyond which `cut` truncates a text. */
 const textMax = 400
 /** The most values that `partsOf` returns for one state. */
 const partsMax = 200
@@ -12,7 +12,7 @@ const partsMax = 200
 /** Returns bytes as text such as `0x00ff`. */
 export const hexadecimal = (bytes: Uint8Array): string => `0x${Buffer.from(bytes).toString("hex")}`
 
-/** Cuts a text that is too long, and says so in it. */
+/** Truncates a text that is longer than `max`, and appends a note with its full length. */
 export const cut = (text: string, max = textMax): string =>
   text.length <= max
     ? text
@@ -63,8 +63,8 @@ const leafOf = (value: unknown): Json => {
 }
 
 /**
- * Returns the parts of a state by their paths. Objects are divided into their fields, down to the
- * third level.
+ * Flattens a state into a map from paths, such as `root.seats.a1`, to values. Objects are divided
+ * into their fields, down to the third level.
  */
 export const partsOf = (root: string, state: unknown): ReadonlyMap<string, Json> => {
   const parts = new Map<string, Json>()

@@ -2,8 +2,9 @@
 import * as Schema from "effect/Schema"
 
 /**
- * The names under which the store, and a machine that runs alone, are compared. They contain a
- * space, so they can't collide with the name of a machine beside the store.
+ * The values of `Difference.machine` for the key-value store, and for a user's state machine that
+ * runs without the store. Both contain a space, so they can't collide with the name that a user
+ * gives to a machine that runs beside the store.
  */
 export const storeName = "key-value store"
 export const unnamed = "state machine"

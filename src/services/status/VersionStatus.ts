@@ -1,4 +1,4 @@
-/** The versions of a user's machine on one server. */
+/** The versions of a user's state machine on one server. */
 import * as Schema from "effect/Schema"
 
 export const VersionStatus = Schema.Struct({
@@ -19,7 +19,7 @@ export const VersionStatus = Schema.Struct({
   neededByKeys: Schema.optionalKey(Schema.Int),
   /** The members that lack the next version, or that this server can't reach. */
   waitsFor: Schema.Array(Schema.String),
-  /** The reason why the latest conversion failed. Only the leader has it. */
+  /** The reason why converting the state to the next version last failed. Only on the leader. */
   failure: Schema.optionalKey(Schema.String)
 })
 export type VersionStatus = typeof VersionStatus.Type

@@ -1,7 +1,10 @@
 import type { NodeId } from "../../domain/NodeId.ts"
 import { sameIdAdvice } from "./RemovedServers.ts"
 
-/** Explains why `id` takes no part after a leader has proved that it has forgotten entries. */
+/**
+ * Returns the message for server `id` when a leader has proved that `id` has lost log entries that
+ * it had acknowledged. The message says why `id` can't go on as a member, and how to replace it.
+ */
 export const forgottenEntriesText = (id: NodeId): string =>
   `${id} has forgotten entries that it had acknowledged: its data directory is an old copy, or its disk has lost synced writes. ` +
   `It may have forgotten votes too, so it may not go on as this member. ` +

@@ -1,4 +1,4 @@
-/** Makes the text of users safe for a terminal. */
+/** Makes user-supplied text safe to print in a terminal. */
 
 const shortEscapes: Readonly<Record<string, string>> = { "\n": "\\n", "\r": "\\r", "\t": "\\t" }
 

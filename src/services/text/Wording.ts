@@ -29,7 +29,7 @@ export const duration = (ms: number): string => {
   return `${Number((ms / unitMs).toFixed(1))} ${unit}`
 }
 
-/** Rounds down to whole units, for a time that runs on a page. Example: "0 s", "12 s", "2 min". */
+/** Rounds down to whole units, for a live counter on a page. Example: "0 s", "12 s", "2 min". */
 export const wholeDuration = (ms: number): string => {
   const [unit, unitMs] = timeUnitFor(ms)
   return `${Math.floor(Math.max(0, ms) / unitMs)} ${unit}`

@@ -9,8 +9,8 @@ import * as Effect from "effect/Effect"
 import { monotonicMs } from "./MonotonicClock.ts"
 
 /**
- * Node's timers may fire this many milliseconds early. `untilNextMs` skips a multiple that is this
- * close, because the work for it has just run.
+ * Node's timers may fire this many milliseconds early. So if the next multiple of the interval is
+ * at most this far away, `untilNextMs` skips it: the task has just run for that multiple.
  */
 const earlyMsMax = 2
 

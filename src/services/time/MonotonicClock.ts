@@ -7,8 +7,8 @@ export const monotonicMs = (clock: Clock.Clock): number =>
   (clock.monotonicTimeNanosUnsafe as ReadNanos).inMs?.() ?? Number(clock.monotonicTimeNanosUnsafe()) / 1e6
 
 /**
- * Returns the `monotonicTimeNanosUnsafe` of a simulated clock. `monotonicMs` reads it without a
- * `bigint`, whose conversions are slow.
+ * Builds the method `monotonicTimeNanosUnsafe` for a simulated clock. The method's extra property
+ * `inMs` lets `monotonicMs` read the time without converting a `bigint`, which is slow.
  */
 export const simulatedNanos = (nowMs: () => number): ReadNanos =>
   Object.assign(() => toNanos(nowMs()), { inMs: () => Math.round(nowMs() * 1e6) / 1e6 })

@@ -3,8 +3,9 @@
  * numbers, and control the routine work of an idle cluster, such as renewals and polls.
  * `testing/cluster/IdleTime.ts` skips that routine work.
  *
- * The hooks travel with a client, because a test can call it from fibers that have no service of
- * the cluster. A server's state machine finds them in {@link Current}.
+ * A client's hooks are stored on the client object, because a test can call the client from fibers
+ * whose context lacks the cluster's services. A server's state machine finds its hooks in
+ * {@link Current}.
  */
 import type * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
@@ -49,8 +50,9 @@ export interface TestHooks {
    */
   readonly roundTripMs?: number
   /**
-   * Sleeps between two renewals, or between two checks of the clock. While a simulated cluster is
-   * idle, the pause is extended by the time that `dueInMs` returns at that point.
+   * Sleeps between two renewals, or between two checks of the clock. If a simulated cluster is idle
+   * after `ms`, the sleep goes on until the cluster wakes, but for at most `dueInMs()` longer.
+   * `dueInMs` returns the time until the caller has work to do.
    */
   readonly pause: (ms: number, dueInMs?: () => number) => Effect.Effect<void>
   /**
@@ -96,9 +98,9 @@ const key = Symbol.for("titan/TestHooks")
 export const of = (holder: object): TestHooks => Reflect.get(holder, key) ?? none
 
 /**
- * Returns the hooks of a `RaftClient`. The hooks that skip time are attached to its function
- * `read`, so they are lost if a test replaces that function. Such a test may want renewals to fail,
- * which would go unnoticed if they were skipped.
+ * Returns the hooks of a `RaftClient`. The hooks that skip idle time are deliberately attached to
+ * the client's `read` function, so that a test that replaces `read` loses them. Such a test may
+ * want lease renewals to fail, and a renewal that is skipped can't fail.
  */
 export const ofClient = (client: { readonly read?: object }): TestHooks =>
   Reflect.get(client.read ?? {}, key) ?? of(client)

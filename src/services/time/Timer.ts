@@ -9,7 +9,7 @@ import type * as Fiber from "effect/Fiber"
 const heldUpMs = 20
 
 export interface Timer {
-  /** Moves the deadline. It is in monotonic milliseconds. */
+  /** Moves the deadline to `deadlineMs`, a time on the monotonic clock. */
   readonly arm: (deadlineMs: number) => void
   readonly run: Effect.Effect<never>
 }
@@ -21,7 +21,7 @@ export interface Timer {
 export const make = (now: () => number, onDue: () => void, onLate?: (lateMs: number) => void): Timer => {
   let deadlineMs = Infinity
   let sleepingUntilMs = Infinity
-  /** Starts a new sleep until the deadline. It is set only while `run` is running. */
+  /** Starts a new sleep until the deadline. `wake` is defined only while `run` is running. */
   let wake: (() => void) | undefined
   const arm = (nextMs: number): void => {
     deadlineMs = nextMs

@@ -1,5 +1,6 @@
 /**
- * A clock that passes each sleep to an owner, such as a workflow, which can delay or shorten it.
+ * A *watched* clock wraps another clock, and passes each sleep to a callback first. The callback,
+ * such as that of a workflow, can delay or shorten the sleep.
  */
 import * as Clock from "effect/Clock"
 import * as Duration from "effect/Duration"
@@ -12,7 +13,10 @@ type Watched = Clock.Clock & { readonly [base]?: Clock.Clock }
 /** Returns the clock behind a watched one, and any other clock as it is. */
 export const baseOf = (clock: Watched): Clock.Clock => clock[base] ?? clock
 
-/** Runs an effect whose timers must fire on time, such as those that guard a lease. */
+/**
+ * Runs an effect on the clock behind a watched one. Use it for timers that must fire on time, such
+ * as those that guard a lease.
+ */
 export const unwatched = <A, E, R>(effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
   Clock.clockWith((clock) =>
     baseOf(clock) !== clock ? Effect.provideService(effect, Clock.Clock, baseOf(clock)) : effect

@@ -10,8 +10,8 @@ interface Wrappers {
 }
 
 const wrapped = (member: unknown, wrappers: Wrappers): unknown => {
-  // Errors can be effects too. But `permit` returns an error as a plain value, so errors must not
-  // be wrapped like effects.
+  // Errors can be effects too. But a node's `permit` method returns an error as a plain value, so
+  // errors must not be wrapped like effects.
   if (member instanceof Error) return member
   if (Effect.isEffect(member)) return wrappers.effect(member as Effect.Effect<unknown>)
   if (Stream.isStream(member)) return wrappers.stream?.(member as Stream.Stream<unknown>) ?? member
@@ -27,7 +27,10 @@ const wrapped = (member: unknown, wrappers: Wrappers): unknown => {
   return Marks.copy(member, wrapper)
 }
 
-/** Returns a copy with wrapped effects and streams, also those that its functions return. */
+/**
+ * Returns a copy of `service` in which `wrappers` wrap each effect and stream, including those that
+ * the service's functions return.
+ */
 export const aroundCalls = <S extends object>(service: S, wrappers: Wrappers): S => ({
   ...service,
   ...Object.fromEntries(Object.entries(service).map(([name, member]) => [name, wrapped(member, wrappers)]))

@@ -42,7 +42,7 @@ export const layerProblem = (
 const outerClockMoved = "the test has moved a TestClock that its cluster does not use; "
   + "add TestCluster.layer with Layer.provideMerge instead of Layer.provide"
 
-/** Provides the clock of a cluster, in place of the test's own. */
+/** Creates the cluster's simulated time, whose clock replaces the test's own clock. */
 const simulatedTime = Effect.fnUntraced(function*(startTime: LayerOptions["startTime"]) {
   const clock = yield* Clock.Clock
   const outer = asTestClock(clock)
@@ -77,7 +77,7 @@ const passingTime = (time: SimulatedTime, client: Client): Client => {
   return passing
 }
 
-/** Returns the cluster, and the services that its test needs to share its time. */
+/** Returns the cluster, and the services that let a test run in the cluster's simulated time. */
 export const inSimulatedTime = Effect.fnUntraced(function*<C extends Cluster>(
   make: Effect.Effect<C, never, Scope.Scope>,
   seed: number,

@@ -83,7 +83,7 @@ export interface Options extends SharedOptions, TestedLayers {
   readonly commandBytesMax?: number | string | undefined
   readonly network?: Omit<TransportMemory.NetworkOptions, "seed" | "tap">
   readonly requestTimeoutMs?: Durations.Ms
-  /** Called with the fate of every message. */
+  /** Called with what happens to each message on the network. */
   readonly tap?: TransportMemory.NetworkOptions["tap"]
   /** Called with every step of every node, after the step was checked. */
   readonly observe?: (observed: Observed) => void

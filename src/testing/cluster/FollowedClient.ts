@@ -1,6 +1,7 @@
 /**
- * Wraps a client of the promise API, so that `ProgramTime` learns which promises the program awaits
- * and which of its callbacks are running.
+ * Wraps a client of the promise API, so that `ProgramTime` learns which promises the program under
+ * test awaits, and which of its callbacks are running. `ProgramTime` uses that to decide when
+ * simulated time may pass. To *follow* a promise or a callback is to report it in this way.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"

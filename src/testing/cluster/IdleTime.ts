@@ -11,9 +11,9 @@
  * machines, and leases that nobody renews. So nothing needs to be predicted. Every request and
  * fault wakes the cluster, which goes on from the moment at which it fell asleep.
  *
- * The cluster must be quiet for longer after its start and after a disturbance, because nodes react
- * to those when their timers fire. Otherwise it waits only until the followers have heard of the
- * last commit.
+ * Normally the cluster falls asleep once the followers have heard of the last commit. After its
+ * start, and after a disturbance such as a fault or an election, it stays awake for longer, because
+ * the nodes react to those events only when their timers fire.
  */
 import type * as Clock from "effect/Clock"
 import * as Duration from "effect/Duration"

@@ -1,4 +1,9 @@
-/** Tells `IdleTime` what happens in a cluster, and whether it is healthy enough to skip time. */
+/**
+ * Tells `IdleTime` what happens in a test cluster, and whether the cluster is healthy enough to
+ * skip time. `IdleTime` skips time by putting an idle cluster to *sleep*, which stops the nodes'
+ * monotonic clocks. A request wakes the cluster. A *disturbance*, such as a fault or an election,
+ * wakes it too, and keeps it awake for longer.
+ */
 import * as Clock from "effect/Clock"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
@@ -151,8 +156,8 @@ export class WatchedNetwork {
 }
 
 /**
- * Returns whether a majority follows one leader, and every member that is up has applied its whole
- * log. Members that are down change nothing until they start.
+ * Returns whether a majority follows one leader, and every member that is up has applied the
+ * leader's whole log. Members that are down change nothing until they start.
  */
 const isSettled = (statuses: ReadonlyArray<RaftNode.Status>): boolean => {
   const running = statuses.filter(({ isStopped }) => !isStopped)

@@ -30,9 +30,9 @@ export const isManual = (clock: Clock.Clock): boolean => "withLive" in clock && 
 class ClockWatch {
   readonly work: RealWork = new RealWork({ onBegun: (type) => this.#onBegun(type), claim: () => this.#claim() })
   /**
-   * The id of the fiber that was last passed to `keepPace`, for whose sake time is passing. Fibers
-   * with lower ids are older and belong to the test, so the clock doesn't wait for their real
-   * timers.
+   * The id of the fiber that was last passed to `keepPace`: `whileTimePasses` advances the clock
+   * until that fiber ends. Fibers with lower ids are older and belong to the test, so the clock
+   * doesn't wait for their real timers.
    */
   passingId = Infinity
   /**
@@ -56,8 +56,8 @@ class ClockWatch {
       const waiter = this.#waiter
       if (waiter === undefined || waiter.id < fiber.id || waiter.pollUnsafe() !== undefined) this.#waiter = fiber
     }
-    // Don't count `setImmediate` as real work. `adjust` lets immediates run anyway, and pausing for
-    // those of the nodes would change the run.
+    // Don't count `setImmediate` as real work. `TestClock.adjust` lets immediates run anyway, and
+    // pausing for the nodes' own immediates would change the run.
     return type !== "Immediate"
   }
 

@@ -1,4 +1,7 @@
-/** Implements `realWork`: runs an effect while the simulated clock waits for it. */
+/**
+ * Implements `TestCluster.realWork`: runs an effect, such as real I/O, while the simulated clock
+ * waits for it. Such work is *named* by the test, unlike the work that the clock detects by itself.
+ */
 import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"

@@ -9,8 +9,8 @@ import type { Storage } from "../../services/Storage.ts"
 import { type Contact, type Inbound, Transport } from "../../services/Transport.ts"
 
 /**
- * If the custom transport doesn't use `network`, each message that it receives is sent through
- * `network` before it is delivered.
+ * Builds the custom transport `own` for node `id`. If `own` doesn't use the simulated `network`,
+ * each message that it receives is sent through `network` before it is delivered.
  */
 export const layer = (
   id: NodeId,

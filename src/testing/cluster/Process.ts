@@ -1,5 +1,5 @@
 /**
- * A process of a test, with clocks of its own.
+ * A simulated operating-system process, which a test can pause, and which has its own clocks.
  *
  * @since 0.1.0
  */
@@ -49,8 +49,8 @@ export class Process implements Scheduler.Scheduler, Scheduler.SchedulerDispatch
   readonly #onPause: ((isPaused: boolean) => void) | undefined
   #held: Array<() => void> = []
   /**
-   * The monotonic time of the process is `#localMs` when the test's is `#outerMs`, and runs `#rate`
-   * times as fast from there on.
+   * A reference point: the process's monotonic clock read `#localMs` when the test's clock read
+   * `#outerMs`. From that point on, the process's clock runs `#rate` times as fast as the test's.
    */
   #localMs: number
   #outerMs: number
@@ -157,7 +157,7 @@ export class Process implements Scheduler.Scheduler, Scheduler.SchedulerDispatch
     this.#localMs += ms
   }
 
-  /** Sets the wall clock forwards or backwards. */
+  /** Moves the wall clock by `byMs`, which may be negative. */
   setWallClock(byMs: number): void {
     this.#outer.idle?.onClockSet()
     this.#wallAheadMs += byMs

@@ -33,8 +33,9 @@ export interface Program {
   /** Deletes the files of a node that is down. Absent if the nodes have none. */
   readonly deleteFiles?: ((id: NodeId) => void) | undefined
   /**
-   * Begins the migrations. Returns a client whose statements wait for them, and get random numbers
-   * that the cluster's seed determines. `migrator` sends the migrations instead of that client.
+   * Begins the SQL migrations, through `migrator` if it is given, and otherwise through `client`.
+   * Returns a copy of `client` whose statements wait for the migrations, and take their random
+   * numbers from the cluster's seed.
    */
   readonly prepare: <C extends Client>(client: C, migrator?: Client) => Effect.Effect<C, never, Scope.Scope>
 }

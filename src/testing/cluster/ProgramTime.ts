@@ -1,12 +1,14 @@
 /**
- * Decides when simulated time passes for a program without Effect:
+ * Decides when simulated time passes for a program under test that uses Titan's promise API instead
+ * of Effect. Time passes:
  *
  * - as far as the test advances it;
- * - while the test awaits a call, for up to `patienceMs`;
- * - while requests are under way, so that workers do what is due.
+ * - while the test awaits a call of that API, for up to `patienceMs`;
+ * - while requests to the cluster are under way, so that job workers do what is due.
  *
  * In all three cases, `SimulatedTime` holds the clock while the program does real work, such as
- * I/O.
+ * I/O. A *callback* is a function that the program has passed to Titan, such as a job's handler. An
+ * *action* of the program is the start or the end of a callback, or of a wait for a call.
  */
 import * as Effect from "effect/Effect"
 import { AsyncLocalStorage } from "node:async_hooks"
@@ -27,9 +29,9 @@ const requestsMs = 6000
 
 /**
  * If requests are under way while the program does real work, the clock may advance by this many
- * milliseconds at once. After that, it moves no faster than real time. A test may wait only briefly
- * in real time for its workers, and they may need an election meanwhile. The value is less than the
- * time for which an idle transaction keeps the write lock.
+ * milliseconds at once. After that, it moves no faster than real time. This head start lets an
+ * election finish while a test waits only briefly, in real time, for its workers. It is shorter
+ * than the time after which an idle SQL transaction loses the write lock.
  */
 const headStartMs = 500
 
@@ -116,11 +118,11 @@ export class ProgramTime implements Pace {
   readonly #tick: ((ms: number) => void) | undefined
   readonly #inside = new AsyncLocalStorage<Callback>()
   readonly #callbacks = new Set<Callback>()
-  /** The calls that the test awaits, with the time until which each lets time pass. */
+  /** The calls that the test awaits, each with the time up to which it may move the clock. */
   readonly #awaited = new Map<Call, number>()
   /**
-   * The open transactions of `begin` that hold the write lock, each with the time at which it may
-   * lose the lock for being idle.
+   * The open SQL transactions from `database.begin` that hold the write lock, each with the time at
+   * which it may lose the lock for being idle.
    */
   readonly #turns = new Map<object, number>()
   readonly #sleeps = new Set<{ readonly endMs: number }>()

@@ -1,4 +1,4 @@
-/** Makes everything random that a client does follow from a seed. */
+/** Derives all of a client's random choices, such as its ids and retry pauses, from a seed. */
 import * as Effect from "effect/Effect"
 import * as Random from "effect/Random"
 import * as Stream from "effect/Stream"
@@ -16,7 +16,10 @@ const uuidOf = (draws: Draws): string => {
   return `${hex(8)}-${hex(4)}-4${hex(3)}-8${hex(3)}-${hex(8)}${hex(4)}`
 }
 
-/** Returns hooks that skip no time. `pid` tells the simulated programs of one test apart. */
+/**
+ * Returns hooks that take their ids and random numbers from `draws`, and skip no idle time. `pid`
+ * tells the simulated programs of one test apart.
+ */
 export const seededHooks = (draws: Draws, pid = 1): TestHooks.TestHooks => {
   let serial = 0
   return {

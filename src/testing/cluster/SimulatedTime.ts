@@ -5,8 +5,9 @@
  * - as far as a request to the cluster needs, and otherwise
  * - up to `patienceMs` after the test has last run or written anything.
  *
- * It waits for the program's real work, as docs/reference/test-clusters.md says. Fibers run in the
- * order in which they became ready, so a run repeats exactly.
+ * The clock waits for the program's *real work*: I/O and timers outside the simulation (see
+ * docs/reference/test-clusters.md). Fibers run in the order in which they became ready, so a run
+ * repeats exactly.
  */
 import type * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
@@ -32,8 +33,8 @@ import { Timers } from "./Timers.ts"
 export const patienceMs = 60_000
 
 /**
- * The most simulated time that `adjust` adds after its end, so that the cluster can deliver what it
- * has committed, in milliseconds.
+ * After `adjust` has reached its target, it adds up to this many simulated milliseconds, so that
+ * the followers can apply what the leader has committed.
  */
 const finishMsMax = 20
 
@@ -220,7 +221,7 @@ export class SimulatedTime implements Scheduler.Scheduler, Scheduler.SchedulerDi
 
   // ---- Scheduler
 
-  /** Effect calls this before every operation, so it also tells which fiber runs. */
+  /** Effect calls this before every operation, so the clock learns here which fiber is running. */
   shouldYield(fiber: AnyFiber): boolean {
     this.#promised.end(fiber)
     if (fiber !== this.#latest || !this.#isInTurn) this.#onRunning(fiber)
@@ -334,8 +335,8 @@ export class SimulatedTime implements Scheduler.Scheduler, Scheduler.SchedulerDi
 
   /**
    * Returns true if real work is detected, in a fiber's promise, a callback of the program, or an
-   * operation of Node. Each detector gives up after two seconds. All are asked every time, so that
-   * these limits run at the same time instead of adding up.
+   * operation of Node. Each detector gives up two seconds after it first reports work. All three
+   * are asked every time, so that their time limits overlap instead of adding up.
    */
   #detectsWork(): boolean {
     const isPromised = this.#promised.holdsClock()
@@ -370,8 +371,8 @@ export class SimulatedTime implements Scheduler.Scheduler, Scheduler.SchedulerDi
   }
 
   /**
-   * Stops measuring the wait for real work, because nothing needs the clock to move. Returns false
-   * for `#advance`.
+   * Stops measuring the wait for real work, because nothing needs the clock to move. Always returns
+   * false, which `#advance` passes on to say that the clock hasn't moved.
    */
   #rest(): false {
     this.#held = undefined

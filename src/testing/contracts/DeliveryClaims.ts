@@ -1,4 +1,4 @@
-/** The contract's checks of which messages a transport delivers, and to whom. */
+/** Checks for `TransportContract`: which messages a transport delivers, and to whom. */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Queue from "effect/Queue"

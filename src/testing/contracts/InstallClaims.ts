@@ -1,4 +1,4 @@
-/** The contract's checks of snapshots that a storage receives or prepares, and then installs. */
+/** Checks for `StorageContract`: a storage receives or prepares a snapshot, and installs it. */
 import * as Effect from "effect/Effect"
 import { Buffer } from "node:buffer"
 import type { Install } from "../../domain/Command.ts"

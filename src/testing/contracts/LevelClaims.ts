@@ -1,4 +1,4 @@
-/** The contract's checks of a transport that announces feature levels itself. */
+/** Checks for `TransportContract` that apply if a transport announces feature levels itself. */
 import * as Effect from "effect/Effect"
 import * as Queue from "effect/Queue"
 import type { NodeId } from "../../domain/NodeId.ts"

@@ -1,4 +1,4 @@
-/** The contract's checks of the log, the vote and the other small values of a storage. */
+/** Checks for `StorageContract`: a storage keeps the log, the vote and other small values. */
 import * as Effect from "effect/Effect"
 import { ofVoters } from "../../domain/Configuration.ts"
 import { type Entry, origin } from "../../domain/Entry.ts"

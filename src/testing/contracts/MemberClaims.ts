@@ -1,4 +1,7 @@
-/** The contract's checks of how a transport follows configurations and reports who is reached. */
+/**
+ * Checks for `TransportContract`: a transport follows changes of the configuration, and reports
+ * which members it can reach.
+ */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Queue from "effect/Queue"

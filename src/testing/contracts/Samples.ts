@@ -1,4 +1,4 @@
-/** Entries and messages of every kind. */
+/** Sample log entries and messages of every kind, for the checks of storages and transports. */
 import * as Configuration from "../../domain/Configuration.ts"
 import { command, type Entry, noop } from "../../domain/Entry.ts"
 import type { Message } from "../../domain/Message.ts"

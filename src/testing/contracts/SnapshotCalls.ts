@@ -1,4 +1,4 @@
-/** Saves, sends and reads snapshots. */
+/** Helpers with which the checks of `StorageContract` save, receive and read snapshots. */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { Buffer } from "node:buffer"

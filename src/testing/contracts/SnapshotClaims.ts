@@ -1,4 +1,4 @@
-/** The contract's checks of a storage's own snapshots, and of the compaction of its log. */
+/** Checks for `StorageContract`: a storage saves its own snapshots, and compacts its log. */
 import * as Cause from "effect/Cause"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"

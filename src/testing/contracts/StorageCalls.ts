@@ -1,4 +1,4 @@
-/** Builds entries and writes, and opens a storage. */
+/** Helpers with which the checks of `StorageContract` build entries and open a storage. */
 import * as Effect from "effect/Effect"
 import type * as Layer from "effect/Layer"
 import type * as Scope from "effect/Scope"

@@ -35,7 +35,7 @@ export interface Options {
  * **Details**
  *
  * `create` returns the layer of a new, empty storage for `owner`. Building that layer again must
- * open the same storage again. A check of an optional member passes if the member is absent.
+ * open the same storage again. If the storage lacks an optional method, its checks pass.
  *
  * **Gotchas**
  *

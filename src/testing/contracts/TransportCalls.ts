@@ -1,4 +1,4 @@
-/** Starts transports and collects their events. */
+/** Helpers with which the checks of `TransportContract` start transports and collect events. */
 import * as Effect from "effect/Effect"
 import * as Queue from "effect/Queue"
 import type * as Scope from "effect/Scope"
@@ -19,8 +19,8 @@ export interface Harness {
    */
   readonly start: (id: NodeId) => Effect.Effect<Transport["Service"], never, Scope.Scope>
   /**
-   * Returns a configuration of these servers, which must be started, with their addresses if the
-   * transport needs them.
+   * Returns a configuration with these voters, including their addresses if the transport needs
+   * them. The servers must already be started.
    */
   readonly configuration: (...voters: ReadonlyArray<NodeId>) => Configuration.Configuration
 }

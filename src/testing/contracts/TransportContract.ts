@@ -33,8 +33,8 @@ export interface Options {
  * **Details**
  *
  * Each check runs `create` for a new network. Raft tolerates lost and reordered messages, but on
- * this healthy network each message must arrive once and in order. A check of an optional member
- * passes if the member is absent.
+ * this healthy network each message must arrive once and in order. If the transport lacks an
+ * optional method, the checks of that method pass.
  *
  * **Example** (Checking the transport in memory)
  *

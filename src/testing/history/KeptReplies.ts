@@ -22,9 +22,9 @@ interface Kept<R> {
   readonly key: Key
   readonly result: R
   /**
-   * The age of the stored reply. It is `undefined` until the next log entry that reports elapsed
-   * time. That entry sets it to 0 and adds nothing, because the reported time may have passed
-   * before the command was applied.
+   * The age of the stored reply. Replies age through log entries that report elapsed time. The age
+   * is `undefined` until the first such entry after the command. That entry only sets the age to 0,
+   * because the time that it reports may have passed before the command was applied.
    */
   ageMs: number | undefined
 }

@@ -32,8 +32,8 @@ type Stored = {
  */
 export interface State {
   /**
-   * The highest revision that the key has had so far, among those that appear in some answer.
-   * `Evidence` tells which of the revisions in answers must come next.
+   * The key's highest revision so far, counting only revisions that some answer in the history
+   * shows. `Evidence` tells which of those revisions must follow it.
    */
   readonly last: number
   /**
@@ -239,9 +239,9 @@ export const modelOf = (evidence: Evidence = noEvidence): Linearizability.Model<
   // The floor is the rank, because a state with a lower floor allows more continuations, and each
   // mutation raises all floors alike. If the revision is known, the floor equals it.
   rank: ({ floor }) => floor,
-  // An answer that reports no mutation counts as a read, which the search may place as soon as it
-  // is possible. Placing it later gains nothing: if it shows a revision, the next mutation makes it
-  // impossible, and if it shows a missing key, it never changes the state.
+  // An answer that reports no mutation counts as a read, which the search puts at the earliest
+  // possible point of the order. A later point gains nothing: an answer that shows a revision is
+  // impossible after the next mutation, and one that shows a missing key never changes the state.
   isRead: (_, output) => output._tag !== "Written" && output._tag !== "Deleted",
   isOver: ({ floor }, { expected }) => expected !== null && expected > 0 && expected < floor,
   inputKey: ({ expected, isRead, op, value }) => `${op} ${expected ?? "-"}${isRead ? ` ${value ?? ""}` : ""}`,

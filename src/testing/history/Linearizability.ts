@@ -12,10 +12,11 @@
  * without changing its verdict:
  *
  * 1. Operations of unknown outcome need not be placed, so they are placed only right before an
- *    operation of known outcome, shortest chains first.
- * 2. A pair is dropped if it was reached before with fewer of them used, because the remaining ones
- *    can do no more.
- * 3. Those with equal `inputKey` are interchangeable, so they are used in the order of their calls.
+ *    operation of known outcome. The search tries short sequences of them first.
+ * 2. A pair is skipped if the search has reached it before with fewer operations of unknown outcome
+ *    placed, because that visit had at least the same ways to continue.
+ * 3. Operations of unknown outcome with equal `inputKey` are interchangeable, so they are placed in
+ *    the order of their calls.
  * 4. A read that is possible now is placed now.
  *
  * Check a whole store key by key: linearizability is local (Herlihy & Wing, theorem 1), and the
@@ -157,8 +158,8 @@ interface Frame<S, I, O> {
   readonly taken: number | undefined
   readonly setKey: string
   /**
-   * The operations of known outcome that may come next, and the first return among those not
-   * placed. Operations that are called after that return may not come next.
+   * `next` lists the operations of known outcome that may be placed next. `deadline` is the
+   * earliest return of an unplaced operation. An operation that is called later can't be next.
    */
   readonly next: ReadonlyArray<number>
   readonly deadline: number
@@ -178,8 +179,8 @@ interface Frame<S, I, O> {
 /**
  * The operations of known outcome that are not placed yet, as a linked list of their calls and
  * returns in order of time (Lowe, §3). Event `2i` is the call of operation `i`, and `2i + 1` is its
- * return. One more event is both ends of the list. Operations are numbered in the order of their
- * calls.
+ * return. A sentinel event, `end`, closes the list into a ring. Operations are numbered in the
+ * order of their calls.
  */
 class Unplaced {
   private readonly next: Int32Array
@@ -255,8 +256,8 @@ class Unplaced {
   }
 
   /**
-   * Returns a string that identifies the set of placed operations: its words without the leading
-   * ones that are full and the trailing ones that are empty.
+   * Returns a string that identifies the set of placed operations. It holds the words of `bits`,
+   * without the leading words that are full and the trailing words that are empty.
    */
   key(): string {
     let word = (this.next[this.end] ?? 0) >> 5

@@ -4,8 +4,8 @@
  * takes time linear in the history, because nothing is searched. Without a log,
  * `Linearizability.ts` searches for such an order.
  *
- * Each finding begins with the name of a property. "Linearizability" means that the log's order
- * does not give an answer, or that it contradicts real time.
+ * Each finding begins with the name of a property. "Linearizability" means that a client got an
+ * answer that the log's order doesn't explain, or that this order contradicts real time.
  */
 import type { LogIndex } from "../../domain/Entry.ts"
 import { describe } from "../../services/machine/encoding/Reply.ts"
@@ -39,8 +39,8 @@ export interface StaleRead<Q, A> {
 }
 
 /**
- * A position in the log's order, counted in commands (0 is before the first), and the request that
- * showed it.
+ * A position in the log's order, counted in commands (0 is before the first). `what` describes the
+ * request whose answer proved that the log had reached this position.
  */
 interface Seen {
   readonly position: number

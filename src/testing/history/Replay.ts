@@ -1,6 +1,6 @@
 /**
- * Computes the right answers by applying a log to a reducer. Timers and idempotency keys are
- * modeled with plain lists.
+ * Computes the answers that clients should have got, by applying a log to a reducer. Timers and
+ * idempotency keys are modeled here, with plain maps instead of the servers' own code.
  */
 import type { LogIndex, Term } from "../../domain/Entry.ts"
 import { firedTimersMax } from "../../services/machine/Limits.ts"

@@ -1,4 +1,4 @@
-/** Keeps the requests of simulated clients for the picture of a run. */
+/** Keeps the requests of simulated clients for the HTML picture of a run. */
 import type { Outcome } from "../history/Outcome.ts"
 import { lineOf } from "../Values.ts"
 import type { RecordedCall } from "./Recording.ts"

@@ -1,4 +1,4 @@
-/** Describes the entries of a log, with their commands as the state machine reads them. */
+/** Describes log entries as text. Commands are shown as the state machine decodes them. */
 import type { Entry, Payload } from "../../domain/Entry.ts"
 import * as Levels from "../../domain/Levels.ts"
 import type { Inspection } from "../../services/StateMachine.ts"
@@ -7,7 +7,7 @@ import { configurationText } from "./ConfigurationText.ts"
 
 export interface Described {
   readonly text: string
-  /** The keys in a command: all texts in fields named `key`. */
+  /** The keys that a command concerns: the string values of its fields named `key`. */
   readonly keys: ReadonlyArray<string>
 }
 

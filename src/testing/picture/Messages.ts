@@ -1,4 +1,4 @@
-/** Follows each message from its sender to its receiver. */
+/** Tracks each message between servers from sending to receipt, for the picture of a run. */
 import type { LogIndex } from "../../domain/Entry.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
 import type { Fate } from "../../layers/peer/TransportMemory.ts"
@@ -24,11 +24,11 @@ const isSnapshot = ({ _tag }: PeerMessage): boolean => _tag === "InstallSnapshot
 export class Messages {
   readonly list: Array<Draft> = []
   readonly #positions: ReadonlyMap<NodeId, number>
-  /** By message and receiver: the copies that were sent. Messages are recognized by identity. */
+  /** The copies of a message that were sent, by message object and then by receiver. */
   readonly #copies = new Map<PeerMessage, Map<NodeId, Array<Draft>>>()
   /**
-   * The index that the last heartbeat or answer reported, by sender, receiver, kind and term. A
-   * message that repeats it tells nothing new.
+   * The `leaderCommit` of the last heartbeat, or the `matchIndex` of the last answer, by sender,
+   * receiver, kind and term. A message that repeats this index tells nothing new.
    */
   readonly #news = new Map<string, LogIndex>()
 

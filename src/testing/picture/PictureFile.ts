@@ -1,6 +1,6 @@
 /**
- * Writes a recording as an HTML file that needs nothing else. The page comes from `dist/ui`, which
- * `bundlePages.ts` builds.
+ * Writes the recording of a test run as a self-contained HTML file, the run's *picture*. The page
+ * comes from `dist/ui`, which `bundlePages.ts` builds.
  */
 import { createHash, randomUUID } from "node:crypto"
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from "node:fs"
@@ -59,9 +59,9 @@ const keptMax = 30
 const keptMs = 3_600_000
 
 /**
- * Returns the folders for pictures without a name of their own, the best one first. Git ignores
- * `node_modules`, and tools keep their caches there. A checkout may be read-only, and then the
- * system's temporary directory takes its place.
+ * Returns the folders to try, in order, if the caller names no file. `node_modules` comes first,
+ * because Git ignores it and tools keep their caches there. The system's temporary directory is the
+ * fallback, for example in a read-only checkout.
  */
 const defaultFolders = (): ReadonlyArray<string> => [
   ...(existsSync("node_modules") ? [resolve("node_modules/.cache/titan-raft")] : []),
@@ -79,9 +79,9 @@ const tidy = (folder: string): void => {
 }
 
 /**
- * Writes to a file of the first default folder that allows it. Its name contains a hash of the
- * content, so tests that run at the same time have different files, and a repeated run replaces its
- * own.
+ * Writes the page into the first default folder that is writable. The file's name contains a hash
+ * of the content, so concurrent tests get different files, and a repeated run replaces its own
+ * file.
  */
 const writeDefault = (html: string, name: string, [folder, ...others]: ReadonlyArray<string>): string => {
   if (folder === undefined) throw new Error("there is no folder for it")

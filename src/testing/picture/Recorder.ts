@@ -1,7 +1,7 @@
 /**
- * Collects what happens in a test cluster. It keeps references to values that never change, and
- * runs no effects of its own. So it costs little and does not change the run. `RunRecording.ts`
- * turns its list into a recording.
+ * Collects what happens in a test cluster, as a list of `Happening`s. The recorder only keeps
+ * references to immutable values, and runs no effects. So it costs little and does not change the
+ * run. `RunRecording.ts` turns the list into the recording from which the run's picture is drawn.
  */
 import * as Context from "effect/Context"
 import type { NodeId } from "../../domain/NodeId.ts"
@@ -12,7 +12,7 @@ import type { Observed } from "../rules/Observed.ts"
 import type { Violation } from "../rules/Violation.ts"
 import type { Mark, RecordedCall } from "./Recording.ts"
 
-/** A function that returns the state that a state machine had when the function was created. */
+/** A captured state. Calling it returns the state machine's state at the time of the capture. */
 type Captured = ReturnType<Inspection["state"]>
 
 /**

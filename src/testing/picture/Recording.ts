@@ -7,7 +7,7 @@
 /** Anything that `JSON.stringify` writes unchanged. */
 export type Json = null | boolean | number | string | ReadonlyArray<Json> | { readonly [name: string]: Json }
 
-/** A symbol in a server's lane. */
+/** A symbol that the diagram draws on a server's timeline. */
 export type Mark =
   | "Election"
   | "Vote"
@@ -46,7 +46,7 @@ export interface RecordedMessage {
   readonly from: number
   readonly to: number
   readonly sentMs: number
-  /** The time of its receipt or loss. */
+  /** The time at which the message arrived or was lost. */
   readonly endMs: number
   /**
    * `Cut`: the link was down. `Down`: the receiver was not running. `UnderWay`: the recording ends
@@ -57,9 +57,9 @@ export interface RecordedMessage {
   readonly kind: string
   readonly term: number
   readonly text: string
-  /** A heartbeat or its answer, without anything new. */
+  /** True for a heartbeat, or the answer to one, that tells its receiver nothing new. */
   readonly isHeartbeat: boolean
-  /** The event that sent it, and the one that received it. */
+  /** The positions in `events` of the events that sent and received the message. */
   readonly sentBy: number | null
   readonly receivedBy: number | null
 }

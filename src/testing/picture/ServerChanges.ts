@@ -1,4 +1,7 @@
-/** Returns the values of a server that each step has changed, by their paths (`RecordedEvent`). */
+/**
+ * Computes `RecordedEvent.changes` for the picture of a run: the values in a server's state that a
+ * step has changed, keyed by paths such as `term` or `log.17`.
+ */
 import { electionDeadlineMs } from "../../domain/AdaptiveTimeouts.ts"
 import type { Command } from "../../domain/Command.ts"
 import type { Entry } from "../../domain/Entry.ts"
@@ -25,7 +28,7 @@ const progressText = (progress: Progress): string => {
     : text
 }
 
-/** Converts a time of the server's own clock into one of the run. */
+/** Converts a time on the server's own clock to milliseconds since the beginning of the run. */
 type ToRun = (ms: number) => number
 
 const roleFields = ({ role }: NodeState): ReadonlyArray<readonly [string, Json]> => {

@@ -1,6 +1,7 @@
 /**
- * Decodes a service's requests, to describe them in a report, and so that the faults of `Aim.ts`
- * can strike at a particular read or write.
+ * Decodes the requests that a user's service sends to the cluster in `Simulation.checkService`. The
+ * report describes them, and the faults of `Aim.ts` use them to strike at a particular read or
+ * write.
  */
 import { Buffer } from "node:buffer"
 import { jobCommands } from "../../features/queue/model/JobCodecs.ts"
@@ -26,8 +27,8 @@ export interface Action {
 const textOf = (bytes: Uint8Array = new Uint8Array()): string => Buffer.from(bytes).toString()
 
 /**
- * Titan's clients manage the keys in these areas themselves, so requests for those keys don't count
- * as actions of the service.
+ * Titan's clients manage the keys under these reserved prefixes themselves, so requests for those
+ * keys don't count as actions of the service.
  */
 const routine: ReadonlyArray<Area> = ["cron", "elections", "flows", "locks", "queues", "runs", "semaphores"]
 
@@ -97,7 +98,7 @@ export interface Meaning {
 const refused: Outcome = { _tag: "Refused" }
 
 /**
- * Strips the first byte of the store's answer, which only says whether it understood the request.
+ * Strips an answer's first byte, which only says whether the store understood the request.
  */
 const bodyOf = (answer: Uint8Array): Uint8Array => answer.subarray(1)
 

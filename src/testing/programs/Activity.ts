@@ -1,6 +1,6 @@
 /**
- * Tracks what the programs of a service read, write and hold. A hold is a lock, permit, leadership,
- * job or leased key that a program has at the moment.
+ * Tracks what the programs (the simulated processes) of a user's service read, write and hold. A
+ * *hold* is a lock, permit, leadership, job or leased key that a program has at the moment.
  */
 import * as Effect from "effect/Effect"
 import { type Area, prefixOf } from "../../layers/kv/ReservedPrefixes.ts"

@@ -30,8 +30,9 @@ const successorMs = 10_000
 const busyMs = 1000
 
 /**
- * `LateWrite` holds back a write while its program is cut off. This is the delay from the end of
- * the cut until the write is sent. Meanwhile the program can check whether its write took effect.
+ * The fault `LateWrite` holds back a write, and cuts off the program that sent it. The write is
+ * sent on this long after the program has reconnected. So the program has time to check for its
+ * write, and find none, before the write takes effect.
  */
 const lateMs = 2000
 
@@ -186,8 +187,8 @@ export class Aim implements Director {
   )
 
   /**
-   * Strikes at a randomly chosen one of the next moments of kind `at`. Always taking the first
-   * would spare the later calls of a request.
+   * Strikes at a randomly chosen one of the next moments of kind `at`. If it always took the first,
+   * a request that makes several calls would rarely be hit at its later ones.
    */
   #at(at: Moment["at"], draws: Draws, strike: Trap): Effect.Effect<void> {
     return this.#ambush((moment) => moment.at === at && draws.happens(0.4) ? strike(moment) : undefined, draws)

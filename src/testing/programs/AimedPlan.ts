@@ -1,4 +1,7 @@
-/** Adds the aimed faults (see `Aim.ts`) to the plan of a service. */
+/**
+ * Adds *aimed* faults to the fault plan of a simulated service. Such a fault waits until a program
+ * reads, writes or holds something, and strikes at that moment (`Aim.ts`).
+ */
 import { deadlineMsDefault } from "../../services/client/ClientOptions.ts"
 import { Draws } from "../Draws.ts"
 import { type Aimed, aimedKinds, type Kind, type Plan, type Planned } from "./plan.ts"
@@ -29,8 +32,8 @@ const ratesOf = (deadlineMs: number): Record<Aimed["_tag"], Rate> => ({
 })
 
 /**
- * The longest client deadline that a fault waits out. The other programs keep making requests
- * during the whole fault, so a longer fault would make the run slow.
+ * `LoseAnswer` and `LateWrite` outlast a client's deadline only up to this length. The other
+ * programs keep making requests during the whole fault, so a longer fault would make the run slow.
  */
 const deadlineMsMax = 60_000
 

@@ -1,5 +1,5 @@
 /**
- * Injects the faults of a plan.
+ * Injects the planned faults of a simulated run into its servers and its client programs.
  */
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
@@ -18,7 +18,7 @@ interface Parts {
   readonly director?: Director | undefined
   /** Begins a fault that an operator causes. */
   readonly operate: (fault: Operation) => Effect.Effect<Ending>
-  /** Starts a new program at `place`, to replace the one that was killed or stopped. */
+  /** Starts a new program on simulated host `place`, to replace one that was killed or stopped. */
   readonly succeed: (place: number) => Effect.Effect<void>
 }
 
@@ -129,8 +129,9 @@ export class Injector {
   }
 
   /**
-   * Simulates a power cut: stops all servers within a round trip after the feature signals `cue`.
-   * No other fault restarts a server until the power is back.
+   * Simulates a power cut: stops all servers a few milliseconds after the feature under test calls
+   * `Stage.cue` with this `cue`, or after `cueMsMax` without that call. No other fault restarts a
+   * server until the power is back.
    */
   readonly #cutPower = Effect.fnUntraced({ self: this }, function*(this: Injector, cue: string) {
     const stage = this.#stage

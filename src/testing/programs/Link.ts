@@ -29,7 +29,7 @@ interface Parts {
   readonly process: Process
 }
 
-/** After this time without an answer to a probe, a client closes its connection. */
+/** A client closes its connection if the server hasn't answered for this long. */
 const silenceMs = 2000
 
 /** The time between two attempts to deliver a message of a subscription. */
@@ -155,7 +155,7 @@ export class Link {
 
   /**
    * Fails with `Lost` once the link is cut or the server is paused for about `silenceMs`. This
-   * imitates a client whose probes get no answer.
+   * imitates a real client, which probes its server and gives up if no answer comes.
    */
   #silence(url: string): Effect.Effect<never, RaftClient.Lost> {
     const server = this.#parts.servers.processes.get(url)

@@ -15,7 +15,7 @@ import type { Troubles } from "./Troubles.ts"
 
 interface Parts {
   /**
-   * The number of the program's simulated host. A program that replaces it gets the same number.
+   * The number of the program's simulated host. The program's replacement gets the same number.
    */
   readonly place: number
   readonly name: string
@@ -66,7 +66,7 @@ export class Program {
     this.troubles = troubles
   }
 
-  /** Names what the program waits for while `call` runs. */
+  /** Runs `call`, and sets `waitsFor` to `what` meanwhile. */
   waitingFor<A, E, R>(what: string, call: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> {
     return Effect.suspend(() => {
       this.waitsFor = what

@@ -6,8 +6,8 @@ import type { Timetable } from "../../services/time/TestHooks.ts"
 import type { Plan } from "./plan.ts"
 
 /**
- * The job becomes due after this fraction of `faultyMs`. By then, every fault that strikes at an
- * action of a program (`Aim.ts`) is already waiting for one.
+ * The job becomes due after this fraction of `faultyMs`, the time in which faults are injected. By
+ * then, every fault that waits for a program to read or write (`Aim.ts`) has begun to wait.
  */
 const dueRatio = 0.7
 

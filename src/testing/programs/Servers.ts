@@ -91,7 +91,7 @@ export class Servers {
   onDefect: (text: string, property?: string) => void = () => {}
   /** For each server that still runs an earlier release, the state machine that it starts with. */
   readonly earlier = new Map<NodeId, Layer.Layer<StateMachine>>()
-  /** The state machine of the other servers, from their next start on. */
+  /** The state machine of the servers that are not in `earlier`, from their next start on. */
   stateMachine: Layer.Layer<StateMachine>
   /** While false, no server starts. */
   hasPower = true
@@ -106,12 +106,12 @@ export class Servers {
     this.processes = new Map(this.ids.map((id) => [id, new Process(options)] as const))
   }
 
-  /** The number of clusters that there have been. */
+  /** The number of clusters that have been created so far, including the present one. */
   get clusters(): number {
     return this.#clusters
   }
 
-  /** The servers of the present cluster. A recovered one begins with a single server. */
+  /** The servers of the present cluster. A recovered cluster begins with a single server. */
   get members(): ReadonlyArray<NodeId> {
     return [...this.#cluster?.disks.keys() ?? []]
   }

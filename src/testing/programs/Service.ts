@@ -1,4 +1,4 @@
-/** The programs of a user's service in one run. */
+/** Runs a user's service for one seed, as several simulated processes, called *programs*. */
 import * as Cause from "effect/Cause"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -32,11 +32,12 @@ type Call<A, S> = Effect.Effect<A, unknown, NoInfer<S> | Clients | Scope.Scope>
 export interface Service<W, S> extends ServerOptions {
   /** Makes everything outside of the programs, such as sent emails. Each run has a new world. */
   readonly world: () => W
-  /** Returns the layer that each program builds when it starts. After an error it starts again. */
+  /** Returns the layer that each program builds at its start. A failed build is retried. */
   readonly layer: (world: W) => Layer.Layer<S, unknown, Clients>
   /**
-   * Makes one request. Each program makes one after another while the faults last. A request may
-   * fail, or never end because of a kill; a defect fails the check. `id` is unique within a run.
+   * Makes one request. Each program calls this again and again while the faults last. A request may
+   * fail, or never end because its program is killed. A defect fails the check. `id` is unique
+   * within a run.
    */
   readonly request: (world: W, request: { readonly id: number; readonly draws: Draws }) => Call<unknown, S>
   /**

@@ -65,18 +65,18 @@ export interface ServiceOptions extends TestedLayers {
   readonly size?: number
   /**
    * The simulated time with requests and faults, in milliseconds. Default 10,000. A fault that
-   * outlasts a lease adds its own time.
+   * lasts until a lease has expired lengthens the run by its duration.
    */
   readonly faultyMs?: number
   /**
    * The simulated time between the last request and the rules, in milliseconds. Default 60,000.
    * This time and `faultyMs` are simulated without skipping, so each is limited to an hour. Keep
-   * this one above the `ttl` of workers and leaders, so that a killed one is replaced in time.
+   * `settleMs` above the `ttl` of workers and leaders, so that a killed one is replaced in time.
    */
   readonly settleMs?: number
   /**
-   * The kinds of faults that a seed chooses from. Default: all. These wait for an action of the
-   * service:
+   * The kinds of faults that a seed chooses from. Default: all. The following kinds don't begin at
+   * a fixed time, but wait for an action of the service:
    *
    * - `PauseHolder`, `CutHolder`: the holder of a lock, job or lease is away for longer than its
    *   `ttl`, which lengthens the run. No fault outlasts a `ttl` above an hour, or a key's lease
@@ -189,7 +189,8 @@ const run = Effect.fnUntraced(
           scheduled: (job, times) => schedules.set(job, times)
         }
         const seeded = seededClient(make, hooks, draws.fork())
-        // The operator applies the migrations, and the statements of all programs wait for them.
+        // The first client is the simulated operator's. It applies the SQL migrations, and the
+        // statements of all programs wait for them.
         return pid === 1
           ? Effect.map(Effect.flatMap(seeded, migrating), (client) => ofDatabases = client)
           : Effect.map(seeded, (client) => ({ ...ofDatabases, ...client }))

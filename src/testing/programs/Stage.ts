@@ -1,5 +1,6 @@
 /**
- * A simulated cluster with programs that use it.
+ * The *stage* of a simulated run: a cluster, and the client programs that use it to exercise one
+ * `Feature`. One of the programs plays the *operator*, and no fault disturbs it.
  */
 import * as Cause from "effect/Cause"
 import type * as Clock from "effect/Clock"
@@ -22,8 +23,8 @@ import type { Options as ServerOptions, Servers } from "./Servers.ts"
 import { type Kind, Troubles } from "./Troubles.ts"
 
 /**
- * Injects the faults that wait for an action of a program (`Aim.ts`), and postpones the other
- * faults while one of those waits for a lease to expire.
+ * Injects the faults that wait for an action of a program (`Aim.ts`), and postpones all other
+ * faults while such a fault waits for a lease to expire.
  */
 export interface Director {
   readonly inject: (
@@ -98,7 +99,7 @@ export class Stage {
   readonly clock: Clock.Clock
   readonly servers: Servers
   readonly note: (text: string) => void
-  /** Troubles of the cluster, which concern all programs. */
+  /** The periods in which faults disturbed the cluster itself, and so all programs. */
   readonly troubles: Troubles
   /** All programs that were ever started. */
   readonly programs: Array<Program> = []
@@ -144,7 +145,7 @@ export class Stage {
     return !programs.some((program) => this.isTroubled(program, Math.max(2, sinceMs)))
   }
 
-  /** Returns true if the cluster or the program had one of these troubles in this time. */
+  /** Returns true if a trouble of `kinds` hit the cluster or `program` in the given period. */
   isTroubled(program: Program, sinceMs: number, kinds?: ReadonlyArray<Kind>, untilMs?: number): boolean {
     return [this.troubles, program.troubles].some((troubles) => troubles.has(sinceMs, kinds, untilMs))
   }

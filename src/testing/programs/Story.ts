@@ -75,14 +75,14 @@ export class Story {
     }
   }
 
-  /** Stops recording, so that the story leaves out later events, such as the reads of the rules. */
+  /** Stops recording, so that the story leaves out later events, such as the final checks. */
   close(): void {
     this.#isClosed = true
   }
 
   /**
-   * Returns what the program that a fault struck did before, during and after the fault, and what
-   * other programs did meanwhile with the same keys, locks, jobs or databases.
+   * Returns the events around one fault: what its victim did before, during and after the fault,
+   * and what other programs did meanwhile with the same keys, locks, jobs or databases.
    */
   #around({ from, to }: Strike): ReadonlyArray<Event> {
     const events = this.#events
@@ -101,7 +101,7 @@ export class Story {
 
   lines(): ReadonlyArray<string> {
     const chosen = new Set(this.#strikes.flatMap((strike) => this.#around(strike)))
-    // If no fault has led to an event of a program, show the programs' last events instead. A
+    // If no fault has struck a program, show the programs' last events instead. A
     // shrunk run ends soon after its mistake, so these are the most likely to explain it.
     const hasVictim = [...chosen].some(({ program }) => program !== undefined)
     const last = hasVictim ? [] : this.#events.filter(({ program }) => program !== undefined).slice(-8)

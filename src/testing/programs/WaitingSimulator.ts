@@ -106,7 +106,10 @@ export class WaitingSimulator extends Simulator {
     }
   }
 
-  /** Does the same as `run`, but returns its errors and `EndlessWait` as defects. */
+  /**
+   * Like `run`, but also waits for promises and real I/O. An error that `run` would throw, or an
+   * `EndlessWait`, is returned as a defect.
+   */
   async runWaiting(program: Effect.Effect<void>, until = () => false): Promise<Exit.Exit<void> | undefined> {
     this.#work.enable()
     const fiber = Effect.runForkWith(Context.add(this.services(), CurrentWork, this.#work))(program, {

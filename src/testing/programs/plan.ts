@@ -1,10 +1,13 @@
 /**
- * Everything that a seed decides about a run with programs: the feature, the cluster, and the
- * faults.
+ * Everything that a seed decides about a simulated run in which client programs use a cluster: the
+ * feature under test, the cluster, and the faults.
  */
 import { Draws } from "../Draws.ts"
 
-/** A fault of the servers, of a program or of the store. `place` is the number of a program. */
+/**
+ * A fault of the servers, of a program or of the store. `place` is the number of the simulated host
+ * whose program the fault strikes.
+ */
 export type Fault =
   // Servers
   | { readonly _tag: "CrashLeader" }
@@ -89,8 +92,8 @@ export const kinds = [
 ] as const satisfies ReadonlyArray<Kind>
 
 /**
- * The kinds of faults that are drawn in the ordinary way, and that the option `kinds` can select.
- * Long outages and aimed faults are planned separately.
+ * The kinds of faults that `drawFault` can draw, and that the option `kinds` can select. Long
+ * outages and the `aimedKinds` are planned separately.
  */
 export type Common = Exclude<Kind, "LongOutage" | Aimed["_tag"]>
 
@@ -112,7 +115,7 @@ export interface Plan {
   readonly clusterFromMs: number
   /** The wall clock at the start, in milliseconds since 1970. */
   readonly epochMs: number
-  /** See `Simulator.Options`. */
+  /** The average number of operations after which a fiber yields (`Simulator.Options`). */
   readonly yieldEveryOps: number
   readonly faultyMs: number
   readonly faults: ReadonlyArray<Planned>

@@ -21,11 +21,11 @@ export interface Report {
   readonly violation: { readonly property: string; readonly detail: string } | undefined
   readonly simulatedMs: number
   readonly trace: ReadonlyArray<string>
-  /** The few events that explain the run of a service. */
+  /** For a user's service: the few events that best explain the failure, as lines of text. */
   readonly story?: ReadonlyArray<string>
 }
 
-/** The parts in which the runs of Titan's features and those of a user's service differ. */
+/** The parts that differ between a test of Titan's own features and one of a user's service. */
 export interface Parts<T extends Simulator, S extends Servers> {
   readonly isTraced: boolean
   readonly simulator: (options: SimulatorOptions) => T

@@ -1,7 +1,7 @@
 /**
  * Checks the changes of members that a leader makes by itself: promotions (rule M5 in
- * `docs/PROOF.md`), and with `keepVoters` the replacement of silent members. Silence is judged by
- * the messages that the leader has received, never by the conclusions of its core.
+ * `docs/PROOF.md`), and with `keepVoters` the replacement of silent members. The checks judge silence
+ * by the messages that the leader has received, and don't trust the Raft core's own record of it.
  */
 import { type Configuration, members } from "../../domain/Configuration.ts"
 import type { Term } from "../../domain/Entry.ts"
@@ -40,7 +40,10 @@ export class AutomaticChanges {
     if (message._tag === "AppendEntriesResponse" || isJoiner) heardMs.set(from, nowMs)
   }
 
-  /** Checks a configuration that a leader appends without a request, after one that isn't joint. */
+  /**
+   * Checks the configuration `next`, which a leader appends without an operator's request. `last`
+   * is the configuration before it, and must not be a joint one.
+   */
   check({ before, nowMs }: Observed, last: Configuration, next: Configuration): void {
     const { keepVoters, replaceAfterMs } = before.settings
     const detail = () => `${before.id} makes ${votersText(next)} of ${votersText(last)}`

@@ -2,7 +2,7 @@
  * Computes majorities from their definition, independently of the Raft core, because a check must
  * not rely on the code that it checks. Learners do not count (rule M5). While several servers
  * change at once, a decision needs a majority of the voters before the change and one of those
- * after it (rule M4).
+ * after it (rule M4). The rules are in `docs/PROOF.md`.
  */
 import type { Configuration } from "../../domain/Configuration.ts"
 import type { NodeId } from "../../domain/NodeId.ts"

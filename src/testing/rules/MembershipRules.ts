@@ -1,8 +1,9 @@
 /**
- * Checks rules M1, M2, M3, M5 and M6 on every step: which configuration is in force, which one may
- * follow it and when, and how a server behaves after it stops being a voter. The checks use the
- * entries that a server holds, never the conclusions of its core. Rule M4 is part of everything
- * that counts votes and acknowledgements. `TransferRules.ts` checks rule M7.
+ * Checks rules M1, M2, M3, M5 and M6 of `docs/PROOF.md` on every step: which configuration is in
+ * force, which one may follow it and when, and how a server behaves after it stops being a voter.
+ * The checks derive the configurations from a server's log entries, instead of trusting its Raft
+ * core. Every check that counts votes or acknowledgements covers rule M4 (joint majorities).
+ * `TransferRules.ts` checks rule M7 (leadership transfer).
  */
 import {
   type Change,
@@ -248,8 +249,8 @@ export class MembershipRules {
   /**
    * Checks that a new voter has caught up. A learner is promoted after two rounds of replication
    * that each took less than an election timeout. So its disk must hold every entry that the leader
-   * had two election timeouts ago. The disk proves nothing if a later leader may have cut its log
-   * since, or if the learner has just lost its state.
+   * had two election timeouts ago. The check is skipped if the learner is in a later term, because
+   * a later leader may have truncated its log.
    */
   #caughtUp({ before, event }: Observed, last: Configuration, next: Configuration): void {
     if (isJoint(last)) return

@@ -1,9 +1,11 @@
 /**
- * Checks rules R2 and R3. A read is served only after a majority has answered a message that the
- * leader sent in this term after the read arrived. With a lease, the answers must be so recent that
- * none of that majority can have helped to elect another leader. Messages are recognized by object
- * identity, which a network in memory preserves. So the checks need not trust the numbers with
- * which the servers themselves match answers to requests.
+ * Checks rules R2 and R3 of `docs/PROOF.md`. A read is served only after a majority has answered a
+ * message that the leader sent in its current term, after the read arrived. A lease read may use
+ * earlier answers, if they are so recent that none of that majority can have helped to elect
+ * another leader.
+ *
+ * Messages are recognized by object identity, which a network in memory preserves. So the checks
+ * need not trust the numbers with which the servers themselves match answers to requests.
  */
 import type { RequestId } from "../../domain/Event.ts"
 import { isJoinAsk } from "../../domain/Joining.ts"
@@ -42,7 +44,8 @@ export class ReadRules {
   /** The step in which each read arrived, by server. */
   readonly #came = new Map<NodeId, Map<RequestId, number>>()
   /**
-   * By leader, term and server: when the leader sent the latest message that the server answered.
+   * The point at which a leader sent the latest message that a server has answered, keyed by
+   * leader, term and server.
    */
   readonly #latest = new Map<string, Point>()
   /**

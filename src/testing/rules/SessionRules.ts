@@ -1,7 +1,7 @@
 /**
- * Checks rules R4 and R5. It computes the sessions a second time, from the committed entries alone,
- * and compares them with every command that a server executes, every answer that a client gets and
- * every table in a snapshot.
+ * Checks the rules for client sessions, R4 and R5 of `docs/PROOF.md`. It computes the table of
+ * sessions independently, from the committed entries alone. It compares that table with every
+ * command that a server executes, every answer that a client gets, and the table in every snapshot.
  */
 import { Buffer } from "node:buffer"
 import type { Entry, LogIndex, Payload, Sequenced, SessionId } from "../../domain/Entry.ts"
@@ -123,8 +123,8 @@ export class SessionRules {
   /** For each entry, the first result that a server computed, once for each schema of results. */
   readonly #results = new Map<LogIndex, ReadonlyArray<Computed & { readonly id?: NodeId }>>()
   /**
-   * By leader and term: when it began to lead by its own clock, the log's time at that moment, and
-   * its latest timestamp.
+   * For each leader and term: `sinceMs` is the time on the leader's clock when it began to lead,
+   * `beganMs` the log's time at that moment, and `stampMs` its latest timestamp in an entry.
    */
   readonly #stamps = new Map<string, { readonly sinceMs: number; readonly beganMs: number; stampMs: number }>()
 

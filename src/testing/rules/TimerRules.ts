@@ -1,6 +1,6 @@
 /**
- * Checks rules V9, V10 and L9 on every step: when a leader must step down, and what postpones an
- * election.
+ * Checks rules V9, V10 and L9 of `docs/PROOF.md` on every step: when a leader must step down, and
+ * what postpones an election.
  */
 import { isStalled } from "../../domain/DiskWaits.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
@@ -11,8 +11,8 @@ import type { Observed } from "./Observed.ts"
 
 interface Timing {
   /**
-   * When this leader last received an answer of its own term from each server, or began to send to
-   * it.
+   * For each server, the time of its last answer in this leader's term. For a newly added server
+   * that hasn't answered yet, the time at which it was added.
    */
   heardMs: Map<NodeId, number>
   ledSinceMs: number

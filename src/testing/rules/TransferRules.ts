@@ -1,7 +1,7 @@
 /**
- * Checks rule M7, leadership transfer, on every step: which server the leader tells to stand for
- * election and when, how that server reacts, and what the leader does until its successor leads or
- * an election timeout has passed.
+ * Checks leadership transfer (rule M7 of `docs/PROOF.md`) on every step: which server the leader
+ * tells to stand for election and when, how that server reacts, and what the leader does until its
+ * successor leads or an election timeout has passed.
  */
 import type { Command } from "../../domain/Command.ts"
 import { isVoter } from "../../domain/Configuration.ts"

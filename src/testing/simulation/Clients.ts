@@ -149,7 +149,8 @@ export const askNode = (cluster: TestCluster, id: NodeId | undefined, patienceMs
 
 /**
  * Runs the clients until `untilMs`. Each makes one request at a time. A client that does not know
- * the outcome of its request continues under another number, as a history requires.
+ * the outcome of its request continues under a new client number, because the request may still be
+ * pending, and a recorded history allows only one pending request per client.
  */
 export const run = (
   cluster: TestCluster,

@@ -17,8 +17,8 @@ import { properties, useUpgrade } from "../versions/VersionRules.ts"
 import type { Injector } from "./Faults.ts"
 
 /**
- * Nodes are upgraded within this first fraction of `faultyMs`. The remaining time tests the new
- * program under faults.
+ * Nodes are upgraded within this first fraction of `faultyMs`, the time in which faults happen. The
+ * remaining time tests the new program under faults.
  */
 const deployingRatio = 0.6
 

@@ -1,6 +1,7 @@
 /**
- * The clients of two programs, while one replaces the other. Their commands carry no request
- * number, unlike those of `ReducerWorkload.ts`, because the leader must read and convert them.
+ * The workload of a simulated rolling deployment: clients of both the previous and the new version
+ * of a user's program. `ReducerWorkload.ts` puts a request number in front of each command. This
+ * workload can't, because the leader must decode the commands to convert them between versions.
  */
 import * as Arr from "effect/Array"
 import * as Effect from "effect/Effect"

@@ -1,7 +1,7 @@
 /**
- * At the end of a run, checks the status's promise that "N may fail". The disks of a minority
- * become slow or hang, and the cluster must go on committing. Then as many healthy voters crash as
- * `titan status` allows, and it must still commit.
+ * Checks, at the end of a run, that as many servers may fail as `titan status` says. First the
+ * disks of a minority become slow or hang, and the cluster must go on committing. Then as many
+ * healthy voters crash as the status allows, and the cluster must still commit.
  */
 import * as Effect from "effect/Effect"
 import type { NodeId } from "../../domain/NodeId.ts"

@@ -1,4 +1,4 @@
-/** Records faults, and describes them for people who look at a picture. */
+/** Records faults, with the texts that describe them in the HTML picture of a run. */
 import type { NodeId } from "../../domain/NodeId.ts"
 import { counted } from "../../services/text/Wording.ts"
 import type { Recorder } from "../picture/Recorder.ts"

@@ -22,8 +22,8 @@ import type { TestCluster } from "../TestCluster.ts"
 export type Target = NodeId | "leader"
 
 /**
- * A crash of a node. The first `keepUnits` of the data that its disk was writing survive (see
- * `StorageMemory.Disk.tear`).
+ * A crash of a node. Of the writes that its disk had not synced, the first `keepUnits` parts, such
+ * as entries, survive (see `StorageMemory.Disk.tear`).
  */
 type Death = {
   readonly node: Target
@@ -370,9 +370,9 @@ export class Injector {
   })
 
   /**
-   * Crashes a node, and damages its snapshot if no other node has lost its state and a majority is
-   * left. A server that has lost its state does not stand for election, and the others may need
-   * each other's votes.
+   * Crashes a node and damages its snapshot, so that it loses its state. Such a server does not
+   * stand for election, so the others may all need each other's votes. The snapshot is therefore
+   * left intact if a voter has already lost its state, or if there are fewer than three voters.
    */
   #damage(node: NodeId, keepUnits: number): Effect.Effect<void> {
     return Effect.gen({ self: this }, function*() {

@@ -30,8 +30,8 @@ export interface Running {
   readonly sessions: SessionClient.Counts
   readonly operator: Operator | undefined
   /**
-   * Terms in which a leader has told another server to stand. That server may do so at any later
-   * time.
+   * Terms in which a leader has told another server to stand for election, in order to transfer the
+   * leadership. That server may start the election at any later time.
    */
   readonly handedOver: ReadonlySet<number>
 }
@@ -329,8 +329,9 @@ const mustPromote = Effect.fnUntraced(function*(running: Running, operator: Oper
 const quietTimeouts = 5
 
 /**
- * Checks that removed servers do not end a leadership, whatever they know (thesis §4.2.3). That
- * holds only with check-quorum, leader stickiness and pre-vote, which are on by default.
+ * Checks that removed servers don't depose the leader, even if they don't know of their removal
+ * (thesis §4.2.3). That holds only with check-quorum, leader stickiness and pre-vote, which are on
+ * by default.
  */
 const staysQuiet = Effect.fnUntraced(function*({ cluster, handedOver, plan }: Running, leader: RaftNode.Status) {
   const { checkQuorum, electionTimeoutMsMax, leaderStickiness, preVote } = completeSettings(plan)
@@ -345,7 +346,7 @@ const staysQuiet = Effect.fnUntraced(function*({ cluster, handedOver, plan }: Ru
   return yield* Effect.fail(new Violation("a removed server disturbs nobody (M6)", detail))
 })
 
-/** The time until all members agreed, and its limit, in milliseconds. */
+/** The time until all members agreed (`tookMs`), and the time allowed for that (`withinMs`). */
 export interface Recovered {
   readonly tookMs: number
   readonly withinMs: number

@@ -346,9 +346,9 @@ export class Operator {
   }
 
   /**
-   * Returns true if the change may leave fewer voters while one of them waits for a snapshot. That
-   * voter neither stands for election nor votes for a log shorter than its own, so possibly no
-   * server could lead.
+   * Returns true if the change may leave fewer voters while a voter has lost its state and waits
+   * for a snapshot. That voter neither stands for election nor votes for a log shorter than its
+   * own. So after the change, it could happen that no server can win an election.
    */
   #isUnwise(order: Order): Effect.Effect<boolean> {
     return mayShrink(order)
@@ -404,10 +404,11 @@ export class Operator {
   }
 
   /**
-   * Prepares the servers for the recovery. Every server that is or may be a member runs. The others
-   * are stopped if the settings lack leader stickiness: they would disturb the members forever
-   * (thesis §4.2.3), so a real operator would have to stop them too. That includes a server whose
-   * removal is under way, because it can interrupt every snapshot that the commit needs.
+   * Prepares the servers for the recovery after the faults. Starts every server that is or may be a
+   * member. Without leader stickiness (`isSticky`), it stops the others, as a real operator would
+   * have to, because they would disturb the members forever (thesis §4.2.3). It then also stops a
+   * server whose removal is not committed yet. That server's elections could interrupt every
+   * transfer of a snapshot that a member needs before the removal can commit.
    */
   readonly tend = (isSticky: boolean): Effect.Effect<void> =>
     Effect.gen({ self: this }, function*() {

@@ -1,4 +1,4 @@
-/** Writes the pictures of simulated runs. */
+/** Writes the picture of a simulated run: an HTML page that shows what each server did. */
 import * as PictureFile from "../picture/PictureFile.ts"
 import * as RunRecording from "../picture/RunRecording.ts"
 import type { Report } from "./Run.ts"

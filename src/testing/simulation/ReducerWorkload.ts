@@ -53,7 +53,8 @@ export interface WorkloadOptions<C, R, Q, A, S = unknown> {
    */
   readonly isRefusal?: ((error: Error) => boolean) | undefined
   /**
-   * Also follows the `events` and watches a query, and compares both with the log. Default false.
+   * If true, the run also subscribes to the machine's `events` and watches one query, and compares
+   * what both deliver with the log. Default false.
    */
   readonly subscribes?: boolean | undefined
 }

@@ -1,7 +1,10 @@
 import * as Formatter from "effect/Formatter"
 import { type TestedLayers, testedLayers } from "../cluster/ClusterOptions.ts"
 
-/** Formats the options of the call that repeats a run. Functions appear as variables. */
+/**
+ * Formats options as source code, for the call that repeats a run. Options that can't be printed
+ * (`storage`, `transport` and those named in `others`) appear as shorthand properties.
+ */
 export const optionsText = <O extends TestedLayers>(options: O, others: ReadonlyArray<string> = []): string => {
   const { storage: _storage, transport: _transport, ...values } = options
   const variables = [...others, ...Object.keys(testedLayers(options))].map((name) => `${name},`)

@@ -208,9 +208,9 @@ const alarmIn = ({ event }: Observed): Violation | undefined => {
 }
 
 /**
- * Picks the violation to report. `broken` comes from the test's checks, and says more than `alarm`,
- * a mismatch of the servers' state hashes. A liveness failure also mentions the alarm, which
- * explains why a server does not serve.
+ * Picks the violation to report. `broken` comes from the test's checks, and `alarm` from the
+ * servers' own comparison of their state hashes. `broken` wins, because it has more detail. A
+ * liveness failure also mentions the alarm, because a server that has diverged stops serving.
  */
 const withAlarm = (broken: Violation | undefined, alarm: Violation | undefined): Violation | undefined => {
   if (broken?.property === "Liveness" && alarm !== undefined) broken.message += `. Before that, ${alarm.message}`
@@ -220,7 +220,7 @@ const withAlarm = (broken: Violation | undefined, alarm: Violation | undefined):
 /** Records the events of a run. */
 class Notes {
   readonly trace: Array<string> = []
-  /** Terms in which a leader has told another server to stand. */
+  /** Terms in which a leader has told another server to stand for election (a transfer). */
   readonly handedOver = new Set<number>()
   steps = 0
   /** The first difference that the servers' own comparisons have found. */
@@ -329,7 +329,7 @@ export const run = (plan: Plan, workload: Workload, options: Options = {}): Repo
   let running: Running | undefined
 
   const program = Effect.gen(function*() {
-    // The scope is never closed, because whatever is left over ends with the run.
+    // The scope is never closed. Its fibers stop anyway when the simulator stops running them.
     const scope = yield* Scope.make()
     const context = Context.make(Scope.Scope, scope).pipe(Context.add(CurrentRecorder, { recorder }))
     const making = makeRunning({ plan, session, simulator }, draws.below(2 ** 32), notes, recorder)

@@ -1,5 +1,6 @@
 /**
- * Follows a machine's events and one of its answers during a run, and compares them with the log.
+ * Subscribes to a state machine's events and watches one query during a simulated run. Checks what
+ * both deliver against a replay of the log.
  */
 import * as Effect from "effect/Effect"
 import * as Equal from "effect/Equal"
@@ -75,7 +76,7 @@ export class Subscribers<S, C, R, Q, A> {
     this.#problems.push(`subscribers catch up: ${this.#events.length} of ${count} events, and the answer ${last}`)
   })
 
-  /** See `Session.subscribe`. */
+  /** Starts both subscriptions. Returns an effect that waits until they have caught up. */
   readonly start = (client: Target<unknown, unknown>): Effect.Effect<Effect.Effect<void>, never, Scope.Scope> => {
     const { events, watch } = this.#machine.on(client)
     return Effect.as(

@@ -62,7 +62,7 @@ export interface Plan extends TestedLayers {
   readonly settings: Partial<Settings.Settings>
   readonly requestTimeoutMs: number
   readonly waitingRequestsMax: number
-  /** See `Simulator.Options`. */
+  /** The average number of operations after which a fiber yields (`Simulator.Options`). */
   readonly yieldEveryOps: number
   readonly calm: Calm
   readonly clients: Clients
@@ -74,7 +74,7 @@ export interface Plan extends TestedLayers {
   readonly operator: OperatorPlan | undefined
   /** The first term and index of the new cluster. Default: from 1. */
   readonly numbering?: Numbering
-  /** After the recovery, disks become slow or hang, and as many servers crash as may fail. */
+  /** A final test: disks slow down or hang, and as many servers crash as the status allows. */
   readonly drill?: Drill | undefined
   /** @internal */
   readonly maintenance?: Maintenance
@@ -149,7 +149,7 @@ export const kinds: ReadonlyArray<Kind> = [
 
 /**
  * The pass in which `drawFaults` draws each of these kinds of faults. All other kinds are drawn
- * first, in pass 0, so that these don't change what a seed decides about the others.
+ * first, in pass 0, so that the listed kinds don't change what a seed decides about the rest.
  */
 const rounds: Partial<Record<Kind, number>> = { NoRoom: 1, SlowApply: 1, Busy: 2 }
 

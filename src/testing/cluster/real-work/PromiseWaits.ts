@@ -76,9 +76,9 @@ export class PromiseWaits {
   }
 
   /**
-   * Notes that `fiber` calls `adjust`. If it was forked while a promise is pending, the promise is
-   * assumed to be a real-time limit that the test races against `adjust`. Such a promise doesn't
-   * stop the clock, unless it has a timeout itself.
+   * Notes that `fiber` calls `TestClock.adjust`. If `fiber` was forked while a promise is pending,
+   * the test is assumed to race `adjust` against that promise, as a limit in real time. The clock
+   * then doesn't wait for the promise, unless the promise runs under an `Effect.timeout`.
    */
   onAdjust(fiber: AnyFiber | undefined): void {
     for (const { hasTimeout, later, siblings } of this.#waits.values()) {

@@ -1,4 +1,7 @@
-/** Decides for each kind of Node's asynchronous resources whether it is doing real work. */
+/**
+ * Decides whether one of Node's asynchronous resources, such as a file request or a timer, is doing
+ * *real work*: work outside the simulation, for which a test's simulated clock must wait.
+ */
 
 /** The fields of Node's async resources that this module reads. Each kind has only some of them. */
 export interface Resource {
@@ -23,8 +26,8 @@ export interface Operation {
   /** How many more turns of the event loop the work lasts after its callback has run. */
   readonly laterTurns?: number
   /**
-   * Returns the current state. Only "working" stops the clock. "pause" doesn't, but it suppresses
-   * the warning about a test that hangs.
+   * Returns the current state. Only "working" stops the simulated clock. "pause" lets the clock
+   * run, but suppresses the warning about a test that hangs.
    */
   readonly state: () => "working" | "pause" | "idle" | "ended"
 }
@@ -116,7 +119,10 @@ const compression = (stream: WeakRef<Resource>): Operation => ({
   }
 })
 
-/** `type` is the name that `async_hooks` has for the resource. */
+/**
+ * Returns the operation for a resource, or `undefined` if this function doesn't track its type.
+ * `type` is the name that `async_hooks` has for the resource.
+ */
 export const of = (type: string, resource: Resource): Operation | undefined => {
   const isReferenced = (): boolean => resource.hasRef?.() === true
   switch (type) {

@@ -1,6 +1,6 @@
 /**
- * Finds the Node streams that fibers are reading. A fiber that waits for a stream creates no
- * promise, so the tracking of promises would miss it.
+ * Finds the Node streams that fibers are reading, so that a test's simulated clock can wait for
+ * their data. A fiber that waits for a stream creates no promise, so `PromiseWaits` would miss it.
  */
 import * as Fiber from "effect/Fiber"
 import { Readable } from "node:stream"

@@ -1,6 +1,7 @@
 /**
- * Tracks when the handlers of servers in this process, such as a test's HTTP server, are running,
- * so that their timers can be told from those of the test.
+ * Tracks when a handler of a real server in this process, such as a test's HTTP server, is running.
+ * That tells the handler's real timers from the test's own, so that the simulated clock can wait
+ * for a handler's timer while a client waits for the answer.
  */
 import { AsyncLocalStorage, executionAsyncResource } from "node:async_hooks"
 import type { ServerResponse } from "node:http"
@@ -18,8 +19,8 @@ export interface Handler {
    */
   waits: number
   /**
-   * The number of the handler's timers that have fired since it last wrote to its socket. `written`
-   * is the number of bytes that the socket had written then.
+   * `timers` counts the handler's timers that have fired since the handler last wrote to its
+   * socket. `written` is the socket's `bytesWritten` when the latest of those timers fired.
    */
   silence?: { readonly written: number | undefined; readonly timers: number }
 }

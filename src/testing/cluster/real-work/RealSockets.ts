@@ -1,4 +1,7 @@
-/** Finds the sockets on which the program expects data, also those that are older than the test. */
+/**
+ * Finds the real sockets on which the program under test expects data, so that the simulated clock
+ * can wait for that data. This includes sockets that were opened before the test began.
+ */
 import type { IncomingMessage } from "node:http"
 import { Server, Socket } from "node:net"
 import * as RealTime from "../../../services/time/RealTime.ts"
@@ -78,8 +81,8 @@ export class RealSockets {
   readonly #isReading: () => boolean
 
   /**
-   * `isAwaited` tells whether the program is known to wait for something other than Titan, and
-   * `isReading` whether that may be an event stream.
+   * `isAwaited` returns true if the program is known to wait for something other than Titan.
+   * `isReading` returns true if the program may be waiting for server-sent events.
    */
   constructor(isAwaited: () => boolean, isReading: () => boolean) {
     this.#isReading = isReading

@@ -96,7 +96,7 @@ const immediatesMax = 100
 export type Background = Map<unknown, number>
 
 interface Options {
-  /** Hears of each new resource and promise. Returns false if the clock must not wait for it. */
+  /** Called for each new async resource or promise. Returns false if the clock must ignore it. */
   readonly onBegun?: (type: string) => boolean
   /** Called when work begins that the test has wrapped in `realWork`. */
   readonly onNamed?: () => void
@@ -115,7 +115,7 @@ interface Options {
   readonly isAwaited?: () => boolean
   /** Returns whether a callback may be waiting for an event stream. */
   readonly isReading?: () => boolean
-  /** Returns whether the test moves the clock. */
+  /** Returns whether the test is advancing the clock with `adjust`. */
   readonly isAdjusting?: () => boolean
   readonly background?: Background
 }
@@ -210,7 +210,10 @@ export class RealWork {
     this.#watchCallbacks(false)
   }
 
-  /** Holds the clock, without a time limit, until the returned function is called. */
+  /**
+   * Begins *named* work, which the test has wrapped in `realWork`. It holds the clock, without a
+   * time limit, until the returned function is called.
+   */
   beginNamed(): () => void {
     const end = (): void => void this.#named.delete(end)
     this.#named.add(end)
@@ -288,7 +291,7 @@ export class RealWork {
     return found
   }
 
-  /** Returns the work under way, except for background work. */
+  /** Returns the work under way, except work that the clock has given up on (`Background`). */
   #foreground(): ReadonlyArray<Work> {
     const found = this.#find()
     if (this.#background.size === 0) return found
