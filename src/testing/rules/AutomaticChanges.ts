@@ -1,7 +1,7 @@
 /**
  * Checks the changes of members that a leader makes by itself: promotions (rule M5 in
- * `docs/PROOF.md`), and with `keepVoters` the replacement of silent members. The checks judge silence
- * by the messages that the leader has received, and don't trust the Raft core's own record of it.
+ * `docs/PROOF.md`), and with `keepVoters` the replacement of silent members. The checks judge
+ * silence by the messages that the leader has received, instead of trusting its Raft core.
  */
 import { type Configuration, members } from "../../domain/Configuration.ts"
 import type { Term } from "../../domain/Entry.ts"

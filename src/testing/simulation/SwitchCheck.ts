@@ -1,4 +1,7 @@
-/** Checks the end of a deployment: the new version comes into force, and gets requests. */
+/**
+ * Checks the end of a simulated deployment: the cluster must switch to the newest version of the
+ * user's state machine. Then sends requests to that version.
+ */
 import * as Effect from "effect/Effect"
 import type { Draws } from "../Draws.ts"
 import { Violation } from "../rules/Violation.ts"
@@ -13,8 +16,8 @@ import { becomeWhole, patienceMs, type Running } from "./LivenessCheck.ts"
 const requests = 60
 
 /**
- * Extra time for the switch, because a leader waits before it repeats a trial conversion that a
- * fault has interrupted.
+ * Extra time for the switch. Before it switches, a leader tries converting the state to the new
+ * version. If a fault interrupts that trial, the leader waits before it tries again.
  */
 const trialMsMax = 10_000
 

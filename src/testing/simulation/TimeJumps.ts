@@ -31,7 +31,7 @@ export class TimeJumps {
     this.#tell = tell
   }
 
-  /** Returns the time until the latest leader's earliest timer, if it has one. */
+  /** Returns the time until the next timer is due on the leader of the highest term, if any. */
   #leftMs(): number | undefined {
     const { figure3, machine, processes, running } = this.#running.cluster
     const leader = figure3.leaders.get(Math.max(...figure3.leaders.keys()))

@@ -19,8 +19,8 @@ export class UntestedCommands {
 
   /**
    * Returns the workload with an extra invariant, which always holds and only notes each command
-   * that succeeds. An invariant is used because it also sees the commands of timers, which clients
-   * don't.
+   * that succeeds. An invariant also sees the commands that timers fire, which the clients' answers
+   * would not show.
    */
   observing<C, R, Q, A, S>(workload: WorkloadOptions<C, R, Q, A, S>): WorkloadOptions<C, R, Q, A, S> {
     if (this.#tags.size === 0) return workload

@@ -40,7 +40,10 @@ export interface Session {
    * @internal
    */
   readonly mistake?: () => Violation | undefined
-  /** Returns true for a command that the leader may answer without an entry, as a database does. */
+  /**
+   * Returns true for a command that the leader may answer without appending a log entry, as it does
+   * for some commands of a SQL database.
+   */
   readonly needsNoEntry?: (command: Uint8Array) => boolean
   /**
    * Waits until earlier requests can no longer delay new ones. The liveness check begins after
@@ -48,8 +51,8 @@ export interface Session {
    */
   readonly settle?: Effect.Effect<void>
   /**
-   * Subscribes for the whole run. Returns an effect that waits until the subscribers have caught
-   * up.
+   * Starts the workload's subscriptions, which last for the whole run. Returns an effect that waits
+   * until the subscribers have caught up.
    */
   readonly subscribe?:
     | ((client: Target<unknown, unknown>) => Effect.Effect<Effect.Effect<void>, never, Scope.Scope>)

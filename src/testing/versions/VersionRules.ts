@@ -1,6 +1,7 @@
 /**
- * The rules that the previous and the next program of a deployment must keep in order to share a
- * log. Each check throws a `Violation`.
+ * During a rolling deployment, servers with the *previous* and the *next* release of a user's
+ * program apply the same log. This module checks the rules that the two must keep for that to be
+ * safe. Each check throws a `Violation`.
  */
 import * as Equal from "effect/Equal"
 import { identity } from "effect/Function"
@@ -82,8 +83,8 @@ export const restored = ({ next, previous }: Twins, state: unknown): unknown => 
 const rewritten = ({ decode, encode }: Codec<unknown>, bytes: Uint8Array): Uint8Array => encode(decode(bytes))
 
 /**
- * Returns true if the first definition decodes a command without losing any part that the second
- * one, which wrote it, knows.
+ * Returns true if `reader` decodes a command that `writer` has encoded without losing any part of
+ * it, such as a field that only `writer` knows.
  */
 const readsAll = ({ codecs: reader }: Definition, { codecs: writer }: Definition, bytes: Uint8Array): boolean => {
   const whole = attempted(() => hexadecimal(rewritten(writer.command, bytes)))
@@ -92,8 +93,8 @@ const readsAll = ({ codecs: reader }: Definition, { codecs: writer }: Definition
 }
 
 /**
- * Returns true for a command with parts that the previous program doesn't know. A leader accepts it
- * only once no member runs that program.
+ * Returns true for a command with parts that the previous program doesn't know. A leader accepts
+ * such a command only once no member runs the previous program.
  */
 export const isAddition = ({ next, previous }: Twins, bytes: Uint8Array): boolean => {
   if (readsAll(previous, next, bytes) || !readsAll(next, previous, bytes)) return false
@@ -222,8 +223,8 @@ export const converted = (from: Definition, to: Definition, state: unknown): unk
 }
 
 /**
- * Checks that the conversion of a command is pure, and throws only on purpose. Throwing refuses the
- * command of an older client.
+ * Checks the user's function that converts an older client's command to version `to`. The function
+ * must be pure, and may throw only in order to refuse the command.
  */
 export const checkCommandConversion = (
   from: Definition,

@@ -154,7 +154,7 @@ class Fold {
   }
 }
 
-/** Returns the first mistake of the programs that this log shows. */
+/** Replays `log`, and returns the first mistake that it reveals in the user's two programs. */
 export const mistakeIn = (programs: Programs, log: ReadonlyArray<Committed>): Violation | undefined => {
   const commands = new Map<number, Command>()
   const entries = log.map(({ command: bytes, index, term }) => {

@@ -32,7 +32,7 @@ const fields: ReadonlyArray<Field> = [
   { min: 0, max: 7, names: weekdays }
 ]
 
-/** The values of a field, or `undefined` for all. */
+/** The values that a field of the expression matches, or `undefined` for `*`. */
 type Values = ReadonlyArray<number> | undefined
 
 const parseNumber = (text: string, { names = [] }: Field): number => {
@@ -57,8 +57,8 @@ const parse = (text: string, field: Field): Values =>
     : [...new Set(text.split(",").flatMap((part) => parsePart(part, field)))].toSorted((a, b) => a - b)
 
 /**
- * Returns `undefined` if a field lists all its values, as 0-23 does. It is not used for days of the
- * month or week, where setting both has its own meaning (see `dayText`).
+ * Treats a field that lists all its values, such as the hours 0-23, like `*`. Don't use it for the
+ * day of the month or of the week: if neither is `*`, cron runs on the days that match either one.
  */
 const unlessAll = (values: Values, count: number): Values => values?.length === count ? undefined : values
 

@@ -18,7 +18,7 @@ export interface Result {
 
 interface Options {
   readonly values?: Readonly<Record<string, Value>>
-  /** Without this, the server answers a statement that writes with 403. */
+  /** Unless this is true, the server refuses a statement that writes, with status 403. */
   readonly mayWrite?: boolean
 }
 
@@ -112,8 +112,8 @@ const charactersMax = 300
 const blobBytesMax = 24
 
 /**
- * Returns the text to show for a value, shortened if it is long. `note` is shown in another style,
- * and has a size, `NULL` or the bytes of a blob.
+ * Returns the text to show for a value, shortened if it is long. `note` is shown in another style.
+ * It holds the full size of a shortened text, the word `NULL`, or the bytes of a blob.
  */
 export const shorten = (value: Value): { readonly text: string; readonly note?: string } => {
   if (value === null) return { text: "", note: "NULL" }

@@ -66,7 +66,7 @@ export const bytesOf = ({ file, isHex, isLong, original, text }: Draft): Uint8Ar
   return isHex ? ofHex(text) : encoder.encode(ofEditor(original, text))
 }
 
-/** Returns true while the outcome of saving the draft is not known. Nobody may edit it then. */
+/** Returns true while the outcome of saving the draft is not known. The editor is locked then. */
 export const isBusy = ({ state }: Draft): boolean => state._tag === "Sending" || state._tag === "Unknown"
 
 const all = new Map<Key, Draft>()

@@ -1,4 +1,4 @@
-/** Edits a value. Nothing is overwritten that the user has not seen. */
+/** The editor for a key's value. Saving never overwrites a change that the user hasn't seen. */
 import type { VNode } from "preact"
 import { useEffect, useRef } from "preact/hooks"
 import { byteSize } from "../../../services/text/Wording.ts"

@@ -1,7 +1,8 @@
 /**
- * Reads the changes of one key, latest first. It finds each earlier version by reading the key,
- * without its value, at the revision just before the version after it. That costs little even for
- * large values, but doesn't show when the key was deleted, so a watch supplies the deletions.
+ * Reads the changes of one key, latest first. From a version that was written at revision N, it
+ * finds the previous one by reading the key, without its value, at revision N - 1. That costs
+ * little even for large values. It doesn't show when the key was deleted, so a watch supplies the
+ * deletions.
  */
 import { type Key, toBase64 } from "../state/KeyNames.ts"
 import { RequestFailed, subscribe } from "../state/Requests.ts"

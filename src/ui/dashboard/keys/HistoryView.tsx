@@ -59,7 +59,10 @@ interface DifferenceProps {
   /** The change before, if history has it. */
   readonly previous: PastChange | undefined
   readonly present: StoredKey | undefined
-  /** `undefined` if changes are not allowed, or would discard unsaved text. */
+  /**
+   * Opens an earlier value in the editor. `undefined` if changes are not allowed, or if that would
+   * discard unsaved text.
+   */
   readonly onRestore: ((value: Uint8Array<ArrayBuffer>) => void) | undefined
 }
 

@@ -26,7 +26,7 @@ export class KeyBrowser {
   readonly open = new Set<Key>([""])
   readonly loading = new Set<Key>()
   readonly problems = new Map<Key, string>()
-  /** Why there are no live updates, or `undefined` while there are. */
+  /** The reason why the watch delivers no live updates, or `undefined` while it works. */
   watchProblem: string | undefined = "connecting"
   readonly #recent = new RecentChanges()
   readonly #onUpdate: () => void

@@ -61,7 +61,7 @@ interface ValueProps {
 
 /** The value with the buttons that change it. */
 const ShownValue = ({ at, hasFocus, keyName, onEdit }: ValueProps & {
-  /** True if the editor has just closed. The "Edit" button then takes over its focus. */
+  /** True if the editor has just closed. The "Edit" button then gets the keyboard focus. */
   readonly hasFocus: boolean
   readonly onEdit: () => void
 }): VNode => {

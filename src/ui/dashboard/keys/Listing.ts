@@ -1,6 +1,7 @@
 /**
- * The keys and prefixes directly below a prefix, from pages of keys. Changes of keys are applied to
- * it in the order of their revisions.
+ * A *listing* holds the keys and prefixes directly below a prefix, as a directory holds files and
+ * subdirectories. It is built from pages of keys. Later changes of keys are applied to it in the
+ * order of their revisions.
  */
 import { endOf, type Key } from "../state/KeyNames.ts"
 

@@ -1,6 +1,7 @@
 /**
- * Saves values. The progress belongs to the draft and not to the editor, which is closed when the
- * user selects another key before the answer arrives.
+ * Saves an edited value. The state of the save is kept in the key's `Draft`, and not in the editor
+ * component, because the user may select another key, and so close the editor, before the answer
+ * arrives.
  */
 import type { Key } from "../state/KeyNames.ts"
 import { bytesOf, type Draft, drafts, isBusy, setDraft } from "./Drafts.ts"

@@ -22,8 +22,8 @@ export const containing = (text: string): (key: Key) => boolean => {
 type ReadKeys = (start: Key, end: Key | undefined, limit: number) => Promise<KeyPage>
 
 /**
- * Yields the keys that begin with the text, and then those that contain it. Titan's own records are
- * only searched for a text that begins with their prefix.
+ * Yields the keys that begin with the text, and then those that contain it. Titan's own keys, below
+ * `ownPrefix`, are searched only if the text begins with that prefix.
  */
 export async function* search(text: string, readKeys: ReadKeys): AsyncGenerator<Found> {
   const prefix = ofText(text)

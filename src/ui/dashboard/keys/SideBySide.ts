@@ -14,7 +14,7 @@ export const comparable = (before: Uint8Array, after: Uint8Array): readonly [str
   return a === b ? [left, right] : [a, b]
 }
 
-/** Two lines beside each other. Both are the same object if they are equal. */
+/** One row of the comparison. For an unchanged line, `before` and `after` are one object. */
 export interface Pair {
   readonly before: Line | undefined
   readonly after: Line | undefined

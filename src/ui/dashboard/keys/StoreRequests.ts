@@ -105,10 +105,10 @@ const rangeOf = ({ end, start }: RangeRead) => ({
 })
 
 /**
- * Reads ranges of keys at one revision. The returned revision is 0 if the token may see none of the
- * ranges. A token without limits uses one transaction. A limited token can't, because a transaction
- * needs a right for every key of a range. Such a token uses list requests, which leave out the keys
- * that it may not see.
+ * Reads ranges of keys at one revision. The returned revision is 0 if the user's access token may
+ * see none of the ranges. If the token has full rights, this sends one transaction. A transaction
+ * needs a right for every key of a range, so for a limited token this sends list requests instead,
+ * which leave out the keys that the token may not see.
  */
 const readRanges = async (reads: ReadonlyArray<RangeRead>, revision?: number): Promise<Omit<Answer, "succeeded">> => {
   const limits = tokenLimits.get()

@@ -1,4 +1,4 @@
-/** Replaces the characters of a key that are invisible, or change how others look, by symbols. */
+/** Shows symbols in place of characters that are invisible, or that reorder the text near them. */
 
 export interface Part {
   readonly text: string

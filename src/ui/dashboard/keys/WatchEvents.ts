@@ -33,7 +33,7 @@ export type Step =
   /** The watch delivers everything after `revision`. */
   | { readonly _tag: "Started"; readonly revision: number }
   | { readonly _tag: "Changed"; readonly changes: ReadonlyArray<Change> }
-  /** Changes after the position are lost, so that the keys must be read again. */
+  /** The server no longer has the changes after the position, so the keys must be read again. */
   | { readonly _tag: "Compacted" }
 
 const toChange = (revision: number) => (json: ChangeJson): Change => {

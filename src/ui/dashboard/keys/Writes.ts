@@ -34,7 +34,7 @@ export interface WriteRequest {
   readonly wanted: Wanted
   readonly send: () => Promise<Written>
   readonly read: () => Promise<StoredKey | undefined>
-  /** Called before each attempt to find out what became of the write. */
+  /** Called before each read that tries to find out the outcome of the write. */
   readonly onUnknown: () => void
   readonly pause: () => Promise<unknown>
 }

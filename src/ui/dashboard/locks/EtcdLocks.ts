@@ -1,6 +1,6 @@
 /**
- * Finds the locks and elections of clients of etcd. Their keys can have any name, so this module
- * looks for them among the keys of all leases.
+ * Finds the locks and elections that etcd clients have created through Titan's etcd API. Their keys
+ * can have any name, so this module looks for them among the keys of all leases.
  */
 import { json } from "../state/Requests.ts"
 import type { LockIndex } from "./LockIndex.ts"

@@ -1,4 +1,4 @@
-/** The leases with the locks and keys that end with them. */
+/** The table of leases. Each row lists the locks and keys that go away when its lease ends. */
 import type { VNode } from "preact"
 import { useState } from "preact/hooks"
 import { counted, wholeDuration } from "../../../services/text/Wording.ts"

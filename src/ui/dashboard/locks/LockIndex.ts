@@ -1,4 +1,4 @@
-/** All locks of the cluster, made from the keys of the programs that hold them or wait. */
+/** Builds the list of locks from the store's keys. Each holder or waiter of a lock has a key. */
 import { type Contender, rankContenders } from "../../../features/coordination/Contender.ts"
 import { isHolder, takenBy } from "../../../features/coordination/SemaphoreKeys.ts"
 import type { Owner } from "./LockKeys.ts"
@@ -9,7 +9,7 @@ export interface Lock extends Owner {
   readonly waiters: ReadonlyArray<Contender>
   /** When each holder got the lock, by fencing token, if this page saw it happen. */
   readonly heldSinceMs: ReadonlyMap<number, number>
-  /** The permits that the holders of a semaphore have. */
+  /** For a semaphore, the total number of permits that its holders have taken. */
   readonly taken: number
 }
 

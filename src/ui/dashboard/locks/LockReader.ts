@@ -46,7 +46,8 @@ const polled = ["_titan/barriers/", "_titan/semaphores/"] as const
 
 /**
  * The prefixes that the watch follows. One watch covers both with `watchedRange`. That range also
- * includes the keys of rate limiters, which sort between them, but those are short.
+ * includes the keys of rate limiters, which sort between the two prefixes. Those keys are short, so
+ * receiving them costs little.
  */
 const watched = ["_titan/elections/", "_titan/locks/"] as const
 const watchedRange = { start: "_titan/elections/", end: "_titan/locks0" }

@@ -1,4 +1,4 @@
-/** The words for locks, programs and times. */
+/** The texts with which the page "Locks" describes locks, their holders and their waiters. */
 import type { Contender } from "../../../features/coordination/Contender.ts"
 import { counted } from "../../../services/text/Wording.ts"
 import { absolute } from "../parts/Times.tsx"

@@ -1,4 +1,4 @@
-/** The locks and leases of the cluster, as long as a component is shown. */
+/** A hook that keeps the cluster's locks and leases up to date while its component is mounted. */
 import { useEffect, useState } from "preact/hooks"
 import type { RequestFailed } from "../state/Requests.ts"
 import { LockReader, type Snapshot } from "./LockReader.ts"

@@ -27,7 +27,8 @@ const pathOf = (...names: ReadonlyArray<string>): string => ["v1/machines", ...n
  */
 export const describeMachine = async (machine: string | undefined): Promise<Description | undefined> => {
   try {
-    // The status has no name for a machine that runs without the store, so ask for the list.
+    // A server's status gives no name for a machine that runs without the store, so take the name
+    // from the list of machines.
     const name = machine ?? (await json<{ machines: ReadonlyArray<{ name: string }> }>(pathOf())).machines[0]?.name
     return name === undefined ? undefined : await json<Description>(pathOf(name))
   } catch (error) {
@@ -59,7 +60,7 @@ export const runQuery = async (machine: string, query: string, payload: string):
   }
 }
 
-/** Returns the line for a shell that calls a procedure of the cluster with these servers. */
+/** Returns a shell command that calls a procedure on the cluster whose servers are at `urls`. */
 export const callLine = (machine: string, { name, payload }: Procedure, urls: ReadonlyArray<string>): string => {
   const words = [machine, name, ...(payload === null ? [] : [example(payload)])]
   // Append the flags separately, because `withEndpoint` would take a " -- " in the payload for the

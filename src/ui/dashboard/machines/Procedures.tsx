@@ -1,4 +1,7 @@
-/** The procedures of a machine. The page runs queries, and leaves commands to the shell. */
+/**
+ * Lists the procedures of a state machine. A query can be run on the page. For a command, the page
+ * only shows the shell command that calls it.
+ */
 import type { VNode } from "preact"
 import { useEffect, useMemo, useState } from "preact/hooks"
 import type { OwnMachine } from "../../../services/status/OwnMachine.ts"

@@ -1,4 +1,4 @@
-/** Shows the effect of a change, and makes it if the user confirms it. */
+/** Previews a change of the cluster's members, and makes the change if the user confirms it. */
 import type { ComponentChildren, VNode } from "preact"
 import { useEffect, useId, useLayoutEffect, useRef, useState } from "preact/hooks"
 import { useChanges } from "../state/AllowChanges.ts"

@@ -1,4 +1,4 @@
-/** Says in plain sentences what a change does, and whether it is safe. */
+/** Says in plain sentences what a change of the members does, and whether it is safe. */
 import { majority } from "../../../domain/Quorum.ts"
 import { type Pair, spareDespite } from "../../../server/health/RefusedPairs.ts"
 import { listed } from "../../../services/text/Wording.ts"
@@ -13,7 +13,7 @@ export interface Situation {
   readonly silent: ReadonlySet<string>
   /** The members that answer, but don't store entries. */
   readonly notStoring: ReadonlySet<string>
-  /** The voters that answer, but refuse each other. */
+  /** Pairs of voters that both answer the dashboard, but refuse each other's connections. */
   readonly refusing?: ReadonlyArray<Pair>
   /**
    * True if the cluster already has the number of voters that `--keep-voters` asks for. A new

@@ -47,8 +47,8 @@ export const suggest = (members: ReadonlyArray<Member>): NewServer => {
 }
 
 /**
- * The most members that the command names for joining. It names several, in case one of them is
- * down.
+ * The most `--join` flags in the start command. The command names several members, in case one of
+ * them is down.
  */
 const joinMax = 3
 
@@ -57,7 +57,8 @@ const isAddress = (hostname: string): boolean => /^[0-9.]+$|^\[|^localhost$/.tes
 const isLoopback = (hostname: string): boolean => /^127\.|^\[::1\]$|^localhost$/.test(hostname)
 
 /**
- * Returns the command that starts the new server. `members` are those that it can ask, best first.
+ * Returns the command that starts the new server. `members` are the candidates for its `--join`
+ * flags, best first.
  */
 export const startCommand = (
   { becomes, id, url }: NewServer,

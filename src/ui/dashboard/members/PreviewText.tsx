@@ -20,9 +20,9 @@ const typingMs = 250
 const againMs = 2000
 
 /**
- * Asks the leader for the effect of `change`. Asks again when `change` or the members change,
- * because another operator may change them meanwhile, and regularly while the leader refuses. While
- * `isMade`, the change itself is being carried out, so changes of the members are ignored.
+ * Asks the leader for the effect of `change`. Asks again when `change` is edited, when the members
+ * change (another operator may be at work), and regularly while the leader refuses. `isMade` is
+ * true while `change` itself is being carried out, so changes of the members are ignored then.
  */
 export const usePreview = (
   change: MemberChange | undefined,
@@ -56,7 +56,7 @@ export const usePreview = (
 }
 
 /**
- * Returns why a request failed, without its outcome, which the caller's sentence already states.
+ * Returns why a request failed. Leaves out whether it took effect, because the caller says that.
  */
 const reasonOf = ({ message, status, tag }: RequestFailed): string => {
   if (status === 403) return "the role of your token doesn't allow changes of the members"

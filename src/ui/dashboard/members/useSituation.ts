@@ -51,6 +51,6 @@ export const useSituation = (): Members | undefined => {
   }
 }
 
-/** Returns the members that a new server can ask, those that answer first. */
+/** Returns the members through which a new server can join. Silent members come last. */
 export const joinTargets = ({ members, silent }: Members): ReadonlyArray<Member> =>
   members.toSorted((a, b) => Number(silent.has(a.id)) - Number(silent.has(b.id)))

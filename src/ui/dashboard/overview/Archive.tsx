@@ -1,4 +1,7 @@
-/** The lag of the archive. A cluster without one has no panel. */
+/**
+ * Shows how far the archive, the continuous backup of the log, lags behind the cluster. A cluster
+ * without an archive has no such panel.
+ */
 import type { VNode } from "preact"
 import * as ArchiveProgress from "../../../server/health/ArchiveProgress.ts"
 import { answeredStatuses } from "../../../server/health/ClusterHealth.ts"

@@ -20,7 +20,7 @@ const gapMs = 5000
 const minutesOf = (points: ReadonlyArray<Point>): number =>
   (points.at(-1)?.timeMs ?? 0) - (points[0]?.timeMs ?? 0) > 60_000 ? 5 : 1
 
-/** Returns the path of an SVG. It ends at the right edge with the latest point. */
+/** Returns the SVG path data of the chart's line. The latest point is at the right edge. */
 export const pathOf = (points: ReadonlyArray<Point>, max: number): string => {
   const lengthMs = minutesOf(points) * 60_000
   const endMs = points.at(-1)?.timeMs ?? 0

@@ -15,8 +15,8 @@ export interface Line {
 }
 
 /**
- * An outage may be noticed late, so one that is reported up to this long after an election may
- * still be its cause.
+ * A server's outage may be noticed late. So an outage that is reported up to this long after an
+ * election may still have caused that election.
  */
 const noticedMs = 5000
 
@@ -65,8 +65,8 @@ interface Reports {
 }
 
 /**
- * Returns true for a new server's own report that it joined. It reports that only once it has the
- * log, which can be much later than the other servers' reports.
+ * Returns true for a new server's own report that it joined. The new server reports its joining
+ * only once it has the log, which can be much later than the other servers report it.
  */
 const isOwnJoin = ({ kind, server, text }: ClusterEvent): boolean =>
   kind === "Members" && text.startsWith(`${server} joined`)

@@ -1,4 +1,7 @@
-/** Short explanations of problems. The header links to them, because the page works offline. */
+/**
+ * Short explanations of a cluster's problems. The header links to these instead of to online docs,
+ * because the dashboard must work without internet access.
+ */
 import type { Finding } from "../../../server/health/Problems.ts"
 
 export type Topic = Finding["topic"] | "page-lost"
@@ -8,7 +11,7 @@ export interface Explanation {
   readonly meaning: string
   /** Things to do. The page lists them after the advice that comes with the problem. */
   readonly steps: ReadonlyArray<string>
-  /** The page of the documentation with more, in the repository and in the package. */
+  /** The path of the docs page with more details. It is the same in the repository and package. */
   readonly page: string
 }
 

@@ -1,4 +1,4 @@
-/** Explains a problem: the header's sentence links here. */
+/** The panel that explains a problem. The link "What to do" in the header opens it. */
 import type { VNode } from "preact"
 import { useEffect, useRef } from "preact/hooks"
 import type { ClusterView } from "../../../server/ui/Protocol.ts"

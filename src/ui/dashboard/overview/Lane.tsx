@@ -1,4 +1,4 @@
-/** The line of one server in the picture of who led when. */
+/** One server's row in the timeline "Who led when". */
 import type { CSSProperties, VNode } from "preact"
 import type { ClusterEvent } from "../../../server/ui/Protocol.ts"
 import { type Period, type Reign, type Span, subjectOf } from "./History.ts"

@@ -26,7 +26,7 @@ export const countVoters = (view: ClusterView): number =>
 /** Returns true until the first request to a server has succeeded or failed. */
 const isPending = ({ problem, status }: ServerView): boolean => problem === null && status === null
 
-/** Returns true while the server of this page has only just begun to ask the others. */
+/** Returns true until this page's server has a first result from polling each other server. */
 export const isIncomplete = ({ servers }: ClusterView): boolean => servers.some(isPending)
 
 /** Returns the members that don't answer this page's server or the leader. */

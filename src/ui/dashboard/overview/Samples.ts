@@ -16,8 +16,8 @@ const historyMs = 5 * 60_000
 const intervalMs = 1000
 
 /**
- * Returns the limit of the store as the leader reports it. Key history counts as free space if it
- * would be dropped to make room for keys.
+ * Returns the limit of the store as the leader reports it. Earlier values of keys count as free
+ * space if the store would drop them to make room for new writes.
  */
 export const findStoreLimit = ({ leader, servers }: ClusterView): Limit | undefined =>
   servers.find(({ id }) => id === leader)?.status?.limits?.find(({ name }) => name === "store-bytes")

@@ -1,4 +1,7 @@
-/** The servers, each with the positions of its log on a common axis. */
+/**
+ * The table of servers. Each has a bar that shows how much of its log is written, committed,
+ * applied and in a snapshot. All bars share one axis.
+ */
 import type { CSSProperties, VNode } from "preact"
 import * as ClusterHealth from "../../../server/health/ClusterHealth.ts"
 import { findSpares } from "../../../server/health/SilentMembers.ts"

@@ -1,5 +1,6 @@
 /**
- * Measures the age of the last view of the cluster, to notice that the page has lost its server.
+ * Measures how long ago the server sent its last report on the cluster (a *view*), to notice that
+ * the page has lost its connection.
  */
 import { useEffect, useState } from "preact/hooks"
 import { useCluster } from "../state/Cluster.ts"

@@ -1,4 +1,7 @@
-/** The page "Databases": the size of each database, and the tables and a query of one. */
+/**
+ * The page "Databases": the size of each database, and for the selected one its tables and a form
+ * that runs SQL.
+ */
 import type { VNode } from "preact"
 import { useState } from "preact/hooks"
 import { isNear } from "../../../server/health/LimitAdvice.ts"

@@ -55,8 +55,8 @@ const Found = ({ snapshot }: { readonly snapshot: Snapshot }): VNode => {
   const locks = search(snapshot.locks, text).filter((lock) => kind === undefined || lock.kind === kind)
   const end = isEnabled ? setEnding : undefined
   const { limits } = useCluster()
-  // A limited token may end only a listed lease. The list leaves out leases that also have keys of
-  // other teams.
+  // A limited token may end only a lease that the server lists for it. The server leaves out leases
+  // that also have keys beyond the token's rights.
   const mayEnd = (lease: string): boolean =>
     limits === undefined || (byId.has(lease) && mayDelete(limits, (uses.get(lease) ?? []).map(({ prefix }) => prefix)))
   return (

@@ -51,7 +51,7 @@ const Waiting = ({ id, url }: { readonly id: string; readonly url: string }): VN
   </section>
 )
 
-/** Lists the problems that the header's sentence leaves out. */
+/** Lists all problems but the most serious one, which the header already shows. */
 const OtherProblems = ({ view }: { readonly view: ClusterView }): VNode | null => {
   const others = findProblems(view).slice(1)
   return others.length === 0 ? null : (

@@ -4,8 +4,8 @@
 const defaultUrls = new Set(["7100", "7101", "7102", "7103"].map((port) => `http://127.0.0.1:${port}`))
 
 /**
- * Adds `--endpoint` to a command if it would not find a cluster with these servers by itself. The
- * flag stands before `--`, because the rest belongs to another program.
+ * Adds `--endpoint` to a `titan` command, unless one of the servers' `urls` is a default address.
+ * The flag goes before any `--`, because the words after that belong to another program.
  */
 export const withEndpoint = (command: string, urls: ReadonlyArray<string>): string => {
   if (urls.length === 0 || urls.some((url) => defaultUrls.has(url))) return command

@@ -1,4 +1,4 @@
-/** One entry in the list of facts about a job. */
+/** One name and value in a list of facts, such as those about a job. */
 import type { ComponentChildren, VNode } from "preact"
 
 export const Fact = ({ children, name }: { readonly name: string; readonly children: ComponentChildren }): VNode => (

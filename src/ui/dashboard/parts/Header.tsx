@@ -19,8 +19,8 @@ import { useCluster } from "../state/Cluster.ts"
 import { linkTo } from "../state/Route.ts"
 
 /**
- * Removes the amounts that change all the time from a text for screen readers, which would
- * otherwise read it aloud again at every change.
+ * Removes durations and counts from the text of a problem, for screen readers. These amounts change
+ * all the time, and a screen reader would read the text aloud again at every change.
  */
 export const withoutAmounts = (text: string): string =>
   text

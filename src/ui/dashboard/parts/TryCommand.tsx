@@ -1,4 +1,4 @@
-/** Commands that an empty page suggests, complete for the cluster of this page. */
+/** Commands that an empty page suggests, with this cluster's `--endpoint` if they need it. */
 import type { VNode } from "preact"
 import { useCluster } from "../state/Cluster.ts"
 import { Command } from "./Command.tsx"

@@ -1,4 +1,4 @@
-/** One job of a queue: a line, and on request its payload, error and result. */
+/** One job of a queue: a summary line that expands to show its payload, error and result. */
 import type { VNode } from "preact"
 import { useState } from "preact/hooks"
 import type { QueuedJobView } from "../../../server/ui/jobs/Messages.ts"
@@ -42,7 +42,7 @@ const Buttons = ({ actions, job, onCopy, queue }: JobProps): VNode | null => {
   const retry = state === "delayed" ? "Run now" : state === "completed" ? "Run again" : "Retry"
   return (
     <div class="actions jobs-buttons">
-      {/* A job that waits in a step would only wait again. */}
+      {/* No "Run now" for a job that is suspended in a step, because it would only wait again. */}
       {state !== "waiting" && state !== "running" && !hasOnlyId(job) &&
         !(state === "delayed" && job.terms?.suspended) && (
         <ActionButton
@@ -65,7 +65,7 @@ const Buttons = ({ actions, job, onCopy, queue }: JobProps): VNode | null => {
           Its history, messages and log are lost. All steps run again, also those that have had an effect.
         </ConfirmedButton>
       )}
-      {/* A copy of a parent would run without its children. */}
+      {/* No "Copy" for a parent job, because the copy would run without its children. */}
       {!hasOnlyId(job) && !job.terms?.children && (
         <ActionButton
           actions={actions}

@@ -1,4 +1,4 @@
-/** The steps, flow, errors and log of a job, which the page asks for only while it is open. */
+/** A job's steps, parent, children, errors and log. They are polled only while it is expanded. */
 import type { VNode } from "preact"
 import { useRef, useState } from "preact/hooks"
 import { errorLines } from "../../../features/queue/model/AttemptErrors.ts"

@@ -1,11 +1,11 @@
-/** The fields of a new job as text, and the request that they stand for. */
+/** The form that adds a job: the text of its fields, and their conversion to a request. */
 import type { Backoff } from "../../../features/queue/model/Job.ts"
 import { addRows, type Row } from "../../../features/queue/model/JobOptions.ts"
 import type { NewJob, QueuedJobView } from "../../../server/ui/jobs/Messages.ts"
 
 /**
- * The text of each field. Fields are named like the options in programs, because the server's
- * errors use those names.
+ * The text of each field. Fields are named like the options of the job queue API, because the
+ * server's errors use those names.
  */
 export type Form = { readonly [Name in Row["name"] | "payload"]?: string | undefined } & {
   /** The backoff factor of a copied job. The form has no field for it. */

@@ -1,4 +1,4 @@
-/** The history of a job's steps, one page at a time, and the waits that are open. */
+/** The history of a job's steps, one page at a time, and what the job is waiting for. */
 import type { VNode } from "preact"
 import { stateInWords } from "../../../features/queue/model/JobStepWords.ts"
 import type { JobActivity, StepView } from "../../../server/ui/jobs/Messages.ts"

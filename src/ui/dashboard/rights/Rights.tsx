@@ -74,7 +74,8 @@ export const Changing = ({ children, target }: Props): VNode => {
 }
 
 /**
- * Shows its children if the token may read `target`. Their buttons work only if it may change it.
+ * Shows its children if the token may read `target`. Their buttons work only if the token may also
+ * change `target`.
  */
 export const Permitted = ({ children, kind, target }: Props & { readonly kind: string }): VNode =>
   permits(useCluster().limits, "read", target)

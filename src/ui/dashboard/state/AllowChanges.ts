@@ -17,5 +17,5 @@ export const ChangesProvider = Context.Provider
 export const whyDisabled = ({ isRefused }: Changes, hint: string): string =>
   isRefused === true ? "Your token may not change this." : hint
 
-/** Components disable their buttons, and say why, unless `isEnabled`. */
+/** Returns the setting. Unless `isEnabled`, a component must disable its buttons and say why. */
 export const useChanges = (): Changes => useContext(Context)

@@ -9,7 +9,7 @@ export interface Cluster {
   readonly events: ReadonlyArray<ClusterEvent>
   /** Why the page is not connected, or `undefined` while it is. */
   readonly problem: RequestFailed | undefined
-  /** The role of the token; `undefined` if the servers need none, and before they have said so. */
+  /** The token's role. `undefined` if the servers need no token, or haven't sent the role yet. */
   readonly role: Role | undefined
   /** The parts of the data to which the token is limited, if it is. */
   readonly limits: Limits | undefined

@@ -189,9 +189,11 @@ const silentMsMax = (path: string): number => path === "cluster" ? 10_000 : 40_0
 const yieldMs = 300
 
 /**
- * Reads server-sent events until the server ends them or `signal` aborts. `EventSource` can't send
- * a token. With `lastEventId`, the server continues after that event. Pauses while nobody sees the
- * page, and connects again now and then, each time after the last event.
+ * Reads server-sent events until the server ends them or `signal` aborts. It uses `fetch`, because
+ * `EventSource` can't send a token. With `lastEventId`, the server continues after that event.
+ *
+ * The connection is closed while the page is hidden, and now and then so that other tabs can get
+ * one. Each new connection continues after the last event.
  */
 export const subscribe = async (
   path: string,

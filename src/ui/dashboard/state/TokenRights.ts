@@ -1,6 +1,7 @@
 /**
- * The parts of the data that a limited token may read and change. The server decides; the page only
- * avoids requests that it would refuse. `undefined` stands for a token without limits.
+ * The parts of the data that a limited token may read and change. The server enforces these rights;
+ * the page only avoids requests that the server would refuse. A `limits` of `undefined` stands for
+ * a token without limits.
  */
 import { prefixOf } from "../../../layers/kv/ReservedPrefixes.ts"
 import type { Limits } from "../../../server/ui/Protocol.ts"
@@ -62,8 +63,8 @@ export const seesPage = (limits: Limits | undefined, page: string): boolean => {
 }
 
 /**
- * Returns true if the token may end a lease with these keys. Keys in the area "abandoned" belong to
- * their lease, and need no right of their own.
+ * Returns true if the token may end a lease with these keys. Keys under Titan's reserved prefix
+ * "abandoned" belong to their lease, so the token needs no separate right for them.
  */
 export const mayDelete = (limits: Limits | undefined, keys: ReadonlyArray<string>): boolean =>
   keys.every((key) => key.startsWith(prefixOf("abandoned")) || permits(limits, "write", { prefix: ofText(key) }))

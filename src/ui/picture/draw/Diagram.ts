@@ -1,5 +1,7 @@
 /**
- * Draws the part of a run between two vertical positions: lanes, faults, messages, events, calls.
+ * Draws the space-time diagram of a test run, or its part between two vertical positions. Time runs
+ * downward, and each server has a vertical line, its *lane*. The diagram also shows faults,
+ * messages, events and the calls of clients.
  */
 import { findFrom } from "../model/Layout.ts"
 import { eventAt, has, type Run, termAt } from "../model/Run.ts"

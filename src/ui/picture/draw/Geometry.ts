@@ -1,4 +1,7 @@
-/** Places lanes and calls on the horizontal axis, and finds what lies at a point. */
+/**
+ * Computes the x positions of the diagram's columns: one *lane* for each server, and the bars for
+ * the calls of clients. Also finds what lies under the pointer.
+ */
 import { findFrom } from "../model/Layout.ts"
 import { eventAt } from "../model/Run.ts"
 import type { Scene } from "../model/Scene.ts"

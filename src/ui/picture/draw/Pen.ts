@@ -51,7 +51,7 @@ export const rectangle = (x: number, y: number, width: number, height: number): 
 
 export const segment = (x0: number, y0: number, x1: number, y1: number): string => `M${x0} ${y0}L${x1} ${y1}`
 
-/** Estimates the width of a text, because a script without a browser can't measure it. */
+/** Estimates the width of a text. Drawing as SVG has no browser to measure it with. */
 export const textWidth = (text: string, size = 12): number => text.length * size * .54
 
 /** Shortens a text to a width. */

@@ -1,6 +1,7 @@
 /**
- * Finds the events that led to an event: it follows messages to their senders, and values to the
- * earlier steps of the same server that set them. Steps that changed nothing are left out.
+ * Finds the events that led to an event: it traces each message back to the step that sent it, and
+ * each value back to the server's earlier step that set it. Steps that changed nothing are left
+ * out.
  */
 import type { Mark } from "../../../testing/picture/Recording.ts"
 import { appliedIndex, eventAt, has, receivedBy, roleName, type Run } from "./Run.ts"

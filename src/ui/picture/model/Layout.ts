@@ -13,7 +13,7 @@ export interface Fold {
   readonly ms: number
 }
 
-/** A part of a lane in which the server keeps its term and role. */
+/** A part of a server's vertical line (its lane) in which the server keeps its term and role. */
 export interface Stretch {
   readonly top: number
   readonly bottom: number

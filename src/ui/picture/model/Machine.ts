@@ -1,4 +1,4 @@
-/** Puts a state machine together from its recorded parts, such as `machine.accounts.anna`. */
+/** Rebuilds a state machine's state from its recorded paths, such as `machine.accounts.anna`. */
 import type { Json } from "../../../testing/picture/Recording.ts"
 
 interface Tree {
@@ -18,7 +18,7 @@ export const namesIn = (path: string): ReadonlyArray<string> =>
 const isTree = (value: Json | Tree | undefined): value is Tree =>
   typeof value === "object" && value !== null && !Array.isArray(value)
 
-/** Returns the state machine, or nothing if the state doesn't contain it. */
+/** Returns the state machine's state within a server's `state`, if that was recorded. */
 export const machineOf = (state: ReadonlyMap<string, Json>): Json | undefined => {
   // The tree has no prototype, so that a user's field may have any name, even `__proto__`.
   const root: Tree = Object.create(null)

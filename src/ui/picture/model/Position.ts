@@ -1,4 +1,7 @@
-/** The position and the filters as the URL keeps them, such as `#event=397&hide=n2&key=users`. */
+/**
+ * Stores the page's `Position`, which is the selected event and the filters, in the URL's hash,
+ * such as `#event=397&hide=n2&key=users`.
+ */
 import type { Recording } from "../../../testing/picture/Recording.ts"
 import type { Kind } from "./Filter.ts"
 import { marks } from "./Words.ts"

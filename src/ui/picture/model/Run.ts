@@ -1,4 +1,4 @@
-/** A recording with the links that the page follows: events of a server, messages of an event. */
+/** A recording, with indexes that link each event to its messages and to its neighbours. */
 import type { Json, Mark, RecordedEvent, RecordedMessage, Recording } from "../../../testing/picture/Recording.ts"
 import { Values } from "./Values.ts"
 

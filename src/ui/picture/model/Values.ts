@@ -1,6 +1,6 @@
 /**
- * The history of every value of every server. A value after an event is found by a binary search,
- * so the cost doesn't depend on the position in the run.
+ * The history of every value in every server's state, such as `term` or `log.17`. A binary search
+ * finds the value after any event, so a late event costs no more than an early one.
  */
 import type { Json, Recording } from "../../../testing/picture/Recording.ts"
 

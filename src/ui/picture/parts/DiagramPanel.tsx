@@ -1,4 +1,7 @@
-/** The diagram and its overview. Scrolling draws only these two again. */
+/**
+ * The diagram and its overview column. The scroll position is kept here, so that scrolling renders
+ * only these two components again, and not the whole page.
+ */
 import type { VNode } from "preact"
 import { useRef, useState } from "preact/hooks"
 import type { Scene, Window } from "../model/Scene.ts"

@@ -65,7 +65,7 @@ interface Pointed {
   readonly y: number
 }
 
-/** Describes what the pointer is on, on the side with more room. */
+/** A tooltip for what is under the pointer. It opens towards the side with more room. */
 const Tip = ({ tip: { text, x, y }, width }: { readonly tip: Pointed; readonly width: number }): VNode => {
   const side = x > width / 2 ? { right: `${width - x}px` } : { left: `${x}px` }
   return <p class="tip" aria-hidden="true" style={{ top: `${y + 16}px`, ...side }}>{text}</p>

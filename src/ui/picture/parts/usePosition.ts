@@ -1,4 +1,4 @@
-/** Keeps the position and the filters in the URL. */
+/** Keeps the selected event and the filters (the page's `Position`) in the URL. */
 import { useEffect, useMemo, useState } from "preact/hooks"
 import type { Divergence } from "../model/Divergence.ts"
 import { formatPosition, parsePosition, type Position } from "../model/Position.ts"
