@@ -4,7 +4,6 @@
  *
  * @since 0.3.0
  */
-import { messageOf, propertiesOf } from "../../support/Properties.ts"
 
 /**
  * SQLite's extended result codes, by the words in its error message. libSQL's client drops these
@@ -12,11 +11,17 @@ import { messageOf, propertiesOf } from "../../support/Properties.ts"
  */
 const codes: Readonly<Record<string, number>> = { "UNIQUE": 2067, "FOREIGN KEY": 787, "NOT NULL": 1299, "CHECK": 275 }
 
+interface Failure {
+  readonly code?: unknown
+  readonly message?: unknown
+  rawCode?: number | undefined
+}
+
 const throwWithCode = (error: unknown): never => {
-  const failure = propertiesOf(error)
+  const failure: Failure = typeof error === "object" && error !== null ? error : {}
   if (failure.code === "SQLITE_CONSTRAINT") {
-    const kind = /^(?:SQLITE_\w+: )*([A-Z ]+) constraint failed/.exec(messageOf(error))?.[1]
-    Object.assign(failure, { rawCode: failure.rawCode ?? codes[kind ?? ""] })
+    const kind = /^(?:SQLITE_\w+: )*([A-Z ]+) constraint failed/.exec(String(failure.message))?.[1]
+    failure.rawCode ??= codes[kind ?? ""]
   }
   throw error
 }
