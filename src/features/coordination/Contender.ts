@@ -12,7 +12,8 @@ import { prefixOf } from "../../layers/kv/ReservedPrefixes.ts"
  */
 export interface Contender {
   /**
-   * The program's fencing token once it holds the lock. Programs with lower tokens get it first.
+   * The fencing token that the program has while it holds the lock. Programs with lower tokens get
+   * the lock first.
    */
   readonly token: number
   /** The `label` that the program gave in its options. */

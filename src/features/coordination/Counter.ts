@@ -44,8 +44,9 @@ const parseLast = (key: string, entry: { readonly value: Uint8Array; readonly ve
  *
  * **Details**
  *
- * If the outcome is unknown, the number may be lost, so there can be gaps. After a restore of an
- * older backup, the counter repeats the numbers since then.
+ * If a call fails with the outcome "unknown", its number may be used up, so there can be gaps.
+ * After a restore from a backup, the counter repeats the numbers that it gave out since that
+ * backup.
  *
  * **Example** (Numbering invoices)
  *

@@ -105,7 +105,7 @@ interface View {
 
 const leaderToken = ({ leader }: View): number | undefined => Option.getOrUndefined(leader)?.token
 
-/** Reads the first contender. */
+/** Reads the leader, which is the program with the oldest key below `prefix`. */
 const findFirst = Effect.fnUntraced(function*(
   store: KeyValueClient["Service"],
   prefix: string

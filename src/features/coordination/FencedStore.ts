@@ -19,7 +19,10 @@ export interface Fence {
   readonly isHeld: Txn.Condition
   /** Returns the time until others may hold the lock. 0 if it is known to be lost. */
   readonly remainingMs: Effect.Effect<number>
-  /** Fails with `LockLost`. `isMissing` is true if the cluster found that `isHeld` is false. */
+  /**
+   * Fails with `LockLost`. `outcome` says whether the write may have been applied. `isMissing` is
+   * true if the cluster found that `isHeld` is false, so the lock's key is gone.
+   */
   readonly fail: (outcome: LockLost["outcome"], isMissing?: boolean) => Effect.Effect<never, LockLost>
 }
 

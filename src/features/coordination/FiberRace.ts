@@ -1,6 +1,6 @@
 /**
- * Races an effect against a fiber that runs anyway. `Effect.raceFirst` would start a second fiber
- * that only waits, and would have to interrupt it afterwards.
+ * Races an effect against a fiber that is already running. `Effect.raceFirst` would start an extra
+ * fiber just to wait for the running one, and would have to interrupt the extra fiber afterwards.
  */
 import * as Effect from "effect/Effect"
 import type * as Exit from "effect/Exit"
@@ -31,9 +31,9 @@ export const awaitUnless = <E>(
 }
 
 /**
- * Runs `effect`. If `rival` ends first, calls `instead` with its exit. If `instead` returns an
- * effect, that one runs after `effect` has been interrupted and has ended. If it returns
- * `undefined`, `effect` goes on. Never interrupts `rival`.
+ * Runs `effect`. If `rival` ends first, calls `instead` with the rival's exit. If `instead` returns
+ * a replacement effect, `effect` is interrupted, and the replacement runs once `effect` has ended.
+ * If `instead` returns `undefined`, `effect` goes on. Never interrupts `rival`.
  */
 export const raceFiber = <A, E, R, X, XE, B, E2>(
   effect: Effect.Effect<A, E, R>,

@@ -1,14 +1,15 @@
 /**
  * Lets running work finish when its program stops.
  *
- * A stop has two steps. First, the effect `requested` completes, and no new work may begin. Later,
- * work that is still running gets an ordinary interruption, so it needs no other signal.
+ * A stop has two steps. First, the stop is requested: the effect `requested`, which
+ * {@link finishWithin} passes to its callback, completes, and no new work may begin. Later, work
+ * that is still running gets an ordinary interruption.
  *
  * To support the option `finishWithin`, a function wraps its whole body in {@link finishWithin},
  * and wraps each wait for new work in {@link unlessRequested}. The work itself needs no change. A
  * program that stops many such functions together, such as the promise client, provides
- * `StopRequest` to them. It first completes that request, and interrupts the functions when their
- * time is over.
+ * `StopRequest` to them. To stop them, the program first completes the `StopRequest`, and
+ * interrupts them when the time to finish is over.
  */
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -22,8 +23,9 @@ import { Trigger } from "./Trigger.ts"
 const withoutRequest = Effect.provideService(StopRequest, Effect.never)
 
 /**
- * Runs `work`. An interruption first completes `requested`, and interrupts `work` only if it has
- * not ended after `duration`. Without a duration, it interrupts `work` at once.
+ * Runs `work`. If the calling fiber is interrupted, `requested` completes, and `work` is
+ * interrupted only if it has not ended after `duration`. Without a duration, `work` is interrupted
+ * at once.
  *
  * `requested` also completes when the caller's `StopRequest` does. Effects inside `work` don't see
  * that `StopRequest`, because running work may begin whatever it needs to finish.

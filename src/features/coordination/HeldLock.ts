@@ -1,8 +1,9 @@
 /**
  * A lock that is held, with everything that its holder needs to stop in time.
  *
- * The holder can rely on its lease until the lease's own deadline. It must have stopped by then, so
- * the loss is announced a grace period earlier.
+ * Others can get the lock once the holder's lease expires, so the holder's work must have stopped
+ * by then. If the lease can't be renewed, the holder is therefore told of the loss some time before
+ * the expiry. That time is the *grace period*.
  */
 import * as Cause from "effect/Cause"
 import * as Context from "effect/Context"
@@ -45,9 +46,10 @@ export interface Held {
   /** A condition for transactions that is true while the lock is held. */
   readonly isHeld: Txn.Condition
   /**
-   * The key-value store. Its writes fail with `LockLost`, and are not applied, once the lock is
-   * lost. If the lease ends before the cluster has answered a write, `outcome` is "unknown". Its
-   * transactions have room for 127 operations, because the check takes one.
+   * The key-value store, with writes that check that the lock is held. Once the lock is lost, they
+   * fail with `LockLost` and are not applied. If the lease ends before the cluster has answered a
+   * write, the error's `outcome` is "unknown". A transaction has room for 127 operations, because
+   * the check takes one.
    */
   readonly store: Service
   /** Fails when the work must end, and never succeeds. */
@@ -59,7 +61,10 @@ export interface Held {
   readonly remainingMs: Effect.Effect<number>
 }
 
-/** The delay before a held lock's key is watched, so that a short hold costs only a timer. */
+/**
+ * The holder watches its key to notice a deletion, but only after this delay. A lock that is
+ * released sooner costs a timer and no watch.
+ */
 const watchAfterMs = 500
 
 /**
@@ -159,8 +164,8 @@ export const hold = Effect.fnUntraced(function*(options: HoldOptions): Effect.fn
     (stopObserving) =>
       Effect.sync(() => {
         stopObserving()
-        // If the lease is calling its observers right now, it may still call this one. These flags
-        // keep it from announcing a loss after the release.
+        // The lease may be notifying its observers right now, and may still call the removed one.
+        // These flags keep that call from announcing a loss after the lock was released.
         isAnnounced = true
         isDeleted = true
       })
@@ -227,9 +232,9 @@ const supervise = Effect.fnUntraced(function*<A, E, R>(held: Held, work: Effect.
 })
 
 /**
- * Calls `acquire`, passes its result to `use`, and then releases it. `acquire` gets all options
- * except `finishWithin`. An interruption stops `acquire` at once, but lets `use` go on for up to
- * `finishWithin`.
+ * Calls `acquire`, passes the result to `use`, and then releases what was acquired. `acquire` gets
+ * all options except `finishWithin`. An interruption stops `acquire` at once, but lets `use` go on
+ * for up to `finishWithin`.
  */
 export const whileAcquired = <H, A, E, R, E2, R2>(
   options: WorkOptions | undefined,

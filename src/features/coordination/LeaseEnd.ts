@@ -1,4 +1,4 @@
-/** Waits for the end of the time that a lease has left. */
+/** Waits until a lease has run out, or is about to. */
 import * as Effect from "effect/Effect"
 import * as TestHooks from "../../services/time/TestHooks.ts"
 
@@ -8,7 +8,9 @@ import * as TestHooks from "../../services/time/TestHooks.ts"
  */
 export const lookMs = 1000
 
-/** Waits until no more than `ms` are left. Renewals of the lease prolong the wait. */
+/**
+ * Waits until the lease's `remainingMs` is at most `ms`. Renewals of the lease prolong the wait.
+ */
 export const untilLeft = Effect.fnUntraced(function*(store: object, remainingMs: Effect.Effect<number>, ms: number) {
   for (;;) {
     const leftMs = (yield* remainingMs) - ms

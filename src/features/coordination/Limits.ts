@@ -1,9 +1,12 @@
 /** The defaults and limits of locks, elections, semaphores, barriers and counters. */
 
-/** The default time to live. */
+/** The default time to live (`ttl`) of the lease that a holder's keys are attached to. */
 export const ttlSecondsDefault = 10
 
-/** The default `grace` is the time to live divided by this. */
+/**
+ * The option `grace` is the time that work gets to stop before its lease ends. Its default is the
+ * time to live divided by this number.
+ */
 export const graceDivisor = 5
 
 /** The shortest time to live. A shorter lease could end before its renewal arrives. */
@@ -25,9 +28,9 @@ export const permitsMax = 1_000_000
 export const partiesMax = 1000
 
 /**
- * The time for which a barrier keeps the keys that record who passed, after it last opened. A
- * program that was disconnected reads them to learn whether it may pass. After this time, it has to
- * search the store's history instead.
+ * A barrier has keys that record which programs passed, and keeps them for this long after it last
+ * opened. A program that was disconnected reads these keys to learn whether it may pass. Once they
+ * are gone, the program has to search the store's history instead.
  */
 export const barrierGateMs = 3_600_000
 

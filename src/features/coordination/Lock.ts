@@ -1,9 +1,9 @@
 /**
  * Locks that one program in the whole cluster holds at a time.
  *
- * A lock belongs to a lease, so it becomes free soon after its holder has died. The work under a
- * lock is interrupted before that, while nobody else can hold the lock yet. Programs get the lock
- * in the order in which they asked for it.
+ * A lock belongs to a lease, so it becomes free soon after its holder has died. If a living holder
+ * can't renew its lease, its work is interrupted before others can get the lock. Programs get the
+ * lock in the order in which they asked for it.
  *
  * @since 0.2.0
  */
@@ -48,8 +48,8 @@ const acquireKind = (kind: Request.Kind, names: Names, options?: Request.Options
  *
  * **When to use**
  *
- * Use if the lock must outlast one function. `withLock` also interrupts the work when the lock is
- * lost. Here, the caller has to end the work when `lost` fails.
+ * Use if the lock must outlast one function. Unlike `withLock`, this function doesn't interrupt any
+ * work when the lock is lost. The caller has to end its work when the returned lock's `lost` fails.
  *
  * **Example** (Holding a lock while a program runs)
  *
@@ -76,10 +76,11 @@ export const acquire = (
  *
  * **Details**
  *
- * The lock is released when the work has ended. If it is lost before, the work is interrupted, and
- * the result is `LockLost`. That happens early enough for the work to end before others can get the
- * lock, as long as this process runs and nothing blocks its event loop. To be safe even then, write
- * with `lock.store`, or send `lock.token` to the systems that you change.
+ * The lock is released when the work has ended. If the lock is lost earlier, the work is
+ * interrupted, and the call fails with `LockLost`. The interruption comes early enough for the work
+ * to end before others can get the lock, unless this process is paused or its event loop is
+ * blocked. To be safe in those cases too, write with `lock.store`, or send `lock.token` to the
+ * systems that you change.
  *
  * With several names, the program holds all of these locks. Calls that have some names in common
  * can't block each other for ever, whatever order the names have.
@@ -88,8 +89,8 @@ export const acquire = (
  * and the outcome "unknown", it was applied before the next holder began, or never.
  *
  * If an operator deletes the lock's key or revokes its lease, the holder learns of it within about
- * a second. After a restore, it learns of it at its next renewal. A holder that reaches no server
- * can go on for a whole `ttl`.
+ * a second. If the cluster is restored from a backup, the holder learns of the loss when it next
+ * renews its lease. A holder that reaches no server can go on for a whole `ttl`.
  *
  * **Example** (A report that one program at a time writes)
  *
@@ -138,8 +139,8 @@ export const withLock: {
   whileHolding(options, (others) => acquireKind("write", name, others), work))
 
 /**
- * Runs work while no other program holds the lock with `withLock`. Readers share the lock. Those
- * that arrive after a waiting writer wait for it, so that it gets its turn.
+ * Runs work while no other program holds the lock with `withLock`. Readers share the lock. Readers
+ * that arrive after a waiting writer queue behind it, so that the writer gets its turn.
  *
  * **Example** (Reading several files that a writer replaces together)
  *

@@ -22,8 +22,9 @@ export interface Options {
    * The time after which others can go on if this program dies. A longer time survives longer
    * failures of the network and the cluster. Default: 10 seconds.
    *
-   * The time for which a machine is suspended counts. A program's locks with the same `ttl` share
-   * one lease, so revoking it ends all of them. An idle lease stays listed until it expires.
+   * The `ttl` also runs while this machine is suspended. A program's locks with the same `ttl`
+   * share one lease, so revoking that lease ends all of them. A lease that no lock uses any more
+   * can stay in the list of leases until it expires.
    */
   readonly ttl?: Durations.Input
   /**
@@ -40,7 +41,7 @@ export interface Options {
   readonly wait?: Durations.Input
   /**
    * The time that work gets to stop if the lease can't be renewed: the work is interrupted this
-   * long before others can get the lock. At most half of `ttl`. Default: a fifth of it.
+   * long before others can get the lock. At most half of `ttl`. Default: a fifth of `ttl`.
    */
   readonly grace?: Durations.Input
   /**
@@ -69,7 +70,7 @@ export interface WorkOptions extends Options {
  */
 export interface Request {
   readonly store: Service
-  /** The word for the requested thing, such as "lock". */
+  /** The word for the requested thing in the names of tracing spans, such as "lock". */
   readonly noun: string
   readonly name: string
   readonly label: string
@@ -79,7 +80,10 @@ export interface Request {
   readonly waitMs: number
   /** The prefix of the request's key. */
   readonly prefix: string
-  /** The prefix of the keys that block this request. It waits until the earlier ones are gone. */
+  /**
+   * The prefix of the keys that conflict with this request. The request waits until all such keys
+   * that are older than its own are gone.
+   */
   readonly rivals: string
   /**
    * For a request for several locks: the queues of the other locks, which it joins at the same
@@ -154,7 +158,7 @@ export const requestProblem = (
   return label === undefined ? undefined : Arguments.value(label)?.replace(/^value/, "label")
 }
 
-/** The kinds of places in a queue. */
+/** The kind of a request: "write" needs the lock alone, and "read" shares it with other readers. */
 export type Kind = "write" | "read"
 
 /** Returns the request, or fails with the first problem of the options. */

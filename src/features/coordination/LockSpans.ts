@@ -25,7 +25,7 @@ export const tracing = <H extends { readonly token: number }, E extends { readon
     const waited = Effect.useSpan(`titan.${noun}.wait`, { attributes }, (span) =>
       acquire.pipe(
         Effect.map((held): Exit.Exit<H, E> => Exit.succeed(held)),
-        // With `wait: 0`, a taken lock is a normal result, so the span shows no error.
+        // With `wait: 0`, it is normal that others hold the lock, so the span shows no error.
         Effect.catchIf(({ _tag }) => _tag === "LockTimeout" && waitMs === 0, (e) => Effect.succeed(Exit.fail(e))),
         Effect.onExit((exit) => Effect.sync(() => Spans.noteError(span, exit)))
       ))

@@ -23,8 +23,8 @@ const keysPerName = 8
 const keysMax = 512
 
 /**
- * Reads a page. If the client's token may read only some keys, the servers refuse a range that
- * begins after the last of them. That refusal counts as the end of the list.
+ * Reads a page. If the client's access token may read only some keys, the servers refuse a range
+ * that begins after the last readable key. That refusal counts as the end of the list.
  */
 const readPage = (store: Service, prefix: string, { from, ...rest }: Rest) =>
   Effect.catchIf(

@@ -1,7 +1,7 @@
 /**
  * Takes permits of a semaphore: in the order of arrival, or at once for programs that don't wait.
  *
- * A waiter has a key below `waiting/`. When it is the first in the queue and enough permits are
+ * A waiter has a key below `waiting/`. When the waiter is first in the queue and enough permits are
  * free, it moves that key to `holding/`.
  */
 import * as Clock from "effect/Clock"
@@ -61,7 +61,7 @@ export class Seats {
   readonly #all: string
   readonly #permits: number
   readonly #take: number
-  /** The prefix of all keys that need one of these permits. */
+  /** The prefix of the holders' and waiters' keys. It ends with the total number of permits. */
   readonly #prefix: string
 
   constructor(request: Request, all: string, permits: number, take: number) {

@@ -4,9 +4,9 @@
 import * as Effect from "effect/Effect"
 
 /**
- * Makes `run` usable in a pipe. `at` is the index of its argument `work`. A call without that
- * argument returns a function that takes the work as an effect. Effect's `dual` can't do this,
- * because it moves only the first argument.
+ * Makes `run` usable in a pipe. `at` is the index of the argument of `run` that holds the work,
+ * such as the callback of `withLock`. A call without that argument returns a function that takes
+ * the work as an effect. Effect's `dual` can't do this, because it moves only the first argument.
  */
 export const piped = <Forms>(at: number, run: (...args: Array<never>) => unknown): Forms =>
   ((...args: ReadonlyArray<unknown>): unknown =>

@@ -1,4 +1,4 @@
-/** The text that names a program in lists, unless the program gives another one. */
+/** The default labels that identify a program, for example in the list of a lock's holders. */
 import * as Config from "effect/Config"
 import * as Effect from "effect/Effect"
 import { hostname } from "node:os"

@@ -42,8 +42,8 @@ export interface Permits {
 }
 
 /**
- * Waits for permits, and holds them until the scope closes. The caller has to end its work when
- * `lost` fails.
+ * Waits for permits, and holds them until the scope closes. The caller has to end its work when the
+ * result's `lost` fails, which means that the permits are lost.
  *
  * **Example** (One of two seats, for as long as the program runs)
  *
@@ -77,8 +77,9 @@ export const acquire = Effect.fnUntraced(function*(
 })
 
 /**
- * Runs work while this program has permits of a semaphore. What `Lock.withLock` says about the end
- * of the work is true here, too.
+ * Runs work while this program has permits of a semaphore. The permits are released when the work
+ * has ended. If they are lost earlier, the work is interrupted, and the call fails with `LockLost`,
+ * as with `Lock.withLock`.
  *
  * **Details**
  *

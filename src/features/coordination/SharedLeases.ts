@@ -5,6 +5,8 @@
  * A client's first lease is revoked when its last lock is released, because many programs take only
  * one lock. Later leases *rest* while no lock uses them: they have no keys and are not renewed, but
  * the next lock can reuse them. That lock then costs one request to take and one to release.
+ *
+ * A *user* of a lease is anything that needs it, such as a held lock or an attempt to get one.
  */
 import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
@@ -22,8 +24,9 @@ import { raceFiber } from "./FiberRace.ts"
 type GrantError = Effect.Error<ReturnType<Service["lease"]>>
 
 /**
- * The longest time by which a request for a lock is assumed to be delayed. A key that blocks such a
- * request (see `forbid`) can be deleted after this time.
+ * A request for a lock can reach the cluster after its caller has given up. The caller therefore
+ * writes a *blocking key* that makes the late request fail (see `forbid`). Requests are assumed to
+ * be at most this late, so a blocking key can be deleted after this time.
  */
 const lateMsMax = 600_000
 
@@ -31,8 +34,9 @@ const lateMsMax = 600_000
 const formerMax = 10
 
 /**
- * The most `ttl` values for which a client remembers that a lease has ended. It needs to know that,
- * because its first lease with a `ttl` is revoked after use, and only later ones may rest.
+ * The most `ttl` values for which a client remembers that a lease has ended. The client needs to
+ * know that, because its first lease with a `ttl` is revoked after use, and only later ones may
+ * rest.
  */
 const endedMax = 16
 
@@ -178,8 +182,8 @@ export class SharedLease {
   }
 
   /**
-   * Returns an id that no other user of a lease has or had. A backup that is restored twice can
-   * give the same numbers to two leases and to their keys, so the id also contains a time.
+   * Returns a new unique id for a user of the lease. The id contains a time as well as the lease's
+   * id, because a cluster that is restored from a backup can give out the same lease id again.
    */
   nextId({ id }: Pick<Lease, "id">): string {
     return `${id}-${this.#beganMs.toString(36)}-${++this.#numbers}`
@@ -253,7 +257,10 @@ export class SharedLease {
 
 const leasesOf = new WeakMap<Service, Leases>()
 
-/** Begins to use the client's lease with this time to live. Run `leave` at the end. */
+/**
+ * Adds a user to the client's lease with this time to live, and requests that lease if necessary.
+ * Call `leave` or `leaveAfter` on the result when done.
+ */
 export const enter = (store: Service, ttlMs: number): Effect.Effect<SharedLease> =>
   Effect.withFiber(({ context }) => {
     const leases = leasesOf.get(store) ?? new Leases()

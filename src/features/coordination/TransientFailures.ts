@@ -11,8 +11,8 @@ import { untilLevelPart } from "../../services/errors/Refusal.ts"
 export type RequestError = RangeError | WriteError
 
 /**
- * Returns whether the servers have not agreed on the feature level that the request needs. In a new
- * cluster, that takes until its last server has started.
+ * Returns true if a request failed because the servers have not yet agreed on the feature level
+ * that it needs. In a new cluster, they agree only once the last server has started.
  */
 export const isNotReady = (
   error: { readonly _tag: string; readonly reason?: unknown; readonly part?: unknown }

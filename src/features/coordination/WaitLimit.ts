@@ -6,8 +6,9 @@ import { isPassing, retrying, waitWarning, type Warn } from "../../services/retr
 import { monotonicMs } from "../../services/time/MonotonicClock.ts"
 
 /**
- * The extra time that a request gets after the caller's wait is over, so that its answer can still
- * say how the wait ended. The caller may then wait another `releaseMsMax` for the end of its lease.
+ * The extra time that a request gets after the caller's time to wait is over, because the answer
+ * may still say that the caller got the lock. If no answer comes, the cleanup of the attempt can
+ * take another `releaseMsMax`.
  */
 const answerMs = 1000
 
@@ -40,7 +41,7 @@ export class Patience {
     return Math.ceil(this.beganMs + this.#waitMs - this.nowMs)
   }
 
-  /** True if the time to wait is used up, so the caller takes only what is free right now. */
+  /** True if the time to wait is used up, so the caller gets a lock only if it is free now. */
   get isOver(): boolean {
     return this.#waitMs !== Infinity && this.leftMs <= 0
   }

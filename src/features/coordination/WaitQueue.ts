@@ -1,7 +1,7 @@
 /**
  * A program's place in the queue of a lock. The place is a key, and the keys' `createRevision`
- * gives the order of arrival. Every attempt has its own key. At the end, it retries the deletion of
- * that key until the cluster confirms it.
+ * gives the order of arrival. Every attempt to get the lock has its own key. When the program gives
+ * up its place, it retries the deletion of that key until the cluster confirms it.
  */
 import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -79,9 +79,10 @@ export class Place {
   }
 
   /**
-   * Writes the place's key if the request's conditions and `others` hold, and reads the queue. If
-   * the caller doesn't wait, the key is written only if there are no rivals. The operations `also`
-   * run in the same transaction. It is safe to retry.
+   * Writes the place's key if the request's conditions and the further conditions `others` hold,
+   * and reads the queue. If the caller doesn't wait (`waitMs` is 0), the key is written only if no
+   * conflicting place exists. The operations `also` run in the same transaction. The call is safe
+   * to retry.
    */
   join(
     others: ReadonlyArray<Txn.Condition> = [],
@@ -239,6 +240,8 @@ export const nextChange = (
     return Effect.raceFirst(changed, late)
   })
 
-/** Waits until a key is deleted, as `nextChange` does. */
+/**
+ * Waits until a key is deleted. Like `nextChange`, it can end early, so read the key afterwards.
+ */
 export const awaitDeletion = (store: Service, key: string, from: number): Effect.Effect<void> =>
   nextChange(store, { key }, "delete", from)

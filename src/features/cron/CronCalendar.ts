@@ -1,6 +1,6 @@
 /**
- * Finds the dates and times that a cron expression names, without a time zone. All values are in
- * milliseconds, as if the clock on the wall showed UTC.
+ * Finds the dates and times that a cron expression names, without a time zone. A local date and
+ * time (`wallMs`) is given in milliseconds since 1970, computed as if it were UTC.
  */
 import type { Cron } from "effect/Cron"
 

@@ -1,7 +1,7 @@
 /**
- * Decides which run of a job is next. Every program that has the job is a *copy* of it. All copies
- * decide alike, because the job's state is in the store. An *occurrence* is a time that the
- * schedule names.
+ * Decides which run of a job is next. Each program that has called `CronJob.run` for the job is a
+ * *copy*. All copies decide alike, because the job's state is in the store. An *occurrence* is a
+ * time that the schedule names.
  */
 import type { Begun, Job, Run } from "./CronRecords.ts"
 import { Occurrences, type StoredSchedule } from "./CronSchedule.ts"
@@ -40,8 +40,8 @@ const toRestart = ({ job, running, unstarted }: Situation, { restarts }: Policy)
 
 /** Returns the occurrences that are due and have not run, the latest last. */
 export const findMissed = ({ doneUntil, left = [] }: Job, occurrences: Occurrences, max: number, nowMs: number) =>
-  // Sort, because `left` also holds runs that were requested with `CronJob.start`, and such a run
-  // can be later than a due occurrence of the schedule.
+  // `left` lists runs that have yet to start. Sort, because it also holds runs that were requested
+  // with `CronJob.start`, and such a run can be later than a due occurrence of the schedule.
   [...left, ...occurrences.between(doneUntil, nowMs, max)].toSorted((a, b) => a - b).slice(-max)
 
 export const decide = (
@@ -82,13 +82,13 @@ export const started = (situation: Situation, policy: Policy, run: Begun): Job =
   }
 }
 
-/** Returns the job's pending occurrences (`left`) without those up to `at`. */
+/** Returns `left`, the job's list of runs that have yet to start, without the times up to `at`. */
 const leftAfter = ({ left = [] }: Job, at: number): Pick<Job, "left"> => ({ left: left.filter((one) => one > at) })
 
 /**
  * Returns the job with the start of a run undone, so that another copy starts it. This is for a
- * program that stops before the run's work has begun. If the start was a restart, the run stays
- * interrupted.
+ * program that stops before the run's work has begun. If the run had been interrupted and this
+ * start was its restart, the job is unchanged, so the run still counts as interrupted.
  */
 export const givenBack = (job: Job, { at, number, starts }: Run): Job =>
   starts > 1 ? job : {

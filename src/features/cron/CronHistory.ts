@@ -1,4 +1,7 @@
-/** Reads jobs with their past and planned runs. */
+/**
+ * Reads scheduled jobs with their past and planned runs. A program *has* a job while its call of
+ * `CronJob.run` for that job is active.
+ */
 import * as Clock from "effect/Clock"
 import * as Cron from "effect/Cron"
 import * as Effect from "effect/Effect"
@@ -46,7 +49,10 @@ export interface JobStatus {
   readonly timeZone: string
   readonly last: PastRun | undefined
   readonly isPaused: boolean
-  /** `undefined` if the job does not run, because it is paused or no program has it. */
+  /**
+   * `undefined` if the job does not run, because it is paused or no program is calling
+   * `CronJob.run` for it.
+   */
   readonly next: Date | undefined
   /**
    * The latest run that is due but has not begun. It waits for the previous run, for the end of a
@@ -54,8 +60,8 @@ export interface JobStatus {
    */
   readonly due: Date | undefined
   /**
-   * The option `label` of each program that has the job. `undefined` if the job comes from version
-   * 0.1.0, whose programs are not known.
+   * The option `label` of each program that has the job. `undefined` if the job was last written by
+   * Titan 0.1.0, whose programs don't register themselves.
    */
   readonly programs: ReadonlyArray<string> | undefined
 }
@@ -121,7 +127,10 @@ const timeMax = 253_402_300_800_000
 const isSound = ({ doneUntil, left = [], schedule }: Records.Job): boolean =>
   Cron.parse(schedule)._tag === "Success" && [doneUntil, ...left].every((ms) => Math.abs(ms) < timeMax)
 
-/** Returns the status of each job among these keys, in the order of their names. */
+/**
+ * Returns the status of each job below the prefix `jobs`, in the order of their names.
+ * `programKeys` is the prefix below which the programs that have these jobs register themselves.
+ */
 const statuses = Effect.fnUntraced(
   function*(store: Service, jobs: string, programKeys: string): Effect.fn.Return<ReadonlyArray<JobStatus>, RangeError> {
     const nowMs = yield* Clock.currentTimeMillis

@@ -2,7 +2,8 @@
  * Jobs that run on a schedule: once for each time, on any machine that is up.
  *
  * Every copy of a program calls {@link run}. At each time of the schedule, one of them runs the
- * job. No copy has a special role, so the job goes on when any of them dies.
+ * job. No copy has a special role, so the job goes on when any of them dies. A program *has* a job
+ * while its call of {@link run} is active.
  *
  * @since 0.2.0
  */
@@ -45,10 +46,12 @@ export type { Run } from "./CronRun.ts"
  *
  * A run starts when the clocks of a copy and of the cluster's leader have both reached its time.
  *
- * If both clocks were more than 3 hours ahead and are set back, the job goes on after ten minutes.
- * It then runs a second time for the times that it had already run too early.
+ * If both clocks were more than 3 hours ahead and are then corrected, the job goes on after ten
+ * minutes. Runs that happened too early because of the wrong clocks are repeated when their time
+ * really comes.
  *
- * After a copy has died during a run, the next run may wait for `ttl`.
+ * After a copy has died during a run, the next run may have to wait until that copy's lease expires
+ * (the option `ttl`).
  *
  * **Example** (Making a report each night)
  *
@@ -96,7 +99,7 @@ export const runs = (
  *
  * **Gotchas**
  *
- * A job runs only while a program has it, which {@link list} shows.
+ * A job runs only while a program is calling {@link run} for it. {@link list} shows those programs.
  *
  * **Example** (The next run)
  *
@@ -151,8 +154,8 @@ export const list: Effect.Effect<ReadonlyArray<History.JobStatus>, RangeError, K
  *
  * A run in progress is interrupted. Programs that still have the job create it again.
  *
- * The new job has no record of past runs. A program whose clock is behind can therefore repeat
- * recent runs that it has not seen.
+ * A job that is created again has no record of past runs. A program whose clock is behind can
+ * therefore repeat recent runs, unless it saw them before the deletion.
  *
  * **Example** (Deleting a job that no program has any more)
  *
@@ -251,8 +254,8 @@ const setPaused = (isPaused: boolean) =>
 export const pause: (name: string) => Effect.Effect<boolean, RequestError, KeyValueClient> = setPaused(true)
 
 /**
- * Lets a paused job go on. Runs that it has missed are made up for as the option `missed` says, by
- * default the latest one. Returns false if there is no such job.
+ * Lets a paused job go on. The option `missed` sets how many of the runs that it has missed are
+ * started late, by default only the latest. Returns false if there is no such job.
  *
  * **Example** (After maintenance)
  *

@@ -25,15 +25,15 @@ export interface Options extends Pick<Request.WorkOptions, "ttl" | "grace"> {
    * The time zone of the schedule, such as `"Europe/Berlin"`. Default: the zone of the `Cron`, or
    * UTC.
    *
-   * When the zone's clocks change, a schedule whose hour begins with `*`, or lists all hours,
-   * follows the new time. For other schedules, a skipped 2:30 runs at 3:30, and a repeated time
-   * runs once.
+   * When the zone's clocks change, as for summer time, a schedule whose hour begins with `*`, or
+   * lists all hours, runs whenever the clocks show a matching time. For other schedules, a skipped
+   * 2:30 runs at 3:30, and a repeated time runs once.
    */
   readonly timeZone?: string
   /**
-   * The most missed runs that are started late. A run is missed if no copy was up at its time, or
-   * the previous run took too long. Default: 1, the latest one. With 0, a run starts at most a
-   * minute late.
+   * The most missed runs that are started late. A run is missed if no copy of the program was up at
+   * its time, or the previous run took too long. Default: 1, the latest one. With 0, a run starts
+   * at most a minute late.
    */
   readonly missed?: number
   /**
@@ -43,9 +43,9 @@ export interface Options extends Pick<Request.WorkOptions, "ttl" | "grace"> {
   readonly overlap?: "wait" | "skip" | "parallel"
   /**
    * How often another copy of the program may start a run again after the copy that ran it has
-   * died, or was cut off for longer than `ttl`. Default: 0, so each run starts at most once. With
-   * more, a run can be repeated although it has ended, because a copy that is cut off can't record
-   * the end.
+   * died, or was cut off for longer than `ttl`. Default: 0, so each run starts at most once. Above
+   * 0, even a run that has ended can be repeated, because a copy that is cut off can't record the
+   * end.
    */
   readonly restarts?: number
   /**
@@ -58,12 +58,13 @@ export interface Options extends Pick<Request.WorkOptions, "ttl" | "grace"> {
    * The longest time for which a run may last. Then its work is interrupted, and the run has
    * failed. Default: no limit.
    *
-   * With promises, a function that ignores its `signal` can overlap with the next run.
+   * In the promise API, work that ignores its abort `signal` keeps running, and can overlap with
+   * the next run.
    */
   readonly timeLimit?: Durations.Input
   /**
-   * Names this copy in the list of runs. Default: the environment variable `HOSTNAME`, or else the
-   * process and its machine.
+   * Names this program in the list of runs. Default: the environment variable `HOSTNAME`, or else
+   * the process and its machine.
    */
   readonly label?: string
 }

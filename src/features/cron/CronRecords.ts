@@ -1,5 +1,6 @@
 /**
- * The keys of jobs and their runs, and the values that they have.
+ * The keys and values that store scheduled jobs and their runs. An *occurrence* is a time that a
+ * job's schedule names.
  *
  * | key | value |
  * | --- | --- |
@@ -7,13 +8,15 @@
  * | `_titan/cron/jobs/NAME/TIME` | a run in progress, on the lease of the machine that runs it |
  * | `_titan/cron/jobs/NAME/paused` | exists while the job is paused |
  * | `_titan/cron/runs/NAME/SLOT` | a past or present run. The slots are used in turn |
- * | `_titan/cron/programs/NAME/ID~MARK` | the label of a program that has the job. Belongs to its lease. The mark stands for its schedule; earlier versions write none |
+ * | `_titan/cron/programs/NAME/ID~MARK` | the label of a program that runs the job, on its lease |
+ *
+ * `MARK` is a hash of that program's schedule. Earlier versions of Titan write no `~MARK`.
  *
  * A run whose record has no end is in progress if its key `…/NAME/TIME` exists. Otherwise, its
  * machine has died.
  *
- * Earlier versions of Titan take the key `paused` for a run in progress. So they start no run
- * either while the job is paused, unless runs may overlap.
+ * Earlier versions of Titan don't know the key `paused`, and mistake it for a run in progress. So
+ * they too start no run while the job is paused, unless runs may overlap.
  */
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
@@ -55,13 +58,15 @@ export const Job = Schema.Struct({
    */
   left: Schema.optionalKey(Schema.Array(Schema.Int)),
   /**
-   * The id of the timeline in which the job was last changed. A restore or recovery starts a new
-   * timeline, so another id reveals one. Version 0.1.0 deletes this field.
+   * The id of the cluster's *timeline* when the job was last changed. Each restore or recovery
+   * starts a new timeline, so an id that differs from the current one shows that one has happened
+   * since. Version 0.1.0 deletes this field.
    */
   timeline: Schema.optionalKey(Schema.String),
   /**
-   * True if the program that last changed the job registers itself below `programs/`. Version 0.1.0
-   * doesn't, so without this flag, the list of the job's programs may be incomplete.
+   * True if the program that last changed the job registers itself below `programs/`. Programs of
+   * version 0.1.0 don't register, so without this flag, the list of the job's programs may be
+   * incomplete.
    */
   isListed: Schema.optionalKey(Schema.Boolean)
 })

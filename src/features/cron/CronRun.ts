@@ -1,4 +1,4 @@
-/** Runs a job. The Effect API and the other interfaces share this code. */
+/** Runs a job. `CronJob.run` and the promise API share this code. */
 import type * as Cron from "effect/Cron"
 import * as Data from "effect/Data"
 import * as Duration from "effect/Duration"
@@ -45,9 +45,9 @@ const spanOf = ({ at, name, starts, token }: Run) => ({
 })
 
 /**
- * Runs a job at each time of its schedule. When the program is asked to stop, it begins no more
- * runs, and this effect ends when its last run does. The work can call `finish` to have the run
- * recorded as finished even if it was interrupted meanwhile.
+ * Runs a job at each time of its schedule. When the program is asked to stop, no more runs begin,
+ * and this effect ends once the runs in progress have ended. The work can call its argument
+ * `finish` to have the run recorded as finished even if it was interrupted meanwhile.
  */
 export const run = <A, E, R>(
   name: string,

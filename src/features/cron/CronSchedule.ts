@@ -1,5 +1,5 @@
 /**
- * Schedules as they are stored, and their occurrences.
+ * Schedules as they are stored, and their *occurrences*: the times at which a job is due.
  *
  * When the clocks of the time zone change, occurrences follow cron(8). A schedule whose hour is `*`
  * uses the new time at once. With fixed hours, a time that comes twice counts once, and a skipped
@@ -78,7 +78,10 @@ const checkTimeZone = (given: string | undefined): Result.Result<string, string>
     : Result.fail(`there is no time zone ${JSON.stringify(given)}; use a name such as "Europe/Berlin", or "+02:00"`)
 }
 
-/** `between` steps forward through at most this many occurrences, then searches from the end. */
+/**
+ * `Occurrences.between` needs the latest occurrences of a range. It steps forward through at most
+ * this many, and then searches backward from the end of the range instead.
+ */
 const stepsMax = 100
 
 /** An upper bound for how far a time zone's clocks move in one change. */

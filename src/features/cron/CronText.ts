@@ -2,7 +2,10 @@
 import * as Cron from "effect/Cron"
 import * as Result from "effect/Result"
 
-/** The shorthands of crontab(5). They are stored expanded, so that every version reads them. */
+/**
+ * The shorthands of crontab(5). They are stored expanded, so that every version of Titan can read
+ * them.
+ */
 const names: Readonly<Record<string, string>> = {
   "@yearly": "0 0 1 1 *",
   "@annually": "0 0 1 1 *",

@@ -1,7 +1,8 @@
 /**
- * The transactions that change a job. Each applies only if the revision of the job's key is
- * unchanged, and also reads the job's keys back. So a transaction can be retried until it is
- * answered, and takes effect at most once.
+ * The transactions that change a job. Each applies only if the job's key still has the revision
+ * that this program last saw in its *view*, a local copy of the job's keys. So a transaction can be
+ * retried until it is answered, and takes effect at most once. Each also reads the job's keys back
+ * to refresh the view.
  */
 import * as Effect from "effect/Effect"
 import * as Txn from "../../layers/kv/client/Txn.ts"
@@ -15,9 +16,7 @@ import type { CronView } from "./CronView.ts"
 
 /** A run that this program has started. */
 export interface Started extends Records.Begun {
-  /**
-   * The key that marks the run as in progress. It exists while the run lasts and its lease is held.
-   */
+  /** The key that marks the run as in progress. It is deleted when the run or its lease ends. */
   readonly key: string
   /** The revision at which the run was started. */
   readonly token: number
@@ -84,8 +83,8 @@ export class CronTransactions {
   }
 
   /**
-   * Resumes a job after a restore or recovery. Runs that were due before it are skipped with a
-   * warning, because they may have run already.
+   * Resumes a job after a restore or recovery. Runs that were due before that event are skipped
+   * with a warning, because they may have run already.
    */
   readonly proceed = Effect.fnUntraced({ self: this }, function*(this: CronTransactions) {
     const { job, timeline } = this.#view

@@ -30,11 +30,14 @@ export class CronView {
   job: Records.Job | undefined
   /** The revision of the job's key, or 0. */
   jobRevision = 0
-  /** The job's `doneUntil` when it was last seen. It is kept if the job is deleted. */
+  /**
+   * The time up to which the job had run (`doneUntil`) when it was last seen. It is kept if the job
+   * is deleted.
+   */
   lastDoneUntil = -Infinity
   /**
-   * The timeline in which this state was read. A restore or recovery starts a new timeline.
-   * `undefined` in a cluster with servers of version 0.1.0.
+   * The cluster's timeline when this state was read. A timeline is the store's history from one
+   * restore or recovery to the next. `undefined` in a cluster with servers of version 0.1.0.
    */
   timeline: Timeline | undefined
   readonly #isStale = Latch.makeUnsafe()
@@ -58,7 +61,10 @@ export class CronView {
     this.#patience = patience
   }
 
-  /** True once the job's keys have been read from the store. `expect` can reset it. */
+  /**
+   * True once the job's keys have been read from the store. It is false again after `expect` has
+   * discarded the view.
+   */
   get isKnown(): boolean {
     return this.#revision >= 0
   }
@@ -91,7 +97,7 @@ export class CronView {
       : { job, isPaused: this.#isPaused, running: new Set([...this.#running.keys(), ...this.#performed]), unstarted }
   }
 
-  /** Runs `performance`, and counts the run for the time `at` as in progress until it has ended. */
+  /** Counts the run for the time `at` as in progress while `performance` executes that run. */
   whilePerforming<A, E, R>(at: number, performance: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> {
     return Effect.suspend(() => {
       this.#performed.add(at)

@@ -1,7 +1,7 @@
 /**
- * The worker that runs a job in one program, called a *copy*. At each time of the schedule, all
- * copies try to start the run with one transaction, and one of them succeeds. No copy has a special
- * role, so a copy that dies delays nothing.
+ * The worker that runs a job in one program. Each program with such a worker is a *copy*. At each
+ * time of the schedule, all copies try to start the run with one transaction, and one of them
+ * succeeds. No copy has a special role, so a copy that dies delays nothing.
  */
 import * as Cause from "effect/Cause"
 import * as Clock from "effect/Clock"
@@ -180,9 +180,9 @@ class Worker<E, R> {
     if (decision._tag !== "Wait") return
     const waitMs = Math.ceil(decision.ms)
     const pauseMs = Math.min(lookMs, waitMs)
-    // `restMs` is the wait that remains after this pause, which a test's clock may skip. Let it
-    // skip nothing if `doneUntil` is far in the future, because only repeated checks detect that
-    // the clocks were set back.
+    // `restMs` is the wait that remains after this pause. A test's simulated clock may skip that
+    // much time at once. Allow no skip if the job has already run for times far in the future
+    // (`doneUntil`), because only repeated checks detect that the clocks were set back.
     const restMs = isFuture(situation.job.doneUntil, yield* ownTimeMs) ? 0 : waitMs - pauseMs
     const pause = TestHooks.of(this.#store).pause(pauseMs, () => restMs)
     const alarm = yield* Effect.forkChild(Effect.map(pause, () => changed.openUnsafe()), { startImmediately: true })
@@ -228,7 +228,8 @@ class Worker<E, R> {
   readonly #register = Effect.fnUntraced({ self: this }, function*(this: Worker<E, R>) {
     const { lease } = yield* RcRef.get(this.#claimants)
     // If the job was deleted or lost with its cluster, it is created again here. Carry over the
-    // last known `doneUntil`, or a clock that is behind would make the new job repeat runs.
+    // time up to which it had run (`doneUntil`). Otherwise, a clock that is behind would make the
+    // new job repeat runs.
     const doneUntil = Math.min(this.#view.lastDoneUntil, yield* laterMs(lease))
     yield* this.#changes.register(this.#options.schedule, Math.max(doneUntil, yield* this.#now(lease)))
   })
@@ -251,9 +252,9 @@ class Worker<E, R> {
   readonly #attempt = Effect.fnUntraced({ self: this }, function*(this: Worker<E, R>, decided: Decided) {
     const { giveUp, lease, nextId } = yield* RcRef.get(this.#claimants)
     const nowMs = yield* this.#now(lease)
-    // Check that the cluster was not restored since the view was read. This read also keeps the
-    // start from being sent while there is no quorum. Such a start could commit much later, after
-    // this program has exited.
+    // Check that the cluster was not restored since the view was read. This read needs a quorum, so
+    // it also holds back the transaction that starts the run during an outage. That transaction
+    // could otherwise commit much later, after this program has exited.
     const isPresent = this.#view.expect(yield* untilAnswered(this.#store.timeline))
     if (!isPresent) return void (yield* Deferred.succeed(decided, Decision.again))
     const { situation } = this.#view
@@ -283,8 +284,9 @@ class Worker<E, R> {
   }, Effect.scoped)
 
   /**
-   * Runs the work, and records how it ended. A run without that record counts as interrupted. So
-   * the write is retried even through an outage that outlasts the lease, unless this program stops.
+   * Runs the work, and records how it ended. A run without a recorded end counts as interrupted. So
+   * unless this program is stopping, it keeps trying to record the end, even after its lease has
+   * expired in an outage.
    */
   readonly #perform = Effect.fnUntraced({ self: this }, function*(this: Worker<E, R>, started: Started, lease: Lease) {
     const { graceMs, name, restarts } = this.#options
@@ -337,8 +339,9 @@ const atStop = <E>(store: Service, request: Effect.Effect<void, E>): Effect.Effe
   Effect.ignore(briefly(store, request))
 
 /**
- * Runs one copy of a job. Fails only if the store refuses the job. When `requested` completes, no
- * more runs begin here, and this ends with the last one.
+ * Runs one copy of a job. Fails only if the store refuses the job. `requested` completes when the
+ * program is asked to stop. Then this copy begins no more runs, and the effect ends once its runs
+ * in progress have ended.
  */
 export const run = <E, R>(
   options: Options,

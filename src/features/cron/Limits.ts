@@ -30,12 +30,11 @@ export const plannedMax = 10_000
  */
 export const retryMs = 5000
 
-/** A program warns if its clock differs from the leader's by more milliseconds than this. */
+/** A program warns if its clock is ahead of the leader's by more milliseconds than this. */
 export const clockMsWarn = 10_000
 
 /**
- * The milliseconds for which a stopping program waits for the cluster to record the end of a run.
- * If the program stops without being interrupted, it also waits for as long as the run's lease
- * lasts.
+ * A program that is asked to stop keeps trying to record the end of a run until the run's lease is
+ * lost, and then for this many more milliseconds.
  */
 export const stopMsMax = 2000

@@ -4,9 +4,7 @@ import * as Option from "effect/Option"
 
 const dayMs = 86_400_000
 
-/**
- * The changes of a zone's clocks are searched for one period of this length at a time, and cached.
- */
+/** Time is divided into periods of this length. A zone's clock changes are cached per period. */
 const periodMs = 32 * dayMs
 
 /** A span of time with a constant offset from UTC. `toMs` is exclusive. */
@@ -57,7 +55,7 @@ export class ZoneOffsets {
     return [...found, { fromMs, toMs: startMs + periodMs, offsetMs }]
   }
 
-  /** Returns the first millisecond with another offset than `fromMs`. */
+  /** Returns the first millisecond whose offset differs from the offset at `fromMs`. */
   #changeWithin(fromMs: number, toMs: number): number {
     const offsetMs = this.offsetMs(fromMs)
     let before = fromMs

@@ -92,7 +92,7 @@ export class ClusterKeys {
     return `${this.shard(shard).inbox}${ordered(requestId)}/`
   }
 
-  /** The index key of a request with a primary key. */
+  /** The key below `index/` that holds the id of the request with this primary key. */
   byPrimaryKey(primaryKey: string): string {
     return `${this.#index}k${shortened(primaryKey)}`
   }

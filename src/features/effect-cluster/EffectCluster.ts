@@ -42,9 +42,9 @@ export interface Options {
   readonly name?: string
   /**
    * Deletes each request this long after its final reply, such as `"1 day"`. By default, requests
-   * are kept, because a duplicate gets the reply of the first request only while that is stored.
-   * Requests of workflows and cron jobs are always kept. The time of an outage does not count,
-   * unless the runners restart.
+   * are kept forever, because a duplicate request gets the original's reply only while the original
+   * is stored. Requests of workflows and cron jobs are always kept. An outage of the store doesn't
+   * count towards this time, unless the runners restart.
    */
   readonly retention?: Durations.Input
 }
@@ -68,7 +68,10 @@ const makeRunners = Effect.fnUntraced(function*(options: Options) {
 
 type Messages = MessageStorage.MessageStorage["Service"]
 
-/** Wraps the storage to tell `inboxes` of each request that another runner sends to this one. */
+/**
+ * Wraps the storage to tell `inboxes` of each request that another runner sends to this one. The
+ * next poll then reads that shard's inbox without first checking whether it has new messages.
+ */
 const announcing = (inboxes: Inboxes, storage: Messages): Messages => ({
   ...storage,
   registerReplyHandler: (message) =>
@@ -106,7 +109,8 @@ const makeMessages = Effect.fnUntraced(function*(options: Options, locks?: Shard
  * Polls, lock refreshes and the delivery of messages write nothing.
  *
  * `MessageStorage.withTransaction` writes all messages and replies of a handler together, in one
- * entry. They must fit into one transaction of the store, which has room for about thirty.
+ * entry. They must fit into one transaction of the store, which has room for about thirty messages
+ * or replies.
  *
  * A call fails with `PersistenceError` if its request is no longer stored, as after a restored
  * backup. The request may have run.
@@ -114,15 +118,17 @@ const makeMessages = Effect.fnUntraced(function*(options: Options, locks?: Shard
  * **Gotchas**
  *
  * A process that was paused can go on for a moment after another runner has got its shards. The
- * storage then refuses its replies, and gives it no messages. What its handlers do elsewhere, and
- * work that can't be interrupted, need a fencing token.
+ * storage then refuses its replies, and gives it no messages. The storage can't stop what its
+ * handlers do in other systems, or work that can't be interrupted, so protect those with a fencing
+ * token.
  *
  * All messages are in the memory of Titan's servers. Set `retention`, or use Effect's
- * `MessageRetention` for single entity types. It needs `effect` 4.1.3. A message or reply can be as
- * large as a value of the store, by default 1 MiB.
+ * `MessageRetention` for single entity types. `MessageRetention` needs `effect` 4.1.3. A message or
+ * reply can be as large as a value of the store, by default 1 MiB.
  *
- * While the store is full, replies wait. After SIGTERM, work continues elsewhere within a few
- * seconds. After a crash, `shardLockExpiration` starts again if Titan elects a new leader.
+ * While the store is full, replies wait. After a runner gets SIGTERM, other runners continue its
+ * work within a few seconds. After a runner crashes, they wait for up to `shardLockExpiration`, and
+ * that wait starts again if Titan elects a new leader meanwhile.
  *
  * **Example** (A runner that stores its messages in Titan)
  *
@@ -181,7 +187,8 @@ export const layerRunnerStorage = (
 
 /**
  * Provides only `MessageStorage`, for programs that keep their runners elsewhere. It doesn't know
- * the owners of the shards, so it can't refuse the replies of a former one. Prefer `layerStorage`.
+ * the owners of the shards, so it can't refuse the replies of a former owner. Prefer
+ * `layerStorage`.
  *
  * **Example** (A program with a single runner)
  *

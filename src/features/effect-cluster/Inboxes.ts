@@ -1,12 +1,13 @@
 /**
- * Reads the messages that wait for the owner of a shard.
+ * Reads the messages that wait for the owner of a shard. They are stored in the shard's *inbox*, a
+ * range of keys that Effect's `Sharding` polls through this class.
  *
- * A poll first reads the *heads*: one key per shard that is written with each message. That shows
- * which shards got messages since the last poll. Only their inboxes are read, each from the
- * revision that its last read reached. If another runner has told this process of a new request (an
- * *announcement*), that request's inbox is read at the same time as the heads. Only the owner of a
- * shard reads its inbox, so deliveries are tracked in this process's memory, and nothing is
- * written.
+ * A poll first reads the *heads*: each shard has one such key, which is rewritten whenever the
+ * shard gets a message. The heads show which shards got messages since the last poll. Only their
+ * inboxes are read, each from the revision that its last read reached. If another runner has told
+ * this process of a new request (an *announcement*), that request's inbox is read at the same time
+ * as the heads. Only the owner of a shard reads its inbox, so deliveries are tracked in this
+ * process's memory, and nothing is written.
  */
 import * as Clock from "effect/Clock"
 import type * as Envelope from "effect/cluster/Envelope"
@@ -83,8 +84,8 @@ export class Inboxes {
    */
   readonly #announced = new Set<string>()
   /**
-   * Asks `Sharding` for another poll. It is `undefined` until the first announcement from another
-   * runner passes it to `announce`.
+   * Asks `Sharding` for another poll. It is `undefined` until another runner first sends a request
+   * to this one, because only those calls of `announce` provide it.
    */
   #poll: Effect.Effect<void> | undefined
   readonly #oneAtATime = Semaphore.makeUnsafe(1).withPermits(1)

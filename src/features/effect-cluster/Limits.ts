@@ -25,10 +25,10 @@ export const retentionBatch = 1000
 export const retentionStartMs = 60_000
 
 /**
- * The lease of the shard locks lasts for this share of `shardLockExpiration`. The remaining time
- * lets the other runners notice that a runner is gone, and take its shards.
+ * The lease of the shard locks lasts for this fraction of Effect's setting `shardLockExpiration`.
+ * The remaining time lets the other runners notice that a runner is gone, and take its shards.
  */
 export const leaseShare = 5 / 6
 
-/** The longest time between two comparisons of the shard locks with the store, in milliseconds. */
+/** The milliseconds after which a runner checks again that the store still has its shard locks. */
 export const verifyMs = 5000

@@ -22,10 +22,13 @@ type Storage = MessageStorage.MessageStorage["Service"]
 
 /**
  * Returns true if a caller should get an error when its request is no longer stored. Two kinds of
- * callers should not. The first is an entity: when the store is replaced, its runner loses all
- * shards and the entity runs again anyway, and an error could make it store a reply of its own
- * before that. The second is a caller in a pending transaction, whose request is stored only at the
- * commit.
+ * callers should not.
+ *
+ * The first is an entity that calls another entity. After a restore of the store, its runner loses
+ * all shards, and the entity handles its own request again anyway. An error could make the entity
+ * store a reply to that request first.
+ *
+ * The second is a caller in a pending transaction, whose request is stored only at the commit.
  */
 const needsAnswer = (context: Context.Context<never>): boolean =>
   Option.isNone(Context.getOption(context, Entity.CurrentAddress)) &&

@@ -87,7 +87,8 @@ export class Mail {
 
   /**
    * Writes a change. While the store is full, a reply is retried for as long as this process serves
-   * its shard. If the write failed instead, the entity would run the request again and again.
+   * its shard. Without these retries, the write would fail, and the entity would run the request
+   * again and again.
    */
   #write(change: Change): Effect.Effect<boolean, KeyValueClient.WriteError | KeyValueClient.RangeError> {
     const { deletes = [], puts = [], removes = [], shards = [] } = change

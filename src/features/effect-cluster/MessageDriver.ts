@@ -18,9 +18,9 @@ import { persistent } from "./StorageErrors.ts"
 const together = { concurrency: 128 } as const
 
 /**
- * The error of a reply to a request that another runner owns. Entities handle it, although the
- * types of the storage don't mention it: they leave the request to its owner. After a
- * `PersistenceError`, they would run it again.
+ * Fails `saveReply` when another runner owns the request's shard. The storage's types don't list
+ * this error, but entities handle it by leaving the request to the shard's owner. After a
+ * `PersistenceError`, they would run the request again.
  */
 const notAssigned = ({ entityId, entityType, shardId }: Envelope.PartialRequestEncoded["address"]) =>
   Effect.fail(

@@ -22,7 +22,10 @@ const decoder = new TextDecoder()
 const isAt = ({ address }: Envelope.PartialRequestEncoded, { entityId, entityType }: Address): boolean =>
   address.entityType === entityType && address.entityId === entityId
 
-/** Returns the lowest reply id that can have this timestamp, in the form that keys use. */
+/**
+ * Returns the lowest reply id that can have this timestamp, encoded as in keys. Reply ids are
+ * snowflake ids, whose upper bits hold their time.
+ */
 const cutoff = (timestamp: number): string => {
   const range = 2 ** 41
   const sinceEpoch = Math.min(Math.max(Math.ceil(timestamp) - Snowflake.constEpochMillis, -range), range - 1)
@@ -90,7 +93,10 @@ export class MessageRemoval {
     })
   }
 
-  /** Deletes the replies of a request and delivers it again, if `expected` is its last reply. */
+  /**
+   * Deletes the replies of a request, and has the request delivered again. If `expected` is given
+   * and is not the id of the last reply, it does nothing.
+   */
   clearReplies(requestId: string, expected?: string) {
     return Effect.gen({ self: this }, function*() {
       const { keys } = this.#mail
@@ -116,7 +122,10 @@ export class MessageRemoval {
     })
   }
 
-  /** Deletes completed requests, the oldest first. Keeps replies stored after `maxRevision`. */
+  /**
+   * Deletes completed requests, the oldest first. Keeps those whose final reply was stored after
+   * `maxRevision`.
+   */
   deleteProcessed(entityType: string, completedBefore: number, limit: number, maxRevision?: number) {
     return Effect.gen({ self: this }, function*() {
       const { keys, store } = this.#mail
@@ -129,7 +138,7 @@ export class MessageRemoval {
         const { succeeded } = yield* store.txn(
           Txn.if(...some.map(({ key }) => Txn.exists(key))).then(...some.flatMap(({ key, value }) => {
             // The value is "ID INDEX_KEY". Split at the first space, because only the index key can
-            // contain more.
+            // contain spaces.
             const [requestId = ""] = decoder.decode(value).split(" ", 1)
             const index = decoder.decode(value).slice(requestId.length + 1)
             // If this request was cleared, its index key may belong to a later request with the
@@ -138,8 +147,9 @@ export class MessageRemoval {
             return [Txn.delete(key), unindex, Txn.delete({ prefix: keys.mail(requestId) })]
           }))
         )
-        // The transaction fails if one of these requests was reset meanwhile. It then deletes none
-        // of them, and leaves the rest to the next call.
+        // The transaction fails if one of these requests was reset (see `clearReplies`) or deleted
+        // meanwhile. It then deletes none of them, and a later call deletes those that are still
+        // completed.
         if (succeeded) deleted += some.length
       }
       return deleted

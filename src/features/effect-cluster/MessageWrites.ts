@@ -123,8 +123,9 @@ export class MessageWrites {
   }
 
   /**
-   * Finds out why a reply was not saved. Returns the address of the request if another runner owns
-   * it. It is no error if the request is gone.
+   * Finds out why a reply was not saved. Returns the request's address if another runner owns its
+   * shard. Fails if the request already has a different final reply. Returns `undefined` if this
+   * very reply is stored, or if the request is gone.
    */
   #explain(reply: Reply.Encoded) {
     return Effect.gen({ self: this }, function*() {

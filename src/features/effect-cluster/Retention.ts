@@ -1,10 +1,10 @@
 /**
  * Deletes completed requests after the retention time. One runner does this for the whole cluster.
  *
- * The timestamp of a reply is not enough to decide that. It can be wrong, and callers can't read
- * replies during an outage of the store. So each runner records the store's revision at an
- * interval, which is called a *look*, and keeps a reply for a number of looks. Outages and jumps of
- * a clock add no looks.
+ * A reply's timestamp is not enough to decide that its request may be deleted. The timestamp can be
+ * wrong, and callers can't read replies during an outage of the store. So each runner reads the
+ * store's revision at a regular interval. Each such reading is a *look*, and a reply is kept for as
+ * many looks as fit into the retention time. Outages and jumps of a clock add no looks.
  */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"

@@ -2,8 +2,9 @@
  * The shard locks of a runner. They are attached to one lease, which the runner's process renews
  * without writing to the log.
  *
- * Every few seconds, `Sharding` asks whether its locks still hold, and stops its entities if they
- * don't. So this class must report the loss while there is still time to stop them: see `#isSafe`.
+ * Every few seconds, Effect's `Sharding` asks whether the runner still holds its locks, and stops
+ * the runner's entities if not. So this class must report a loss while there is still time to stop
+ * them: see `#isSafe`. A *session* is one lease of a runner, with the locks attached to it.
  */
 import * as Clock from "effect/Clock"
 import * as ShardingConfig from "effect/cluster/ShardingConfig"
@@ -130,7 +131,8 @@ export class ShardLocks {
 
   /**
    * Returns true if the lease lasts until `Sharding` asks again, and then long enough to stop all
-   * entities. Renewals begin when two thirds of the time are left, so a short outage does no harm.
+   * entities. The client starts to renew the lease when two thirds of its `ttl` are left, so a
+   * short outage does no harm.
    */
   #isSafe({ isLost, lease, safeMs }: Session): Effect.Effect<boolean> {
     return Effect.map(lease.remainingMs, (remainingMs) => !isLost && remainingMs >= safeMs)
@@ -202,8 +204,8 @@ export class ShardLocks {
 
   /**
    * Compares the session with the store, and forgets locks that are gone. Also releases locks that
-   * `Sharding` has not refreshed for a whole `ttl`, because it evidently doesn't know that it holds
-   * them.
+   * `Sharding` has not refreshed for a whole `ttl`, because `Sharding` evidently doesn't know that
+   * the runner holds them.
    */
   #verify(session: Session, now: number) {
     return Effect.gen({ self: this }, function*() {
@@ -255,8 +257,8 @@ export class ShardLocks {
   }
 
   /**
-   * Releases all shards of a runner. If its lease was lost, this ends its session, so that it can
-   * get a new lease.
+   * Releases all shards of a runner. If the runner's lease was lost, this ends the session, so that
+   * the runner can get a new lease.
    */
   releaseAll(address: string) {
     return Effect.gen({ self: this }, function*() {

@@ -12,7 +12,7 @@ import * as Exit from "effect/Exit"
 export interface Change {
   readonly exists?: ReadonlyArray<string>
   readonly missing?: ReadonlyArray<string>
-  /** Applies only if no other runner owns these shards. */
+  /** The change applies only if no other runner owns these shards. */
   readonly shards?: ReadonlyArray<string>
   readonly puts?: ReadonlyArray<readonly [key: string, value: string]>
   /** Deletes these keys. */
@@ -38,7 +38,10 @@ export class Transaction {
     return this.isOpen || this.isCommitting || this.#parent?.isPending === true
   }
 
-  /** Returns what the transaction has written to a key, and `null` if it has deleted the key. */
+  /**
+   * Returns the value that this transaction or an outer one has written to a key, `null` if it has
+   * deleted the key, and `undefined` if it has not touched the key.
+   */
   valueOf(key: string): string | null | undefined {
     for (const { deletes, puts, removes } of this.#changes.toReversed()) {
       const put = puts?.find(([written]) => written === key)
@@ -68,7 +71,7 @@ export class Transaction {
 
   /**
    * Merges all changes into one. It leaves out conditions on keys that an earlier change of this
-   * transaction wrote, because those were already checked when the change was added.
+   * transaction wrote, because such a condition was already checked against that earlier write.
    */
   get whole(): Change {
     const puts = new Map<string, string>()

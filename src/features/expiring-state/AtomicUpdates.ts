@@ -3,14 +3,14 @@
  * is unchanged.
  *
  * All calls of one client that wait for the same key share a transaction. If another client changed
- * the key before, the transaction returns the new value, and the functions run again on that. So a
- * key that everybody changes costs each client one transaction at a time, however many callers it
- * has.
+ * the key first, the transaction returns the new value, and the calls' functions run again on that
+ * value. So even for a heavily contended key, each client has one transaction in flight, however
+ * many callers it has.
  *
  * The client that wins such a race knows the latest value, so it would keep winning. To prevent
- * that, a client that has lost twice writes a *request for a turn*, which says how much time it
- * needs. Every other client pauses for the total time of the requests ahead of it. If the
- * requesting client has died, the others simply go on after the pause.
+ * that, a client that has lost twice writes a *request for a turn*, a separate key that says how
+ * much time the client needs for an attempt. Every other client pauses for the total time of the
+ * requests ahead of it. If the requesting client has died, the others simply go on after the pause.
  */
 import * as Clock from "effect/Clock"
 import type * as Context from "effect/Context"
@@ -94,19 +94,22 @@ interface Evaluated<S> {
   readonly next: Changed<S, unknown>["next"]
 }
 
-/** The most attempts to change a key that others change too. */
+/** The most attempts of one update. If all of them conflict, it fails with `Contended`. */
 const attemptsMax = 100
 
 /** The number of attempts after which the client adds a random pause before each further one. */
 const eagerAttempts = 8
 
-/** The longest pause, in milliseconds. */
+/** The limit, in milliseconds, of the pause for other clients' turns and of the random backoff. */
 const pauseMsMax = 250
 
 /** The time to live of a request for a turn, in case its client never deletes it. */
 const turnTtlMs = 5000
 
-/** Returns the prefix of the requests for a turn. Very long keys that begin alike share it. */
+/**
+ * Returns the prefix of the requests for a turn. Keys whose first 1000 characters are equal share
+ * it.
+ */
 const turnsPrefix = (key: string): string => prefixOf("turns", key.slice(0, 1000).toWellFormed())
 
 /** Returns the total pause that these requests for a turn ask for, at most `pauseMsMax`. */
@@ -166,7 +169,7 @@ export class AtomicUpdates<S> {
 
   /** The shortest time that an attempt took, as an estimate of a round trip without load. */
   #attemptMs = Infinity
-  /** Distinguishes this client's requests for a turn. */
+  /** A random id in the keys of this client's requests for a turn. */
   #id: string | undefined
 
   /**

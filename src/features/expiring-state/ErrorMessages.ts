@@ -1,6 +1,6 @@
 /**
- * Messages for errors of Effect's services. Each contains the store's own message, which says
- * whether the request was applied and what to do.
+ * Error messages for the Effect services that Titan implements, such as `KeyValueStore`. Each
+ * contains the store's own message, which says whether the request was applied and what to do.
  */
 import * as Effect from "effect/Effect"
 import * as References from "effect/References"
@@ -13,8 +13,8 @@ export const shown = (key: string): string => JSON.stringify(key.length > shownM
 /** Returns the message for a failed operation. It names the operation and the caller's key. */
 export const describe = (operation: string, error: { readonly message: string }, prefix: string, key?: string) => {
   if (key === undefined) return `${operation} failed: ${error.message}`
-  // If the key is refused, mention the prefix. It counts towards the key's length, but the caller
-  // doesn't know about it.
+  // If the store's key, `prefix + key`, is invalid, mention the prefix. The prefix counts towards
+  // the limit on a key's length, but the caller doesn't know about it.
   const hint = Limits.keyProblem(prefix + key) === undefined ? "" : `, including the prefix ${prefix}`
   return `${operation} of ${shown(key)} failed: ${error.message}${hint}`
 }

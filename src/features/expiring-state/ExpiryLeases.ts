@@ -2,9 +2,9 @@
  * Leases that delete expired entries from the store.
  *
  * Entries that expire at about the same time share a lease, so that an entry costs one write and
- * not two. Nobody renews these leases. An entry is never deleted before it expires. The delay after
- * that is at most a quarter of its time to live plus 12 seconds. A change of the leader can make it
- * longer, because every lease then starts again.
+ * not two. Nobody renews these leases. An entry is never deleted before it expires. It is deleted
+ * late by at most a quarter of its time to live plus 12 seconds. A change of the leader can delay
+ * the deletion further, because the time of every lease then starts again.
  */
 import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
@@ -35,7 +35,10 @@ const entriesMax = 10_000
  */
 const driftShare = 0.1
 
-/** The longest time to live, in milliseconds: 100 years. Entries beyond it are never deleted. */
+/**
+ * The longest time to live, in milliseconds: 100 years. Entries with a longer one are never
+ * deleted.
+ */
 const ttlMsMax = 100 * 365 * 86_400_000
 
 /** A lease that new entries may use during the first `stepMs` after it was granted. */

@@ -1,9 +1,10 @@
 /**
  * A clock for times that several programs write and compare.
  *
- * Each program uses its own clock, but never an earlier time than one that it has read. So if
- * clocks differ, a period that another program has begun ends up to the difference earlier or
- * later. If a clock is far ahead, the others follow it instead of waiting until theirs get there.
+ * Each program uses its own clock, but moves it forward if it reads a later time that another
+ * program has written. If two clocks differ, a period that one program has begun can end early or
+ * late for the other, by up to that difference. If one clock is far ahead, the other programs jump
+ * to its time instead of waiting until their own clocks get there.
  */
 import type * as Clock from "effect/Clock"
 import { monotonicMs } from "../../services/time/MonotonicClock.ts"
@@ -11,8 +12,8 @@ import { monotonicMs } from "../../services/time/MonotonicClock.ts"
 export class SharedClock {
   readonly #clock: Clock.Clock
   /**
-   * The latest time read from another program that was ahead of this clock, and the monotonic time
-   * at which it was read.
+   * `#aheadMs` is the last time that moved this clock forward. `#readMs` is the monotonic time at
+   * which that happened.
    */
   #aheadMs = -Infinity
   #readMs = 0

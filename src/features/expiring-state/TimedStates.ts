@@ -22,7 +22,7 @@ export interface Step<S, A> {
   readonly next?: { readonly state: S; readonly expiresMs: number }
 }
 
-/** A state as it is stored, with the time of the change. */
+/** A state as it is stored, with the times of its last change and of its expiry. */
 type Stored<S> = readonly [state: S, atMs: number, expiresMs: number]
 
 /** The number of states that a client remembers, so that it need not read them before a change. */

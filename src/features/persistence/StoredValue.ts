@@ -1,7 +1,8 @@
 /**
  * Encodes the values of Effect's `KeyValueStore` as bytes. Ordinary text is stored as UTF-8, so
- * that other programs can read it. Three kinds of values get a marker byte in front: binary values
- * (0), text whose own first byte is below 3 (1), and text that is not valid Unicode (2).
+ * that other programs can read it. Three kinds of values get a marker byte in front. The marker is
+ * 0 for binary values, 1 for text whose own first byte could be mistaken for a marker, and 2 for
+ * text that is not valid Unicode.
  */
 import * as Base64 from "effect/encoding/Base64"
 

@@ -91,8 +91,8 @@ const make = (store: KeyValueClient["Service"], prefix: string): EffectStore.Key
  * the function runs again on the new value, so it should have no effects of its own. `clear`
  * removes all entries in one step.
  *
- * The entry `greeting` is the key `_titan/values/default/greeting` of the store. Text is stored as
- * it is, so `titan get` shows it.
+ * With the default prefix, the entry `greeting` is the key `_titan/values/default/greeting` of the
+ * store. Text is stored as it is, so `titan get` shows it.
  *
  * `modify` costs a read and a write for each attempt, and tries up to 100 times.
  *

@@ -46,11 +46,12 @@ export type { JobWorker } from "./model/WorkerName.ts"
  *
  * **Details**
  *
- * A job takes two commands in the log, a third if several workers are idle, and one more for a
- * delay. Up to 64 simultaneous jobs share a command.
+ * A job takes two commands in the Raft log. It takes a third if several workers are idle, and one
+ * more if it is delayed. Up to 64 simultaneous jobs share a command.
  *
  * If the store or a quota is full, `add` fails with `DiskFull`. Workers and operators can still
- * finish and remove jobs, because their writes may exceed the limit:
+ * finish and remove jobs, because their writes may exceed the limit by a *reserve*. The table gives
+ * the reserves, mostly as fractions of the limit. A *flow* is a parent job with its children.
  *
  * | write | reserve | when it is used up |
  * | --- | --- | --- |
@@ -62,15 +63,16 @@ export type { JobWorker } from "./model/WorkerName.ts"
  * | other results and errors above 256 bytes | a quarter | the result waits; an error is shortened |
  * | other ends, `retry`, `remove`, `drain`, `delete` | unlimited | |
  *
- * A worker goes on while up to 64 results wait. Their jobs show as `running`, and run again if the
- * worker stops, without using an attempt. A flow whose results don't fit waits until you free
- * capacity or remove its parent. A job whose result alone exceeds the quota and its reserve fails.
+ * A result that doesn't fit waits in its worker, which goes on taking jobs while up to 64 results
+ * wait. The jobs of these results show as `running`. If the worker stops, they run again without
+ * using an attempt. A flow whose results don't fit waits until you free capacity or remove its
+ * parent. A job fails if its result alone exceeds the quota and its reserve.
  *
  * If more than 64 results of flows wait and none finds room for 10 seconds, the worker concentrates
  * on the oldest flow, and holds up to 256 results. It delays the children of other flows before
- * they begin, without using an attempt. The delay is as long as the worker has been full, and at
- * most 10 minutes. A delayed job loses its place in the queue, so jobs of a group are never delayed
- * this way.
+ * they begin, without using an attempt. The delay is as long as the worker has been stuck in this
+ * way, and at most 10 minutes. A delayed job loses its place in the queue, so jobs of a group are
+ * never delayed this way.
  *
  * **Example** (Sending emails in the background)
  *

@@ -71,8 +71,8 @@ const outcomeOf = Effect.fnUntraced(function*(
 ): Effect.fn.Return<Ending> {
   if (exit._tag === "Success") return { _tag: "Completed" }
   const { attempts, options } = header
-  // Catch exceptions here and below, because the attempt must end even if reading the program's
-  // error, or its retry schedule, throws.
+  // Catch exceptions here and below. The attempt must end even if the program's error throws when
+  // it is read, or if the program's retry schedule throws.
   const dead = Result.getOrUndefined(Result.try(() => undecodable(exit.cause)))
   if (dead === undefined && Cause.hasInterruptsOnly(exit.cause)) return { _tag: "Released", isCounted: false }
   const { error, ...explained } = explain(dead ?? exit.cause)
@@ -114,8 +114,8 @@ const makeStore = Effect.fnUntraced(function*({ ttl }: PersistedQueueStoreOption
                 (ended) => span === undefined ? Effect.void : Spans.endAttempt(span, ended)
               ),
               (outcome) =>
-                // Wait only briefly for the end to be stored. The worker keeps retrying in the
-                // background.
+                // Wait only briefly for the attempt's outcome to be stored. The worker keeps
+                // retrying in the background.
                 briefly(
                   store,
                   Effect.interruptible(Deferred.await(worker.jobs.end(job, outcome, options.maxAttempts > 1)))
@@ -155,8 +155,8 @@ const makeStore = Effect.fnUntraced(function*({ ttl }: PersistedQueueStoreOption
  * process.
  *
  * - `take` runs one job; repeat it with `Effect.forever(Effect.ignore(…))`. `retrySchedule` sets
- *   the pauses between attempts, but `take` obeys the `attempts` and `backoff` of jobs that other
- *   programs add. It is not interrupted if its worker loses the job.
+ *   the pauses between attempts, but a job that was added with its own `attempts` or `backoff`, as
+ *   `JobQueue` allows, uses those. The work is not interrupted if its worker loses the job.
  * - With `deduplicate: "untilExecuted"`, an id is free once its job has ended. Otherwise a record
  *   of about 140 bytes remains until `PersistedQueue.layerCleanup()` removes it, by default after
  *   30 days. With the option `failedTimeToLive`, that layer also deletes failed jobs, except the

@@ -1,4 +1,7 @@
-/** Adds children to a job that runs, and reads the results of children. */
+/**
+ * Adds child jobs to a running job, and reads their results. A *flow* is a tree of such jobs. The
+ * children of a job are numbered, and a `range` selects consecutive ones.
+ */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
@@ -17,7 +20,7 @@ import { named } from "./JobErrors.ts"
 import { inheritedFromStored } from "./OptionChecks.ts"
 import { type QueueClient, readAll, type RequestError } from "./QueueClient.ts"
 
-/** Checks children, and converts them to the form that commands carry. */
+/** Validates the children that a running job adds, and converts them for the command `Children`. */
 export const check = Effect.fnUntraced(
   function*(queue: QueueClient, input: Input, { header, id }: HeldJob, children: ReadonlyArray<ChildJob>) {
     yield* refuseIf(Flows.shapeProblem(children ?? null, 1, { jobs: 0 }))
@@ -81,8 +84,9 @@ export const read = Effect.fnUntraced(function*(store: KeyValueClient.Service, j
     Effect.sync(() => {
       all[Flows.indexOf(entry) - range.from] = JSON.parse(decodeEnd(entry.value).kept?.result ?? "null")
     }))
-  // A clean-up may have deleted results during the read. It deletes the keys below `done` first, so
-  // if those keys are all still there, no result was missing either.
+  // A clean-up may have deleted results during the read. It first deletes the keys below `done`,
+  // which mark the children that have ended. So if those keys are all still there, no result was
+  // missing either.
   return (yield* progress(store, job, range)) === "done" ? all : "missing"
 })
 

@@ -1,4 +1,6 @@
-/** Turns anything that work can throw into text and into data of a bounded size. Never throws. */
+/**
+ * Turns any value that a job's work throws into text and into JSON of a bounded size. Never throws.
+ */
 import * as Cause from "effect/Cause"
 import * as Iterable from "effect/Iterable"
 import * as Predicate from "effect/Predicate"
@@ -7,7 +9,10 @@ import { Buffer } from "node:buffer"
 import { errorLines, type JobError } from "../model/AttemptErrors.ts"
 import { errorDetailsBytesMax, errorMax } from "../model/Limits.ts"
 
-/** The most entries that are copied from one value. Each level of nesting gets half as many. */
+/**
+ * The most fields or elements that are copied from one object or collection. Each level of nesting
+ * gets half as many.
+ */
 const widthMax = 256
 const charactersPerEntry = 32
 const causesMax = 8
@@ -108,8 +113,8 @@ const toError = (thrown: unknown, walk: Walk, causes: number): JobError =>
     })
     const cause = property(error, "cause")
     const inner = { ...walk, path: [...walk.path, error] }
-    // Drop the fields of an untagged `Error` that hold objects, because libraries attach whole
-    // requests and settings there, with secrets under any name.
+    // If an `Error` has no `_tag`, drop those of its fields that hold objects, because libraries
+    // attach whole requests and settings there, with secrets under any name.
     const isKept = (key: string): boolean =>
       tag !== undefined || !(error instanceof Error) || !Predicate.isObjectKeyword(property(shown, key))
     const own = Object.keys(shown).filter((key) => !standardNames.has(key) && isKept(key))

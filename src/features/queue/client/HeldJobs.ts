@@ -1,6 +1,7 @@
 /**
- * The jobs that one worker holds. A job is prefetched until a fiber takes it, then running, and
- * then ended until the servers have stored its end.
+ * The jobs that one worker holds. A job is *prefetched* until a fiber takes it, and then *running*.
+ * When the attempt is over, the worker reports its outcome, called its *end*, to the servers. The
+ * worker holds the job until the servers have stored that end.
  */
 import type * as Cause from "effect/Cause"
 import * as Deferred from "effect/Deferred"
@@ -23,8 +24,8 @@ export interface HeldJob extends Omit<DispatchedJob, "header">, TimedHeader {
 }
 
 /**
- * The outcome of an attempt. A failure has its `cause`. If the attempt counts, it also has
- * `details`, which is a `JobError` as JSON.
+ * The outcome of an attempt. A failure has its `cause`. If the attempt counts towards the job's
+ * limit on attempts, it also has `details`, which is a `JobError` as JSON.
  */
 export type Ending = Outcome & { readonly cause?: Cause.Cause<unknown>; readonly details?: Uint8Array }
 
@@ -47,7 +48,7 @@ export interface Ended {
   readonly wasParked?: boolean
 }
 
-/** The end of an attempt that does not count. */
+/** The outcome that gives a job back without using up one of its attempts. */
 export const released: Outcome = { _tag: "Released", isCounted: false }
 
 interface Owner {
@@ -101,7 +102,10 @@ export class HeldJobs {
     return taker?.attempts
   }
 
-  /** Returns the number of jobs that have ended quickly since the last call. */
+  /**
+   * Returns the number of jobs since the last call that took less than `quickMs`. The worker uses
+   * it to decide how many jobs to prefetch.
+   */
   takeQuickEnds(): number {
     const count = this.#quickEnds
     this.#quickEnds = 0
@@ -135,13 +139,13 @@ export class HeldJobs {
 
   /**
    * Reports how an attempt has ended. The report is retried until the servers confirm it, which
-   * completes the returned `Deferred`. `takesNext` says that the caller waits for that, and then
-   * probably takes another job.
+   * completes the returned `Deferred`. `takesNext` says that the caller waits for the confirmation,
+   * and then probably takes another job.
    */
   end(job: HeldJob, outcome: Ending, takesNext: boolean = false): Deferred.Deferred<void> {
     const isStored = Deferred.makeUnsafe<void>()
-    // Clear the callback. Otherwise, a step that is still running could report this job as lost,
-    // and interrupt the next job of the same fiber.
+    // Clear the callback. Otherwise, one of this job's steps that is still running could report
+    // this job as lost, and interrupt the next job of the same fiber.
     job.onLost = undefined
     job.isCompleted = outcome._tag === "Completed"
     const isQuick = this.#running.delete(job) && this.#clock.elapsedMs - job.sinceMs < quickMs
@@ -184,8 +188,8 @@ export class HeldJobs {
       this.held.set(nameOf(job), job)
       this.#prefetched.push(job)
     }
-    // Ends are held back while prefetched jobs remain. In case a job is slow, this timer returns
-    // the unstarted jobs and sends the report.
+    // `end` holds back its report while prefetched jobs remain, so one slow job could delay both
+    // the report and those jobs. This timer gives the unstarted jobs back, and sends the report.
     const settle = Effect.sync(() => {
       this.#returnUnstarted()
       this.#owner.report()

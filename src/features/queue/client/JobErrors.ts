@@ -12,7 +12,7 @@ export const named = ({ id, queue }: { readonly id: string; readonly queue: stri
 
 /**
  * Removes the stack of an error that Titan itself creates. A queue stores a job's error with its
- * stack, and this one would show only Titan's internals.
+ * stack, and the stack of such an error would show only Titan's internals.
  */
 export const withoutStack = <E extends Error>(error: E): E => {
   error.stack = `${error.name}: ${error.message}`
@@ -42,9 +42,9 @@ export const failedStep = (attempts: number, errors: ReadonlyArray<AttemptError>
 }
 
 /**
- * The job has failed in all its attempts. `error` is the last error, with its stack, which the
- * message leaves out. `errors` has the errors of its attempts as data, the oldest first. `step`
- * names the step whose error has ended the last attempt, if any.
+ * The job has failed in all its attempts. `error` is the text of the last error, including the
+ * stack, which `message` leaves out. `errors` has the errors of the job's attempts as data, the
+ * oldest first. `step` names the step whose error has ended the last attempt, if any.
  *
  * @category errors
  * @since 0.2.0
@@ -74,7 +74,7 @@ export class JobFailed extends Schema.TaggedError<JobFailed>()("JobFailed", {
 export class JobNotFound extends Schema.TaggedError<JobNotFound>()("JobNotFound", {
   queue: Schema.String,
   id: Schema.String,
-  /** True if `run` has added the job, which was then cancelled or removed. */
+  /** True if the queue's method `run` added the job, and the job was then cancelled or removed. */
   isRemoved: Schema.optionalKey(Schema.Boolean),
   outcome: Schema.tag("not-applied")
 }) {
@@ -123,8 +123,9 @@ export class QueueBusy extends Schema.TaggedError<QueueBusy>()("QueueBusy", {
 }
 
 /**
- * `addMany` has stopped at the error `cause`. The first jobs of the list are `added`. The next ones
- * have the ids in `uncertain`, and may have been added. The rest was not added.
+ * `addMany` has failed partway, with the error `cause`. `added` lists the jobs at the start of the
+ * list that are in the queue. `uncertain` has the ids of the next jobs, which may have been added.
+ * The rest was not added.
  *
  * @category errors
  * @since 0.2.0
@@ -173,7 +174,7 @@ export class JobLost extends Schema.TaggedError<JobLost>()("JobLost", { queue: S
 
 /**
  * Fail with this error, or throw it, if further attempts of a job would fail too, for example
- * because its address is invalid. The job is not tried again.
+ * because the email address in its payload is invalid. The job is not tried again.
  *
  * @category errors
  * @since 0.2.0
@@ -199,7 +200,8 @@ const laterProblem = (given: Later): string | undefined => {
 
 /**
  * Fail with this error, or throw it, to run the job again after a `delay`, or `at` a time of the
- * leader's clock. The attempt does not count. Other values cause a `TypeError`.
+ * leader's clock. The attempt does not count towards the job's `attempts`. The constructor throws a
+ * `TypeError` unless it gets exactly one valid `delay` or `at`.
  *
  * @category errors
  * @since 0.2.0

@@ -66,7 +66,10 @@ const annotate = (span: Tracer.Span, added: Added): void =>
     ? span.attribute("messaging.message.id", added.id)
     : span.attribute("messaging.batch.message_count", added.length)
 
-/** Runs `add` in a span. `operation` is "create" if a transaction sends the job later. */
+/**
+ * Runs `add` in a span. `operation` is "send" if `add` stores the jobs, and "create" if it only
+ * prepares a job for a transaction that the caller sends later.
+ */
 export const producing = <A extends Added, E>(
   operation: "create" | "send",
   queue: string,
@@ -107,7 +110,7 @@ export const endAttempt = (span: Tracer.Span, exit: Exit.Exit<Ending>): Effect.E
       : Exit.void
   )
 
-/** Runs an attempt in its span. Call it without interruption. */
+/** Runs an attempt in its span. Call it in an uninterruptible region. */
 export const processing = <R>(queue: string, job: HeldJob, attempt: Effect.Effect<Ending, never, R>) =>
   Effect.withFiber((fiber): Effect.Effect<Ending, never, R> => {
     const begun = beginAttempt(fiber, queue, job)

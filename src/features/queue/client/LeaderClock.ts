@@ -1,6 +1,6 @@
 /**
- * Estimates the time on the leader's clock. Times that one program writes and another reads use
- * this clock, so that a job is not delayed for an hour because one machine's clock is wrong.
+ * Estimates the time on the Raft leader's clock. Times that one program writes and another reads
+ * use this clock, so that a job is not delayed for an hour because one machine's clock is wrong.
  */
 import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -12,7 +12,7 @@ import * as TestHooks from "../../../services/time/TestHooks.ts"
 /** The milliseconds for which an answer is reused before the leader is asked again. */
 const askMs = 10_000
 
-/** A round trip of more milliseconds than this has probably included a wait for a leader. */
+/** A round trip of more milliseconds than this has probably included an election. */
 const roundTripMsMax = 100
 
 interface Answer {

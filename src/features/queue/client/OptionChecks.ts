@@ -104,9 +104,9 @@ export const nameProblem = (what: string, given: unknown): string | undefined =>
 const addNames = { ...namesOf("job"), children: true } as const
 
 /**
- * Checks the option `debounce`, which is a key and not a duration. A value that looks like a
- * duration is probably a mistake, so it is refused. A real key such as a hash can look like one
- * too, so the value is accepted if the caller also gives `delay`.
+ * Checks the option `debounce`, which is a key, such as a user's id, and not a duration. A value
+ * that looks like a duration is probably a mistake, so it is refused. A real key such as a hash can
+ * look like one too, so the value is accepted if the caller also gives `delay`.
  */
 const debounceProblem = ({ debounce, delay, id, maxDelay }: AddOptions): string | undefined => {
   if (debounce === undefined) return maxDelay === undefined ? undefined : "maxDelay needs debounce; otherwise use delay"
@@ -145,7 +145,8 @@ export const toStoredOptions = (options: AddOptions, groupLimit?: number): Store
   const values: Values = {
     ...options,
     group: group && { name: group, limit: groupLimit ?? groupLimitDefault },
-    // Always store `keep` for a job with a custom id, or its record would stay forever.
+    // Always store `keep` for a job with a custom id, because the record of the finished job would
+    // otherwise stay forever.
     keep: id === undefined && toMs(keep) === 0 ? undefined : keep
   }
   const stored: Record<string, unknown> = {}

@@ -1,6 +1,7 @@
 /**
- * Handles the report of an attempt's end when the store has no room for it. Either the report is
- * made smaller, or it is *parked* and retried later.
+ * A worker reports the outcome of each attempt, called its *end*, to the servers. This module
+ * handles ends for which the store has no room. Such an end is either made smaller, or *parked* in
+ * the worker and retried later.
  */
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
@@ -69,7 +70,10 @@ export class ParkedEnds {
     this.#hasEnds.openUnsafe()
   }
 
-  /** Waits until an end is parked. After a growing pause, sends the oldest and one more again. */
+  /**
+   * Waits until an end is parked. After a growing pause, resends the oldest parked end and one
+   * other.
+   */
   readonly retryLater = Effect.fnUntraced({ self: this }, function*(this: ParkedEnds) {
     yield* this.#hasEnds.await
     yield* Effect.sleep(Backoff.pauseMs({ firstMs: parkedMsMin, longestMs: reportRetryMs }, this.#pauses))
@@ -78,7 +82,8 @@ export class ParkedEnds {
   })
 
   /**
-   * Retries the oldest parked end at once. Called when another end was stored, so there is room.
+   * Retries the oldest parked end at once. Called when an end that was refused earlier has been
+   * stored, so there may be room again.
    */
   retryOldest(): void {
     this.#pauses = 0
@@ -91,8 +96,9 @@ export class ParkedEnds {
 
   /**
    * Sends parked ends again: the oldest one, and `others` more. The oldest is always sent, because
-   * the servers let the oldest flow exceed the store's limit by more than other flows. The rest
-   * take turns, because sending all these large results each time would be costly.
+   * the servers let the oldest flow (a parent job with its children) exceed the store's limit by
+   * more than other flows. The rest take turns, because sending all these large results each time
+   * would be costly.
    */
   #unpark(others: number): void {
     const revisions = this.#ends.map(({ job }) => job.revision)
