@@ -63,7 +63,7 @@ export class FailedJobNotFound extends Schema.TaggedError<FailedJobNotFound>()("
 ErrorIdentity.share({ FailedJobNotFound })
 
 /**
- * Counts the jobs of a queue by their state, all at the same time.
+ * Counts the jobs of a queue by their state. All counts come from one revision of the store.
  *
  * **Example** (Warning about a long queue)
  *
@@ -128,7 +128,7 @@ const change = Effect.fnUntraced(function*(queue: string, id: string, how: Chang
 })
 
 /**
- * Adds a failed job to the end of its queue again. Its attempts count from 1.
+ * Adds a failed job to the end of its queue again. Its attempts are counted from 1 again.
  *
  * **Example** (Running a job again, if it still exists)
  *

@@ -119,8 +119,8 @@ export interface JobQueue<A, B> {
    * `PartlyAdded`, no job was added.
    *
    * Each request is atomic, and has up to 64 jobs or 256 KiB. The first jobs of a longer list can
-   * begin before the last ones are added. A job with a long id counts as several: one more for
-   * every 256 characters of its id and queue name.
+   * begin before the last ones are added. Towards the limit of 64, a job with a long id counts as
+   * several: one more for every 256 characters of its id and queue name.
    */
   readonly addMany: (
     jobs: ReadonlyArray<Many.JobToAdd<A>>
@@ -150,9 +150,10 @@ export interface JobQueue<A, B> {
    * attempts of the job, and its stored outcome never changes. A job whose history does not fit the
    * handler waits for a worker with other code.
    *
-   * `timeLimit` and `limit` apply to each run. A dead worker or the `timeLimit` uses an attempt of
-   * the job, and stores no error for the step. A failed attempt waits for its running steps up to
-   * `timeLimit`.
+   * A run is one execution of the handler from its start. `timeLimit` and `limit` apply to each
+   * run. If the worker dies or the `timeLimit` passes during a step, that uses an attempt of the
+   * job, and no error is stored for the step. After the handler has failed, the worker waits for
+   * the steps that still run, at most until the `timeLimit`.
    *
    * @since 0.4.0
    */
@@ -165,7 +166,8 @@ export interface JobQueue<A, B> {
    * duplicate or comes too late, or if the job has completed. Without a `key`, only the first
    * message of a name can be sent before the job waits for it.
    *
-   * Replaces a message that the workers' `schema` has refused, unless the job is running.
+   * If the `schema` of the `waitFor` has refused an earlier message, the new message replaces it,
+   * unless the job is running.
    */
   readonly send: <M>(
     id: string,
@@ -201,22 +203,24 @@ export interface JobQueue<A, B> {
   /** Returns the lines that the attempts of a job have logged. A job that is gone has none. */
   readonly logs: (id: string) => Effect.Effect<ReadonlyArray<string>, RequestError>
   /**
-   * Removes a job that does not run, or its record.
+   * Removes a job that is not running, or the record of a job that has ended.
    *
-   * Also removes its unfinished descendants. Running ones go on as ordinary jobs.
+   * Also removes the job's unfinished descendants, except running ones, which go on as ordinary
+   * jobs.
    */
   readonly remove: (id: string) => Effect.Effect<void, JobNotFound | JobRunning | RequestError>
   /**
    * Runs an ended job again, or a delayed job now. Refuses a completed workflow.
    *
-   * An ended job gets all its attempts anew, and a delayed one keeps its count. A wait in a step is
-   * not shortened. A completed job loses its log and messages. If the job adds a child with an
-   * `id`, remove the earlier child first.
+   * An ended job gets all its attempts anew, and a delayed job keeps its count of attempts. A wait
+   * such as `job.sleep` is not shortened. A completed job loses its log and messages. If the
+   * handler adds a child with a fixed `id`, first remove the child that it added before the retry.
    */
   readonly retry: (id: string) => Effect.Effect<void, JobNotFound | JobRunning | RequestError>
   /**
    * Starts a job anew, without its history, messages and log. All steps run again, with new
-   * idempotency keys. The job must not run, or have children that have yet to complete.
+   * idempotency keys. The job must not be running, and must have no children that have yet to
+   * complete.
    */
   readonly restart: (id: string) => Effect.Effect<void, JobNotFound | JobRunning | RequestError>
   /**
@@ -238,8 +242,8 @@ export interface JobQueue<A, B> {
    * Removes all jobs, records, logs and schedules, and ends a pause. Returns the number of jobs.
    * After an error other than `QueueBusy`, some jobs may be gone, and the queue may be paused.
    *
-   * Pauses the queue while it works, and keeps jobs that are added meanwhile. Repeat the call after
-   * an error.
+   * The queue is paused during the deletion. Jobs that are added meanwhile stay. Repeat the call
+   * after an error.
    */
   readonly delete: (options?: Removal.DeleteOptions) => Effect.Effect<number, QueueBusy | RequestError>
   readonly counts: Effect.Effect<Counts, RequestError>
@@ -266,7 +270,10 @@ export const asText: Work.Formats<string, string> = { payload: unchanged, result
  */
 export const inOneLine = (json: string): string => json.replace(/[\r\n][ \t]*/g, "")
 
-/** Returns `undefined` for a value that can't be decoded, so that it doesn't end a whole list. */
+/**
+ * Decodes a payload or result. Returns `undefined` if that fails, so that one invalid value doesn't
+ * fail a whole listing of jobs or schedules.
+ */
 const decodeIfValid = <A>({ decode }: Format<A, A>, text: string | undefined) =>
   text === undefined
     ? Effect.undefined
@@ -436,7 +443,10 @@ const optionNames = { ...namesOf("queue"), name: true, payload: true, result: tr
 export const valueProblem = (options: QueueDefaults): string | undefined =>
   problem({ ...options, groupLimit: options.groupLimit ?? groupLimitDefault })
 
-/** Makes a queue with its own formats, or fails with the first problem of the options. */
+/**
+ * Makes a queue that encodes payloads and results with `formats` instead of the schemas in
+ * `options`. Fails if an option is invalid.
+ */
 export const makeWith = <A, B>(
   options: Options<A, B>,
   formats: Work.Formats<A, B>

@@ -49,7 +49,8 @@ export const makeKeys = (name: string): Effect.Effect<QueueKeys, Malformed> => {
   if (typeof name !== "string") return Effect.fail(malformed("the name of a queue must be a string"))
   if (name === "") return Effect.fail(malformed("the name of a queue must not be empty"))
   const keys = keysOf(name)
-  // Check a sample key of a job, because it is longer than the name: it adds a place and an id.
+  // Check the key of a sample job instead of the bare name, because that key is longer: it also has
+  // the job's position in the queue and its id.
   const problem = byteKey(keys.waitingAt(placeAfter(0, 0), "-"))
   return problem === undefined
     ? Effect.succeed(keys)
@@ -111,8 +112,8 @@ export const isFull = (error: RequestError): boolean => error._tag === "DiskFull
 export const isRefused = (error: RequestError): boolean => error._tag === "TooLarge" || isFull(error)
 
 /**
- * Returns true if the error may mean that the servers are too old for a command. With a limited
- * token, they refuse an unknown command as `Unauthorized`.
+ * Returns true if the error may mean that the servers are too old for a command. If the client's
+ * token has limited rights, old servers refuse an unknown command as `Unauthorized`.
  */
 const lacksLevel = (error: RequestError): boolean => isTooNew(error) || error._tag === "Unauthorized"
 
@@ -198,7 +199,10 @@ export class QueueClient {
     })
   }
 
-  /** Executes a command, at the servers if their feature level allows it. */
+  /**
+   * Sends a command to the servers. If their feature level is too low for it, falls back to
+   * executing it in this client (`OldServerFallback.ts`).
+   */
   send<A extends Action>(action: A): Effect.Effect<ResultOf<A>, RequestError> {
     const executed = action._tag === "Work" ? this.#executeWork(action) : this.#execute(action)
     return Effect.map(executed, (flags) => decodeResult(action, flags) as ResultOf<A>)
@@ -210,7 +214,8 @@ export class QueueClient {
 
   /**
    * Sends a worker's `Work` command, which reports how attempts have ended. If the servers are too
-   * old or too full for it, stuck jobs are reported as delayed, and details of errors are left out.
+   * old or the store is full, it sends a simpler report: stuck jobs (whose history doesn't match
+   * the handler) are reported as delayed, and the details of errors are left out.
    */
   #executeWork(work: Extract<Action, { readonly _tag: "Work" }>): Effect.Effect<ReadonlyArray<boolean>, RequestError> {
     const { ends } = work
@@ -228,8 +233,8 @@ export class QueueClient {
   }
 
   /**
-   * Sends ends together with the details of their errors. If the store is full, or below feature
-   * level 4, it runs `without` instead, which leaves the details out.
+   * Reports ended attempts together with the details of their errors. If the store is full, or the
+   * servers are below feature level 4, it runs `without` instead, which leaves the details out.
    */
   #executeExplained(action: Action, without: Effect.Effect<ReadonlyArray<boolean>, RequestError>) {
     const { clock } = this
@@ -250,8 +255,9 @@ export class QueueClient {
         this.#inOrder.withPermit(
           Effect.ensuring(Fallback.execute(store, keys, command), Effect.sync(() => this.fallbacks++))
         )
-      // After the servers refused a command as too new, execute commands here for a while without
-      // asking them. Flows and steps are always sent, because only servers can execute them.
+      // After the servers refused a command as too new, execute commands in this client for a
+      // while, without trying the servers. Flows and steps are always sent, because only servers
+      // can execute them.
       const isTooSoon = clock.elapsedMs < (this.#serverLevel.fallbackUntilMs ?? -Infinity)
         && action._tag !== "Flow" && levelOf(action) <= firstLevel.queueCommands
       if (this.#commands === undefined || isTooSoon) return here()
@@ -310,8 +316,8 @@ export class QueueClient {
     const advice = "upgrade all servers of the cluster, and try again"
     const message = `not applied: ${what} need feature level ${level}; ${advice}`
     // Old servers refuse an unknown command as `Unauthorized`, but the token may also really lack
-    // the right. Adding an empty list of jobs tells these apart, because it fails only in the
-    // second case.
+    // the right. To tell these cases apart, add an empty list of jobs: old servers accept that,
+    // unless the token lacks the right.
     return Effect.flatMap(this.add([]), () => new Malformed({ message, reason: "TooNew" }))
   }
 

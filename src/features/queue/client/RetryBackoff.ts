@@ -113,8 +113,8 @@ export interface RetryPolicy extends Pick<StoredOptions, "jitterMs"> {
 }
 
 /**
- * Returns a step's retry policy. Options that the step doesn't set come from `around`, which has
- * those of its job or its outer step.
+ * Returns a step's retry policy. `own` has the step's options. Those that it doesn't set come from
+ * `around`, the options of the job or of the enclosing step.
  */
 export const policyOf = (own: StepRetries, around: StoredOptions = {}): RetryPolicy => {
   const { attempts = attemptsDefault, backoff = backoffDefault } = { ...around, ...toStoredOptions(own as JobOptions) }

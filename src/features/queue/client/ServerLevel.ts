@@ -5,7 +5,8 @@ export interface ServerLevel {
   /** The highest level at which the servers are known to have executed a command. */
   atLeast: number
   /**
-   * Set while the servers are too old for queue commands, to the time at which to try them again.
+   * The time at which to try the servers again, after they have refused a queue command as too new.
+   * Until then, the client executes such commands itself. Cleared once the servers accept one.
    */
   fallbackUntilMs: number | undefined
 }

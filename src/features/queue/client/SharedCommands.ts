@@ -28,7 +28,8 @@ export const shared = <A>(
   const sendAll = Effect.fnUntraced(function*(callers: Callers): Effect.fn.Return<void> {
     const sent = yield* Effect.exit(send(callers.map(({ item }) => item)))
     if (Exit.isSuccess(sent)) return callers.forEach(({ resume }, i) => resume(sent.value[i] === true ? yes : no))
-    // If the batch is too large, send each item alone, so that the small ones can succeed.
+    // If the batch is too large, or the store or a quota is full, send each item alone, so that the
+    // items that fit can succeed.
     if (callers.length > 1 && Option.exists(Exit.findErrorOption(sent), isRefused)) {
       return yield* Effect.forEach(callers, (caller) => sendAll([caller]), { discard: true })
     }
@@ -57,7 +58,8 @@ export const shared = <A>(
       Effect.callback((resume) => {
         const caller: Caller<A> = { item, resume, isInterrupted: false }
         gathered.push(caller)
-        // The batch has a fiber of its own, so that it outlives its first caller.
+        // The batch has a fiber of its own, so that interrupting the first caller doesn't cancel it
+        // for the others.
         if (gathered.length === 1) Effect.runForkWith(context)(underWay === 0 ? flush : flushLater)
         return Effect.sync(() => void (caller.isInterrupted = true))
       })

@@ -1,9 +1,10 @@
 /**
  * Keeps a worker in its queue: renews its lease, and receives its jobs.
  *
- * Only the cluster can end the lease. The holder of a lock gives up its lease by its own clock, but
- * a worker that did so would lose all its jobs in every long outage. If the lease does end, the
- * worker takes a new one under the same name, and keeps the jobs that nobody has taken over.
+ * Only the cluster decides that the lease has expired. In contrast, a client that holds a
+ * distributed lock gives it up once its own clock says that the lease has run out. A worker that
+ * did the same would lose all its jobs in every long outage. If the lease does expire, the worker
+ * takes a new one, keeps its name, and keeps the jobs that no other worker has taken over.
  */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
@@ -44,7 +45,7 @@ export const nameOf = ({ id, revision }: Pick<DispatchedJob, "id" | "revision">)
 
 const rateName = ({ jobs, per }: Limit): string => `${jobs}-${Math.ceil(toMs(per))}`
 
-/** The share of its `ttl` for which a lease certainly lasts, even if clocks differ. */
+/** The fraction of a lease's `ttl` for which the worker relies on it, even if clocks differ. */
 const certainPart = 0.8
 
 /** The polling interval for old servers, which neither wake workers nor move due jobs. */
@@ -79,8 +80,9 @@ export class WorkerLease {
   /** The revision of the last `readJobs`. Deliveries up to it are ignored as duplicates. */
   #readAt = 0
   /**
-   * Set while `readJobs` runs. It names all jobs that the worker has held since the read began,
-   * even ended ones, so that the read doesn't hand them to the worker a second time.
+   * Set while `readJobs` runs. Holds the `nameOf` of each job that the worker has held since the
+   * read began, even if the job has ended, so that the read doesn't hand that job to the worker a
+   * second time.
    */
   #known: Set<string> | undefined
   #isPolling = false
@@ -141,8 +143,9 @@ export class WorkerLease {
   }
 
   /**
-   * True if the lease certainly still lasts. If the program was suspended for longer, other workers
-   * may already have done the jobs that arrive now.
+   * True if the lease certainly still lasts. If this process was suspended beyond the end of the
+   * lease, the deliveries that arrive now may be stale, and other workers may already have done
+   * those jobs.
    */
   get #isAlive(): boolean {
     return this.#leaseMs < this.#aliveUntilMs
@@ -243,8 +246,8 @@ export class WorkerLease {
   }
 
   /**
-   * Reads from the store which jobs this worker holds, and updates the `Holder`: it drops the jobs
-   * that it has lost, and receives those whose delivery it has missed.
+   * Reads from the store which jobs this worker holds, and updates the `Holder`. The worker then
+   * drops the jobs that it has lost, and receives those whose delivery it has missed.
    */
   readonly readJobs = this.#reading.withPermit(
     Effect.gen({ self: this }, function*() {

@@ -33,8 +33,8 @@ interface CheckedJob {
 export const parsePayload = (text: string): unknown => text === "" ? undefined : JSON.parse(text)
 
 /**
- * The format for any JSON value. It stores `undefined`, which work without a result returns, as
- * `null`.
+ * The format for any JSON value. It stores `undefined` as `null`, because a handler without a
+ * result returns `undefined`.
  */
 export const anyJson = (toText: typeof Json.toText): Format<unknown, never> => ({
   encode: (value) => {

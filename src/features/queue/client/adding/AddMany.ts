@@ -38,7 +38,7 @@ const at = (index: number) => (error: RequestError): RequestError =>
     : error
 
 /**
- * Fails if the largest job is too large, before any job is added. Only the servers know their
+ * Fails if the largest job is too large, before any job is added. Only the servers know the size
  * limit, so this sends the payload in a transaction whose condition is never true.
  */
 const checkSize = ({ keys, store }: QueueClient, jobs: ReadonlyArray<NewJob>): Effect.Effect<unknown, RequestError> => {
@@ -74,8 +74,8 @@ export const addMany = Effect.fnUntraced(function*<A>(
       continue
     }
     const error = sent.failure
-    // Below feature level 3, a command becomes several transactions. So even after a definite
-    // error, some of its jobs may have been added.
+    // Below feature level 3, a command becomes several transactions. So even if the error says "not
+    // applied", some of the command's jobs may have been added.
     const isSplit = queue.isFallingBack && part.length > 1
     const isUnknown = isSplit || !("outcome" in error) || error.outcome !== "not-applied"
     if (!isUnknown && error._tag === "TooLarge" && part.length > 1) {

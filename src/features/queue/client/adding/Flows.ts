@@ -75,8 +75,9 @@ export const flatten = Effect.fnUntraced(function*(
     yield* refuseIf(byteKey(key)?.replace(/^/, "the id of the job must fit into a key: "))
     yield* refuseIf(jobs.has(key) ? `the flow has ${named(job)} twice; give each job its own id` : undefined)
     const stored = { ...checked.options, children: children.length }
-    // The parent needs the child's record after the child has ended. Mark the id as custom, because
-    // every version of Titan then keeps a record, even one that drops the job's options.
+    // The parent needs the child's record after the child has ended. Mark the child's id as chosen
+    // by the caller (`isCustomId`), because every version of Titan keeps a record of such a job,
+    // even a version that drops the job's options.
     const keep = {
       keepMs: Math.max(keepMs, childKeepMs),
       ...(keepMs > 0 && keepMs < childKeepMs && { shortKeepMs: keepMs })
@@ -111,7 +112,10 @@ export const sizeOf = ({ element, id, parent, queue, ticket }: FlowJob): number 
 export const jobsOf = ({ id, parent, queue }: FlowJob): number =>
   weightOf(queue + id + (parent?.id ?? "")) * jobsMax / flowPartMax
 
-/** Sends one command of a flow's jobs. Waits while an earlier flow still uses their ids. */
+/**
+ * Sends one of the commands that add a flow. Retries for a limited time while an earlier flow still
+ * uses the ids of the command's jobs.
+ */
 export const sendPart = Effect.fnUntraced(function*(queue: QueueClient, step: FlowStep) {
   for (let waitedMs = 0;; waitedMs += busyMs) {
     const result = yield* queue.send({ _tag: "Flow", step })
@@ -123,7 +127,7 @@ export const sendPart = Effect.fnUntraced(function*(queue: QueueClient, step: Fl
 
 /**
  * Adds a job with its children. A large flow takes several commands, and no job begins before the
- * last one. The leader removes a flow whose last part never arrives.
+ * last command is applied. If that command never arrives, the leader removes the flow.
  */
 export const add = Effect.fnUntraced(
   function*(queue: QueueClient, input: Input, payload: unknown, options: AddOptions) {
@@ -175,7 +179,10 @@ export const followed = (store: Store, job: JobRef): Effect.Effect<void> =>
 
 export const indexOf = ({ key }: KeyValueClient.Entry): number => Number(key.slice(key.lastIndexOf("/") + 1))
 
-/** Returns the parent and the children of a job, and the error of a failed job below it. */
+/**
+ * Returns the parent and the children of a job, and the error of a descendant whose failure blocks
+ * the job or has failed it.
+ */
 export const relatives = Effect.fnUntraced(function*(
   { keys: { name }, store }: Pick<QueueClient, "keys" | "store">,
   { id, header }: Lookup.StoredJob,

@@ -22,12 +22,13 @@ import { type Input, toCheckedJob, toNewJob } from "./AddJob.ts"
 /**
  * Options of a schedule, and of the jobs that it adds.
  *
- * With a `group`, the jobs don't overlap, unless they wait in steps.
+ * With a `group`, the jobs of a schedule don't overlap, except that the next job can start while an
+ * earlier one is suspended in a wait such as `job.sleep`.
  *
- * If the leader's clock is set back, a schedule normally waits for the next time that it had
- * planned. That could take very long if the clock was more than a day ahead. So a schedule that was
- * stored or advanced while the clock was that far ahead follows the corrected clock after 5
- * minutes. If the clock jumps forward again, the schedule goes on where it was.
+ * If the leader's clock is set back, a schedule normally still waits for the next time that it had
+ * planned. That wait could be very long if the schedule was stored or advanced while the clock was
+ * more than a day ahead. Such a schedule therefore follows the corrected clock after 5 minutes. If
+ * the clock jumps forward again, the schedule goes on from where it was before the correction.
  *
  * @category options
  * @since 0.2.0
@@ -55,7 +56,10 @@ export interface JobSchedule<A> {
 
 const { debounce: _debounce, delay: _delay, id: _id, maxDelay: _maxDelay, ...ofJobs } = namesOf("job")
 
-/** Replaces a schedule with the result of `next`. Starts over if it has changed meanwhile. */
+/**
+ * Replaces a schedule with the result of `next`. Starts over if the stored schedule has changed
+ * meanwhile. Returns true if the schedule existed before.
+ */
 const replace = Effect.fnUntraced(function*(
   { keys, store }: QueueClient,
   name: string,
@@ -101,8 +105,8 @@ export const set = Effect.fnUntraced(function*(
   const tooLong = `the payload of this schedule may have at most ${roomBytes} bytes; store it elsewhere`
   yield* refuseIf(Buffer.byteLength(checked.payload) > roomBytes ? tooLong : undefined)
   const firstMs = Math.min(timeMax, new CronSchedule.Occurrences(stored).after(nowMs))
-  // Keep the progress if the times are unchanged. Otherwise, a program that stores its schedules at
-  // each start could skip a time that is due.
+  // Keep the stored next due time if the cron expression and time zone are unchanged. Otherwise, a
+  // program that stores its schedules at each start could skip a time that is due.
   yield* replace(queue, name, (before) => {
     const progress = before?.times === times ? before : { nextMs: firstMs, sinceMs: Math.floor(nowMs), former: [] }
     return { ...progress, times, header: textOf(job.ticket), payload: checked.payload }

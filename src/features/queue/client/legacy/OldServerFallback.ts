@@ -23,8 +23,9 @@ const claimsMax = 8
 type Page = Txn.Page & { readonly revision: number }
 
 /**
- * One run of the queue's rules on the keys read so far. If the rules ask for another key, it counts
- * as missing and is noted in `unread`. The caller then reads it and runs the rules again.
+ * One run of the queue's rules on the keys read so far. If the rules ask for another key, that key
+ * counts as missing and is noted in `unread`. The caller then reads the key and runs the rules
+ * again.
  */
 class Trial implements Keys {
   readonly revision: number
@@ -154,8 +155,9 @@ export const execute = (store: KeyValueClient.Service, keys: QueueKeys, command:
   )
 
 /**
- * Returns the keys whose upkeep a leader would do: the records of which jobs are next in their
- * groups (`turns`), running jobs, logs, and groups with waiting jobs.
+ * Returns the keys that a polling worker passes to `Keep` commands, which do the upkeep that a
+ * newer leader does by itself. These are the keys of running jobs, of jobs whose turn in their
+ * group has come (`turns`), of logs, and of groups with waiting jobs.
  */
 export const keysToCheck = (store: KeyValueClient.Service, keys: QueueKeys) =>
   Stream.fromIterable([keys.running, keys.turns, keys.logs]).pipe(

@@ -31,7 +31,7 @@ const eventOf = (keys: QueueKeys, change: KeyValueClient.Change, stopped: Set<st
     return { type: change.type === "put" ? "added" : stopped.delete(id) ? "completed" : "removed", id }
   }
   if (change.type === "put" && key.startsWith(keys.ended)) {
-    // A debounced job that was replaced completes without ever running. Count it as stopped, so
+    // A debounced job that was replaced completes without ever running. Add it to `stopped`, so
     // that its event is `completed` and not `removed`.
     const id = key.slice(keys.ended.length)
     return void (seriesOf(id) !== undefined && stopped.add(id))

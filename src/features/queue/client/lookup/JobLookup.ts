@@ -127,7 +127,7 @@ export const read = (keys: QueueKeys, { entry: { key, value }, state }: Place): 
 
 /**
  * Reads the payload of a job, which has its own key. If the job has ended since the revision, the
- * payload is only in the history, which may be compacted.
+ * payload exists only in past revisions of the store, which may be compacted.
  */
 const readPayload = Effect.fnUntraced(function*(store: Store, key: string, revision: number) {
   const { items: [now] } = yield* store.range({ key })
@@ -144,8 +144,9 @@ const readWorker = Effect.fnUntraced(function*(store: Store, keys: QueueKeys, { 
 })
 
 /**
- * Returns the whole job for a `Place`. It adds its worker, and its payload unless that is longer
- * than `bytesMax`. Returns `undefined` if the job is gone by now and its history is compacted.
+ * Returns the whole job for a `Place`, including its worker and its payload. A payload longer than
+ * `bytesMax` is not fetched. Returns `undefined` if the job is gone by now, and the revision that
+ * had its payload is compacted.
  */
 export const complete = Effect.fnUntraced(function*(
   store: Store,
@@ -183,7 +184,7 @@ export const complete = Effect.fnUntraced(function*(
  * Returns the jobs of a queue in these states, one state after the other, and each in the order in
  * which they run or have ended. Reads all of them at one revision, because a job that changes its
  * state meanwhile would appear twice, or not at all. If that revision is compacted before the end,
- * reads the jobs that are left at once, as they are then.
+ * it collects all remaining jobs in one go at a newer revision.
  */
 export const list = (store: Store, keys: QueueKeys, chosen: ReadonlyArray<JobState>) =>
   Stream.suspend(() => {
@@ -232,8 +233,8 @@ export const get = (store: Store, keys: QueueKeys, id: string, bytesMax?: number
   Effect.flatMap(find(store, keys, id), (place) => place ? complete(store, keys, place, bytesMax) : Effect.undefined)
 
 /**
- * Decodes one stored error. It fails for a damaged line, which the caller then skips, because any
- * client of the store can have changed the errors.
+ * Decodes one stored error. Any client of the store can change the stored errors, so a line may be
+ * damaged. Decoding then fails, and the caller skips the line.
  */
 const decodeError = (line: string): Result.Result<AttemptError, unknown> =>
   Result.try(() => {
@@ -278,9 +279,9 @@ export const isHidden = (error: KeyValueClient.RangeError): boolean =>
   error._tag === "Unauthorized" && error.part !== undefined
 
 /**
- * Returns the failure of a descendant of `parent`, at any depth. By default, it looks at the first
- * child that has a failure. `among` restricts that to a range of children, or selects the last such
- * child.
+ * Returns the failure of a descendant of `parent`, at any depth. It looks at the first child that
+ * has failed or has a failed descendant. If `among` is a range, only the children in that range
+ * count. If it is "latest", the last such child is used instead of the first.
  */
 export const failureBelow = Effect.fnUntraced(function*(store: Store, parent: JobRef, among?: Range | "latest") {
   const prefix = flowKeysOf(parent).failed
@@ -301,9 +302,11 @@ const isHeldByChild = ({ state }: Place, header: JobHeader | undefined): boolean
   state === "delayed" && header?.options?.suspended === "for children"
 
 /**
- * Returns the failure of a descendant if that failure blocks this job, or has failed it. A job can
- * also have failed children that don't block it, because they lost a race in an earlier step. Those
- * were added earlier, so if the job now waits in a step, the last failed child is used.
+ * Returns the failure of a descendant if that failure blocks this job, or has made it fail.
+ *
+ * Not every failed child blocks the job: an earlier `waitForChildren` may have lost a race, so its
+ * children no longer matter. Those children come first in the job's list. So if the job is
+ * suspended in a `waitForChildren`, this uses the last failed child.
  */
 export const failureHolding = Effect.fnUntraced(function*(store: Store, keys: QueueKeys, id: string) {
   const failure = yield* failureBelow(store, { queue: keys.name, id })
@@ -317,14 +320,15 @@ export const failureHolding = Effect.fnUntraced(function*(store: Store, keys: Qu
 })
 
 /**
- * The delay before watching for failed children of a job that has none yet. A job can add children
- * while it runs, but a quick job should not cost an extra watch.
+ * A caller that waits for a job's result also watches for failed children. If the job has no
+ * children yet, that watch starts only after this delay. The job may still add children while it
+ * runs, but a quick job should not cost an extra watch.
  */
 const childrenMs = 500
 
 /**
  * A program that waits for a job's result also reads the job again at this interval. A removed job
- * may leave no record of its end, so the watch would never report it.
+ * may leave no record of its end, so the watch for that record would never fire.
  */
 const lookMs = 10_000
 

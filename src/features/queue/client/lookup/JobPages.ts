@@ -49,14 +49,18 @@ const inOrder = Effect.fnUntraced(function*(
   return places
 })
 
-/** Like `inOrder`, for completed jobs, the latest first. Their position is `REVISION/ID`. */
+/**
+ * Like `inOrder`, for completed jobs, the latest first. The cursor `after` has the form
+ * `REVISION/ID`.
+ */
 const latestCompleted = Effect.fnUntraced(
   function*(store: Store, keys: QueueKeys, after: string | undefined, limit: number) {
     const [, digits, afterId] = /^(\d{1,15})\/(.+)$/s.exec(after ?? "") ?? []
     if (after !== undefined && digits === undefined) return yield* noPosition
     const places: Array<Lookup.Place> = []
-    // With `id`, the read continues after that job within the same revision. Failed jobs have keys
-    // below `ended` too and are skipped, so the limit grows with the number skipped so far.
+    // Several jobs can complete in one revision. If `id` is set, the read continues after that job
+    // within `maxRevision`. Failed jobs have keys below `ended` too and are skipped, so the limit
+    // grows with the number skipped so far.
     for (let maxRevision = Number(digits ?? 0), id = afterId, skipped = 0; places.length < limit;) {
       const { items, more, revision: at } = yield* store.range({ prefix: keys.ended }, {
         ...(id === undefined

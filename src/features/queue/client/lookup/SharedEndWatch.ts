@@ -1,7 +1,7 @@
 /**
- * Lets the calls of `run` share one watch for the ends of their jobs, because a watch costs as much
- * as several commands. Their jobs get ids with a common random prefix, so a watch of that prefix
- * sees few jobs of other programs.
+ * Lets the calls of `queue.run` share one watch for the ends of their jobs, because a watch costs
+ * as much as several commands. `newId` gives these jobs ids with a common random prefix, so a watch
+ * of that prefix sees few jobs of other programs.
  */
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -12,7 +12,7 @@ import { detached } from "../../../../services/observation/Spans.ts"
 import * as TestHooks from "../../../../services/time/TestHooks.ts"
 import type { QueueClient } from "../QueueClient.ts"
 
-/** Waits for an end after `revision`. Returns false if the caller must read the job again. */
+/** Waits for a job to end after `revision`. Returns false if the caller must read the job again. */
 export type EndAfter = (revision: number) => Effect.Effect<boolean, WatchError>
 
 const prefixLength = 4
@@ -53,8 +53,9 @@ export class SharedEndWatch {
   )
 
   /**
-   * Runs `look`, which reads a job and may then wait for its end. The job is registered first, so
-   * that an end which the watch sees during the read is not missed.
+   * Runs `look`, which reads a job and may then wait for its end. The job is added to `#waiting`
+   * first, so that the caller is notified even if the shared watch sees the job end during that
+   * read.
    */
   around<A, E>(id: string, look: (endAfter: EndAfter) => Effect.Effect<A, E>): Effect.Effect<A, E> {
     const { keys } = this.#queue

@@ -94,9 +94,9 @@ export const changeFailed = (queue: Queue, how: Change): Effect.Effect<number, R
 const removeState = Effect.fnUntraced(function*(queue: Queue, state: JobState, upTo: number) {
   const { keys, store } = queue
   let removed = 0
-  // Go through the prefixes backwards, so that the jobs which wait behind others of their group go
-  // first. Otherwise, each removal of a group's first job would move the next one to a prefix that
-  // was already cleared.
+  // Go through the prefixes backwards, so that jobs which wait behind others of their group are
+  // removed first. Otherwise, removing a group's first job would move the next job of that group to
+  // a prefix that was already cleared.
   for (const prefix of (yield* Lookup.prefixesAt(store, keys, state)).toReversed()) {
     const { items } = yield* store.range({ prefix }, { limit: 1, keysOnly: true })
     if (items.length === 0) continue
@@ -118,8 +118,8 @@ const removeState = Effect.fnUntraced(function*(queue: Queue, state: JobState, u
  * finds none.
  */
 const removeJobs = Effect.fnUntraced(function*(queue: Queue, states: ReadonlyArray<JobState>, upTo: number) {
-  // Remove the waiting jobs first, which include parents. Removing a parent's last child before the
-  // parent would let it run.
+  // Remove the waiting jobs first, which include parents. If a parent's last child were removed
+  // first, the parent would start to run.
   for (let removed = yield* removeState(queue, "waiting", upTo);;) {
     const before = removed
     for (const state of states) removed += yield* removeState(queue, state, upTo)
@@ -146,7 +146,10 @@ const stop = Effect.fnUntraced(function*({ keys, store }: Queue, force: boolean)
   return stopped.revision
 })
 
-/** Removes everything but the workers, and returns the number of jobs and records. */
+/**
+ * Removes all of a queue's keys except those of its workers. Returns the number of removed jobs,
+ * including the records of completed jobs.
+ */
 export const deleteQueue = Effect.fnUntraced(function*(queue: Queue, options: DeleteOptions = {}) {
   const { keys, store } = queue
   yield* refuseIf(

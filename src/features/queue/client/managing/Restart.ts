@@ -12,8 +12,8 @@ export const restart = Effect.fnUntraced(function*(queue: QueueClient, id: strin
   for (;;) {
     const place = yield* Lookup.find(store, keys, id)
     if (place === undefined) return yield* new JobNotFound(job)
-    // Restart a completed job by retrying it. That retry creates the job's key anew, so it has the
-    // same effect.
+    // Restart a completed job by retrying it. That retry creates the job's key anew, and steps that
+    // are older than that key don't count, so the job starts without a history.
     if (place.state === "completed") return yield* Effect.asVoid(changeOne(store, keys, id, "retry"))
     if (place.entry.key.startsWith(keys.running)) return yield* new JobRunning(job)
     const { count, last } = yield* queue.sendRestart({ place: place.entry.key, revision: place.entry.createRevision })

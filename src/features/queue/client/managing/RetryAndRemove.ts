@@ -44,7 +44,8 @@ export const changing = (store: KeyValueClient.Service, keys: QueueKeys, place: 
   const ordered = key.startsWith(keys.running) ? changes.toReversed() : changes
   const isAbandoned = state === "waiting" && key.startsWith(keys.running)
   const stillAbandoned = isAbandoned ? [Txn.createRevision({ prefix: keys.workers }).is(0)] : []
-  // Ignore changes of a running job's value, or constant progress reports would prevent the
+  // For a running job, check only that its key still exists with the same `createRevision`. Each
+  // progress report changes the key's value, so frequent reports would otherwise prevent the
   // removal.
   const isSame = state === "running" ? Txn.createRevision(key).is(createRevision) : Txn.revision(key).is(revision)
   return Txn.if(isSame, ...stillAbandoned).then(...ordered, ...moved)
@@ -101,8 +102,8 @@ export interface Progress {
   /** The number of jobs that were changed. */
   readonly count: number
   /**
-   * The revision at which the first call began. Pass it as `upTo` to continue. `undefined` if all
-   * jobs are done.
+   * A large change can take several calls. This is the revision at which the first call began; pass
+   * it as the option `upTo` to continue. `undefined` if all jobs are done.
    */
   readonly upTo: string | undefined
   /** The error that ended this call after it had changed some jobs. */
@@ -128,8 +129,9 @@ const changeSome = (store: KeyValueClient.Service, changes: ReadonlyArray<Changi
   Effect.map(run(store, ...changes), ({ results }) => results.filter(({ succeeded }) => succeeded).length)
 
 /**
- * Runs the changes for each key of a prefix. Each page is read at the latest revision, `at`, and
- * not at a fixed one. The changes add revisions, so a fixed one could be compacted before the end.
+ * Runs the operations that `changesOf` returns for each key of a prefix. Each page of keys is read
+ * at the latest revision (`at`), because the changes add revisions, so a fixed revision could be
+ * compacted before the last page. `begun` is `upTo`, or else the revision of the first page.
  */
 export const changeEach = Effect.fnUntraced(function*(
   store: KeyValueClient.Service,
@@ -164,9 +166,10 @@ export const total = ({ count, problem }: Progress) =>
   problem === undefined ? Effect.succeed(count) : Effect.fail(problem)
 
 /**
- * Changes the failed jobs of a queue, the oldest first. Skips jobs that have failed since the first
- * call began. It recognizes them by their revision, because a wrong clock may have given older
- * failures a later time.
+ * Retries or removes the failed jobs of a queue, the oldest first, or its delayed jobs if
+ * `options.state` says so. Skips jobs that reached that state after this call began, or after the
+ * revision `options.upTo`. It compares revisions and not times, because a wrong clock may have
+ * given older failures a later time.
  */
 export const changeMany = Effect.fnUntraced(
   function*(store: KeyValueClient.Service, keys: QueueKeys, how: Change, options: Options = {}) {

@@ -1,7 +1,7 @@
 /**
- * Tracks the names that the calls of a run have used. A step's idempotency key comes from its name,
- * so that name must be unique, unless the step has failed. Sleeps and waits for messages can repeat
- * their names.
+ * Tracks the names of the calls (steps, sleeps and waits) in one run of a job's handler. A step's
+ * idempotency key comes from its name, so a name can be used again only after its step has failed.
+ * Sleeps and waits for messages can repeat their names.
  */
 import { stepsMax } from "../../model/Limits.ts"
 import { fits } from "../../model/QueueKeys.ts"

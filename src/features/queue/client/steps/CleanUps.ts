@@ -1,4 +1,7 @@
-/** The clean-ups of `job.defer`. They run once when a run ends, the last one first. */
+/**
+ * The clean-ups that a handler registers with `job.defer`. Each runs once, in reverse order, when
+ * the run (one execution of the handler) ends.
+ */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as FailureLog from "../../../../services/observation/FailureLog.ts"

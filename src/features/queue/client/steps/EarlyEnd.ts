@@ -1,6 +1,9 @@
 /**
  * Keeps a workflow consistent with its history when its handler is interrupted, or ends before it
  * has made all recorded calls.
+ *
+ * The history records the *calls* (steps, sleeps and waits) of earlier *runs*, which are executions
+ * of the handler from its start.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -15,8 +18,9 @@ import type { Restore } from "./order/Failures.ts"
 import * as History from "./records/History.ts"
 
 /**
- * Runs a handler. If its time limit or its worker interrupts it, its finalizers can't begin steps,
- * because the next run resumes at a point before those finalizers.
+ * Runs a handler. If the time limit or the worker interrupts the handler, the handler's finalizers
+ * may not begin steps. The next run resumes at a point before those finalizers, so such steps would
+ * not match its calls.
  */
 const guardFinalizers = <A, E, R>(run: JobSteps, handler: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
   Effect.acquireUseRelease(Effect.forkChild(handler), Fiber.join, (fiber) => {
@@ -26,13 +30,14 @@ const guardFinalizers = <A, E, R>(run: JobSteps, handler: Effect.Effect<A, E, R>
   })
 
 /**
- * Runs a workflow's handler. The history is read first, because a slow read during the handler
+ * Runs a workflow's handler. The history is read first, because a slow read while the handler runs
  * could change which branch wins a race.
  */
 export const runHandler = Effect.fnUntraced(
   function*<A, E, R>(run: JobSteps, handler: Effect.Effect<A, E, R>): Effect.fn.Return<A, E, R> {
     const { sequencer } = run.root
-    // If this read fails, the handler's first call reports it. Without calls, it doesn't matter.
+    // If this read fails, the handler's first call reports the error. A handler that makes no call
+    // doesn't need the history here.
     yield* Effect.ignore(sequencer.load())
     const clock = WatchedClock.make(WatchedClock.baseOf(yield* Clock.Clock), (ms) => sequencer.sleep(ms))
     return yield* guardFinalizers(run, sequencer.timers.requests.watch(handler, clock))

@@ -1,8 +1,8 @@
 /**
  * Lets an operator retry jobs that have failed steps. To *reopen* a stored failure means to remove
  * it from the history, so that its step runs again. In a workflow, that is allowed only if no call
- * has followed the failure. Otherwise, the steps that have run would no longer be one path through
- * the handler.
+ * (step, sleep or wait) has begun after the failure. Otherwise the step might succeed this time,
+ * while the history still has the calls with which the handler reacted to its failure.
  */
 import * as Array from "effect/Array"
 import * as Effect from "effect/Effect"
@@ -78,9 +78,10 @@ const reopening = (prefix: string, all: ReadonlyArray<Found>, nowMs: number) =>
 const reopen = Effect.fnUntraced(function*(queue: QueueClient, { entry, id }: Lookup.Place, all: ReadonlyArray<Found>) {
   const write = (operations: ReadonlyArray<Txn.Operation<unknown>>) =>
     queue.store.txn(Txn.if(Txn.revision(entry.key).is(entry.revision)).then(...operations))
-  // Reopening deletes the failures, and also writes records of the reopening. If a full store
-  // refuses those records, a job run by `work` can do without them. A workflow can't: the records
-  // prove that these steps began after earlier failures, which therefore must not be reopened.
+  // Reopening deletes each failure, and writes a `retried/` record in its place. If a full store
+  // refuses those records, a job run by `work` can do without them. A workflow can't: they are the
+  // only remaining proof that the reopened steps had begun. Without them, an earlier failure could
+  // look as if no call had followed it, and could wrongly be reopened too.
   const needsRoom = all.some(isOfWorkflow)
   for (const { deletes, puts } of reopening(queue.keys.stepsOf(id), all, yield* queue.clock.nowMs)) {
     const whole = write([...deletes, ...puts])
@@ -97,8 +98,8 @@ const refuse = ({ keys }: QueueClient, id: string, step: string) =>
   )
 
 /**
- * Prepares the retry of a failed workflow by reopening its failures. If the failure that ended it
- * can't be reopened, changes nothing and returns the name of that step.
+ * Prepares the retry of a failed workflow by reopening its failures. If the workflow ended with a
+ * step's failure that can't be reopened, changes nothing and returns the name of that step.
  */
 const prepare = Effect.fnUntraced(function*(queue: QueueClient, place: Lookup.Place) {
   const { keys, store } = queue

@@ -1,4 +1,4 @@
-/** Ends a run that has steps, and waits for those that still run. */
+/** Ends a *run*, one execution of a job's handler, and waits for its unfinished steps. */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import { overlapMs, unfinishedMs } from "../../model/Limits.ts"
@@ -16,8 +16,8 @@ const drain = Effect.fnUntraced(function*(run: JobSteps, isFailed: boolean) {
   yield* atMost(isFailed ? unfinishedMs : overlapMs)
   if (!isFailed || run.isDrained.isOpen()) return
   run.host.abort()
-  // Don't wait any longer after `JobSteps.fail`. The call that failed the run never returns, so a
-  // step that awaits it would never end.
+  // Don't wait any longer if a step or wait has ended the run through `JobSteps.fail`. That call
+  // never returns, so another step that awaits it would never end.
   if (run.hasFailed) return
   const stopped = yield* atMost(unfinishedMs)
   if (stopped._tag === "Some" || run.clock.elapsedMs >= run.limitAtMs) return

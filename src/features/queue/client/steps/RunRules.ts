@@ -1,6 +1,7 @@
 /**
- * The rules of `workflow`. Both `workflow` and `work` run steps with the same code, which consults
- * the worker's rules where they differ. Those of `work` are in `legacy/ReleasedRules.ts`.
+ * The rules for steps in `queue.workflow`. It shares its code for steps with `queue.work`, and that
+ * code consults a `RunRules` object wherever the two differ. The rules for `queue.work` are in
+ * `legacy/ReleasedRules.ts`.
  */
 import * as Effect from "effect/Effect"
 import { backoffDefault } from "../../model/Limits.ts"

@@ -80,8 +80,9 @@ export interface Sealable {
 type FailureOf<T extends Sealable> = Effect.Error<ReturnType<T["store"]>>
 
 /**
- * The steps of a running job. After a failure or a wait, the work runs from its start again. Its
- * calls then get their stored results and errors, by name and in their original order.
+ * The steps of a running job. After a failure or a wait, the handler runs from its start again. Its
+ * calls (steps, sleeps and waits) then get their stored results and errors, by name and in their
+ * original order.
  *
  * **Details**
  *
@@ -90,12 +91,14 @@ type FailureOf<T extends Sealable> = Effect.Error<ReturnType<T["store"]>>
  * past date ends at once. If waits race, the one whose event came first wins, even if no worker was
  * running the job at that time.
  *
- * `job.log` drops the lines that earlier runs have written outside of steps, but a new attempt can
- * repeat some. A worker caches 32 MiB of step histories, and reads only their new records.
+ * `job.log` skips a line outside of steps if an earlier run of the handler has already logged it,
+ * but a new attempt can repeat some lines. A worker caches 32 MiB of step histories, and reads only
+ * the new records of a cached history.
  *
- * A wait interrupts all effects outside of steps, but a workflow keeps their timers. So a wait
- * releases a lock that the handler holds, and the next run takes it again. Without `Effect.scoped`,
- * a lock from `Lock.acquire` belongs to the scope around the worker.
+ * When the job frees its worker to wait, all effects outside of steps are interrupted. In a
+ * workflow, their timers keep their due times. The interruption also releases a lock that the
+ * handler holds, and the next run takes the lock again. Wrap `Lock.acquire` in `Effect.scoped`, or
+ * else the lock belongs to the scope around the worker and outlasts the run.
  *
  * @category models
  * @since 0.2.0
@@ -105,8 +108,9 @@ export interface Steps {
    * Runs `work` unless an earlier attempt has finished it. An interrupted step runs again with the
    * same `key`, which other systems can use for idempotency.
    *
-   * A step can contain steps, which retry with its options, but no waits. A result that can't be
-   * stored, such as a `Response`, `Map` or `bigint`, fails the job without reaching `catch`.
+   * A step can contain other steps, but no waits. Inner steps retry with the options of the outer
+   * step. A result that can't be stored, such as a `Response`, `Map` or `bigint`, fails the job,
+   * and the handler can't catch that error.
    */
   readonly step: <A, E, R, O extends StepOptions<A> & StepRetries = NoSchema>(
     name: string,
@@ -138,10 +142,11 @@ export interface Steps {
   /**
    * Adds child jobs once, waits for them as `sleep` waits, and returns their results in order.
    *
-   * Children without `queue` run this handler. A failed child affects only this call. With
-   * `onChildFailure: "fail"`, the call fails. By default, it keeps waiting, and `run` and the job's
-   * `error` report the child's failure once the job waits for nothing else. A job that completes
-   * removes its failed and waiting children.
+   * Children without `queue` run this handler. A failed child affects only this call, and not the
+   * whole job. With `onChildFailure: "fail"`, the call fails. By default, the call keeps waiting
+   * until the child is retried or removed. Once the job waits for nothing else, `queue.run` and the
+   * job's field `error` report the child's failure. A job that completes removes its failed and
+   * waiting children.
    */
   readonly waitForChildren: (
     name: string,
@@ -199,8 +204,9 @@ const interruptsOthers = Effect.logWarning(
 )
 
 /**
- * Runs a wait, and warns if suspending the job also interrupts effects outside of steps. That is
- * assumed if the wait runs in another fiber than the handler's (`work`), as in a race.
+ * Runs a wait, and warns if suspending the job also interrupts effects outside of steps. `work` is
+ * the handler's fiber. If the wait runs in another fiber, as in a race, such effects are assumed to
+ * exist.
  */
 const waiting = <A, E>(steps: JobSteps, work: unknown, wait: Effect.Effect<A, E>): Effect.Effect<A, E> =>
   Effect.onInterrupt(

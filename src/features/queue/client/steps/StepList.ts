@@ -1,4 +1,8 @@
-/** Lists the history of a job for `get`, `titan queue` and the dashboard. */
+/**
+ * Lists the history of a job for `get`, `titan queue` and the dashboard.
+ *
+ * The list has a row for each *call* that the handler has made: a step, a sleep or a wait.
+ */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import type { JobState, JobStep } from "../../model/Job.ts"
@@ -80,7 +84,8 @@ class Rows {
   #fail(path: string, record: StepRecord, kind: string): void {
     const { call, dueMs, error } = failureIn(record)
     const first = pathOf(parsePath(call).kind as "step", parsePath(call).name)
-    // A reopened wait keeps its own row, because it is open again.
+    // A `retried` record means that a failure was removed so that its call runs again. A wait is
+    // then open again, so keep its existing row instead of showing the failure.
     if (kind === "retried" && parsePath(call).kind === "wait") return
     if (this.all.get(first)?.state === "waiting" && kind !== "retried") this.all.delete(first)
     this.#set(path, { ...stepOf(call, "failed", record.atMs), error: summaryOf(error), isRetried: kind !== "failed" })

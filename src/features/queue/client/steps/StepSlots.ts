@@ -1,9 +1,11 @@
 /**
- * Limits the jobs that run steps in a worker to its `concurrency`. The worker can hold more jobs
- * than that, because it takes further ones while some pause between the attempts of a step.
+ * Limits the number of jobs that execute steps in a worker to the worker's `concurrency`. The
+ * worker can hold more jobs than that, because it takes further jobs while some are *pausing*
+ * between two attempts of a step.
  *
- * A job has a slot only while one of its steps is executing. Between steps, it may wait for a
- * limiter that a pausing job holds. If it kept its slot then, the pausing job could never go on.
+ * A job has a slot only while one of its steps is executing. Otherwise two jobs could deadlock: job
+ * A waits between steps for a semaphore of the program that the pausing job B holds, while B needs
+ * A's slot to go on.
  */
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -62,16 +64,17 @@ export class StepSlots {
   }
 
   /**
-   * Frees the slot of a run that has ended. A step that is still running loses the slot too,
-   * because it may never return.
+   * Frees a job's slot when the run of its handler has ended. A step that is still running loses
+   * the slot too, because it may never return.
    */
   end(job: HeldJob): void {
     const waiting = this.#waiting.get(job)
     this.#ended.add(job)
     this.#release(job)
     if (waiting !== undefined) Deferred.doneUnsafe(waiting.granted, Effect.interrupt)
-    // `capacity` may drop here, but `onChange` isn't needed: the worker's loop that ran this job is
-    // about to end, so no other loop has to be stopped.
+    // `capacity` may drop here, but `onChange` isn't needed. The worker runs one loop per unit of
+    // capacity (`JobLoops.ts`), and the loop that ran this job stops by itself if there are too
+    // many.
     this.#pausing.delete(job)
   }
 

@@ -16,7 +16,10 @@ import type { WorkerSteps } from "../records/WorkerSteps.ts"
 
 /** The rules of `workflow` or `work` that a scope needs. */
 export interface ScopeRules {
-  /** Returns the rules for matching the calls of a scope against their recorded history. */
+  /**
+   * Returns the `Course` of a scope, which decides what happens if the scope's calls differ from
+   * its recorded history.
+   */
   readonly courseOf: (run: RunOfScopes, scope: CallScope) => Course
   readonly failuresOf: (run: RunOfFailures, sequencer: Sequencer, scope: string) => Failures
   /** Runs at the first call of a scope. */
@@ -74,8 +77,8 @@ export class CallScope {
 }
 
 /**
- * The work of one step or clean-up. Its `scope` is created only at its first call, because most
- * such work makes none.
+ * The work of one step, or of one clean-up from `job.defer`. Its `scope` is created only at its
+ * first call, because most such work makes none.
  */
 export interface StepWork {
   readonly run: Run

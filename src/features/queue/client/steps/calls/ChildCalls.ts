@@ -1,4 +1,8 @@
-/** The call that adds children to a running job, and waits for their results. */
+/**
+ * Implements `job.waitForChildren`, which adds children to a running job and waits for their
+ * results. The handler runs from its start again after a wait, so one such *call* is repeated in
+ * several *runs* of the handler.
+ */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import type { JobRef, Range } from "../../../model/JobCommands.ts"
@@ -64,7 +68,10 @@ const add = Effect.fnUntraced(function*(run: JobSteps, name: string, children: R
   return (yield* journal.patiently(Children.add(queue, job, jobs, range))) ? range : yield* journal.lost
 })
 
-/** Returns the results of children that have ended. Each run gets its own copy from the cache. */
+/**
+ * Returns the results of children that have ended. They are cached as JSON text, so each run gets
+ * its own copy.
+ */
 const resultsOf = Effect.fnUntraced(function*(run: JobSteps, name: string, range: Range) {
   const { journal, queue } = run
   const ended = journal.children?.get(name)

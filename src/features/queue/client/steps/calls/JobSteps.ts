@@ -49,12 +49,15 @@ export interface RunRules extends ScopeRules {
    * attempts, provided that the pause is at most this long.
    */
   readonly pauseInWorkerMs: number
-  /** True if the handler sees only stored outcomes. Any other error of a call then ends the run. */
+  /**
+   * True if a call may give the handler only an outcome that is stored in the history. Any other
+   * error, which comes from Titan itself, then ends the run instead of reaching the handler.
+   */
   readonly hidesOwnErrors: boolean
   /**
    * Runs when a `waitFor` begins while an earlier one for the same message name is still open. The
-   * earlier wait may have lost a race, and would then take the new one's message. Running `refuse`
-   * fails the job.
+   * earlier wait may have lost a `Promise.race`, and would still take the message that is meant for
+   * the new wait. Running `refuse` fails the job.
    */
   readonly onLostWait: (refuse: Effect.Effect<never>) => Effect.Effect<void>
 }
@@ -102,7 +105,10 @@ export class JobSteps implements RunOfScopes {
   readonly isDrained = Latch.makeUnsafe(true)
   /** Opens when the run no longer waits for its steps. */
   readonly hasEnded = Latch.makeUnsafe()
-  /** Maps each error with which a step has failed to the name of the outermost such step. */
+  /**
+   * Maps the error of each failed step to that step's name. If the error has passed through nested
+   * steps, the name is that of the outermost step.
+   */
   readonly failed = new Map<unknown, string>()
   #timelines: ReadonlyMap<string, History.Timeline> | undefined
   readonly #usedScopes = new Set<string>()
@@ -115,8 +121,8 @@ export class JobSteps implements RunOfScopes {
   /** The index that the next added child gets among all children of the job. */
   nextChild: number | undefined
   /**
-   * The Nth wait for a message name reads the Nth message of that name. For each name, this has the
-   * numbers of the messages whose waits were interrupted. The next wait reads those first.
+   * The Nth wait for a message name reads the Nth message of that name. This maps each name to the
+   * numbers N whose waits were interrupted. The next wait for the name reads those messages first.
    */
   readonly sparePlaces = new Map<string, ReadonlyArray<number>>()
   readonly messageWaits = new MessageWaits()
@@ -128,7 +134,7 @@ export class JobSteps implements RunOfScopes {
   isInterrupted = false
   /** True if `fail` has ended the run. */
   hasFailed = false
-  /** True if the job has left because the store has no room for a step. */
+  /** True if the job has left its worker because the store has no room for a step's record. */
   isPostponed = false
   /** True if `evict` has ended the run. */
   isEvicted = false
@@ -210,7 +216,8 @@ export class JobSteps implements RunOfScopes {
 
   /**
    * Refuses a call. In a workflow, that ends the attempt, so that the handler can't catch the error
-   * and take another path. Inside a clean-up or a failed step, an ordinary error is safe.
+   * and take a path that a replay might not repeat. Inside a clean-up (`job.defer`) or a step that
+   * has already failed, the call just fails with the error.
    */
   refuse(problem: string): Effect.Effect<never, Unrecoverable> {
     const cause = Cause.fail(new Unrecoverable(problem))
@@ -348,9 +355,9 @@ export class JobSteps implements RunOfScopes {
   suspend(waits: ReadonlyArray<Wait>): Effect.Effect<never> {
     if (this.#isOver) return Effect.interrupt
     const dueMs = Math.min(timeMax, ...waits.map((wait) => wait.dueMs))
-    // Report a debounced job that awaits a retry as delayed, not suspended, so that a newer job
-    // with its key replaces it. Otherwise, the older job could run after the newer one, and write
-    // last.
+    // If a debounced job only waits to retry a step, report it as delayed and not as suspended, so
+    // that a newer job with the same debounce key replaces it. Otherwise, the older job could run
+    // after the newer one, and overwrite the newer one's work.
     const awaitsRetry = seriesOf(this.job.id) !== undefined && waits.every((wait) => wait.isBackoff)
     this.suspension = awaitsRetry
       ? { _tag: "Delayed", dueMs, isCounted: false }
@@ -427,9 +434,12 @@ export class JobSteps implements RunOfScopes {
   }
 
   /**
-   * Call this when the handler has ended or reached a step. If the job has already left its worker
-   * to wait, the handler evidently didn't need those waits, which may have lost a race. This then
-   * wakes the job, and makes its next run stay in the worker long enough to get as far.
+   * Handles a handler with promises that keeps running after its job was suspended. Call this when
+   * the handler has ended or reached a step.
+   *
+   * If the job has already left its worker to wait, the handler evidently didn't need those waits,
+   * for example because they lost a race against slow code outside of steps. This then wakes the
+   * job, and makes its next run stay in the worker long enough to reach the same point.
    */
   readonly wentOn: Effect.Effect<void> = Effect.gen({ self: this }, function*() {
     if (this.#leftMs === undefined) return

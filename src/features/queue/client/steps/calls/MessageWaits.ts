@@ -1,7 +1,7 @@
 /**
- * Tracks a run's open `waitFor` calls, to detect those that may have lost a race. A promise doesn't
- * learn that it has lost, so its wait stays open, and would take the message that is meant for the
- * next wait with the same name.
+ * Tracks the open `waitFor` calls in one run of a handler, to detect those that may have lost a
+ * `Promise.race`. The loser of such a race is not cancelled, so its wait stays open, and would take
+ * the message that is meant for the next wait with the same name.
  */
 import { parsePath } from "../../../model/StepRecords.ts"
 
@@ -10,7 +10,7 @@ export interface OpenWait {
   readonly moment: number
   /**
    * True if another call that began together with this wait has ended first, so the wait may have
-   * lost a race. Only `work` needs this.
+   * lost a race. Only `queue.work` needs this, and not `queue.workflow`.
    */
   mayHaveLost: boolean
   /** True if a later wait for the same message name has begun after `mayHaveLost` was set. */
@@ -38,7 +38,10 @@ export class MessageWaits {
     this.#open.delete(wait)
   }
 
-  /** Notes the outcome of a call that began at `moment`, which is `undefined` inside of a step. */
+  /**
+   * Notes that a call (a step, sleep or wait) has got its outcome. `moment` is the value of
+   * `this.moment` when the call began, or `undefined` if the call was made inside of a step.
+   */
   noteOutcome(call: string, moment: number | undefined): void {
     if (moment === undefined) return
     this.moment++

@@ -1,4 +1,7 @@
-/** Implements `job.patched`, which tells changed code whether a job may take the new steps. */
+/**
+ * Implements `job.patched`, with which a handler chooses between its old and its new steps after a
+ * code change. It returns false for a job that the old code has already run past that point.
+ */
 import * as Effect from "effect/Effect"
 import { nameProblem } from "../../OptionChecks.ts"
 import type { StepError } from "../records/StepJournal.ts"
@@ -9,9 +12,10 @@ const passed = "gets false from job.patched, as jobs of earlier code should; "
   + "if it began with this code, call patched at the start of the handler too"
 
 /**
- * Warns that `patched` may wrongly have returned false. That happens if a new job left its worker
- * while its handler, before reaching `patched`, was awaiting something outside of steps. Its
- * history then looks like that of a job that older code began.
+ * Warns that `patched` may wrongly have returned false. That can happen to a job that began with
+ * the new code: it was suspended while its handler was still awaiting something outside of steps,
+ * and had not reached `patched`. The job's history then has no answer for the patch, just as if the
+ * old code had written it.
  */
 const warnIfInferred = (run: JobSteps, name: string): Effect.Effect<void> =>
   run.root.sequencer.timeline?.patches.has(name)

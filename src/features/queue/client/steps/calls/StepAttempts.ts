@@ -1,4 +1,9 @@
-/** The attempts of one step or transaction, and the pauses between them. */
+/**
+ * The attempts of one step or transaction, and the pauses between them.
+ *
+ * A *run* is one execution of the job's handler, from its start. During a pause, the job either
+ * stays in its worker, or leaves the worker and continues in a later run.
+ */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -43,17 +48,17 @@ const storeAttempt = (
 const spareMs = ({ clock, job, limitAtMs }: JobSteps): number => (job.sinceMs + limitAtMs) / 2 - clock.elapsedMs
 
 /**
- * Returns true if the job stays in its worker during a step's pause. Staying is preferred with
- * promises: if the job leaves, the step's promise never settles, so a concurrency limiter around it
- * never gets its slot back.
+ * Returns true if the job stays in its worker during a step's pause. Staying is preferred if the
+ * handler uses promises: if the job leaves, the step's promise never settles, so a concurrency
+ * limiter around it never gets its slot back.
  */
 const staysFor = (run: JobSteps, { jitterMs = 0 }: RetryPolicy, ms: number): boolean =>
   run.pausesInWorker && Math.floor(ms) <= run.rules.pauseInWorkerMs + jitterMs && ms <= spareMs(run)
 
 /**
  * Runs while a step waits for one of its worker's `concurrency` slots. If that takes too long, it
- * ends the run and lets the job start again. The step that occupies the slot may be waiting for
- * something that this run holds.
+ * ends the run and lets the job start again. That breaks a possible deadlock, because the step that
+ * occupies the slot may be waiting for something that this run holds.
  */
 const evictLater = Effect.fnUntraced(function*(run: JobSteps): Effect.fn.Return<never> {
   yield* Effect.sleep(Math.max(0, Math.min(slotWaitMs, spareMs(run))))
@@ -106,8 +111,9 @@ export const withAttempts = Effect.fnUntraced(function*<A, E, R>(
     const exit = yield* sequencer.work(call, inSlot)
     if (Exit.isSuccess(exit) || Cause.hasInterruptsOnly(exit.cause)) return yield* exit
     if (policy === undefined) {
-      // Don't store the failure if the handler has already ended. It can't react to the failure, so
-      // the end of the attempt would only remove it from the history again.
+      // Don't store the failure if the handler has already ended. In `queue.work`, a failure to
+      // which the handler has not reacted is removed from the history when the job's attempt fails,
+      // so the write would be wasted.
       const isKept = !sequencer.isClosed
       return yield* isKept ? failures.store(call, exit.cause) : exit
     }

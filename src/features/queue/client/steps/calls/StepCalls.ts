@@ -1,4 +1,4 @@
-/** The calls that run work: steps and transactions, including their retries. */
+/** Implements `job.step` and `job.transaction`, including their retries. */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -16,8 +16,8 @@ import type { JobSteps } from "./JobSteps.ts"
 import { withAttempts } from "./StepAttempts.ts"
 
 /**
- * Runs an effect that stores or reads a step's result, and ends the run if that fails. The step
- * itself has succeeded, so the handler must not see the error as the step's failure.
+ * Runs an effect that stores or reads a step's result, and ends the job's attempt if that fails.
+ * The step itself has succeeded, so the handler must not see the error as the step's failure.
  */
 const orFailRun = <A>(run: JobSteps, name: string, effect: Effect.Effect<A, StepError>): Effect.Effect<A, StepError> =>
   Effect.catchCauseIf(
@@ -62,8 +62,8 @@ export const step = <A, E, R>(
   })
 
 /**
- * Runs a transaction step. `commit` runs the transaction, and adds the `Seal` to it, which stores
- * the step's result in the same commit.
+ * Runs a transaction step. `commit` runs the database's transaction, and must add the condition and
+ * write that `seal` returns. They store the step's result in the same commit.
  */
 export const transaction = <A, E, R>(
   run: JobSteps,

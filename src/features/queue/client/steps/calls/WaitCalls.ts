@@ -1,4 +1,7 @@
-/** The calls that wait for a time or a message. */
+/**
+ * Implements `job.sleep` and `job.waitFor`. After such a wait, the job's handler usually runs from
+ * its start again. Each of these executions is a *run*.
+ */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
@@ -56,9 +59,9 @@ export const sleep = (run: JobSteps, name: string, until: Until): Effect.Effect<
 }
 
 /**
- * One call of `waitFor`. The messages of a name have numbered places, and the Nth call reads the
- * Nth place. A call also inherits the places of interrupted calls, so that no message is lost when
- * a wait loses a race.
+ * One call of `waitFor`. The messages with one name are stored in numbered slots, called *places*,
+ * and the Nth call for that name reads the Nth place. A call also inherits the places of
+ * interrupted calls, so that no message is lost when a wait loses a race.
  */
 class MessageWait {
   readonly #run: JobSteps
@@ -133,8 +136,9 @@ class MessageWait {
     }
     const isThere = this.#at(this.#place) !== undefined && journal.known(id) === undefined
     const dueMs = isThere ? timeMax : yield* deadlineOf(this.#run, id, "timeout", timeout ?? timeMax)
-    // Mark inherited places that are still empty as timed out. Otherwise, the servers would apply
-    // the timeouts of the interrupted waits that they came from.
+    // Mark inherited places that are still empty as timed out, so that this wait moves on to its
+    // own place. An inherited place still has the deadline of the interrupted wait that it came
+    // from, and the servers would apply that deadline instead of this wait's.
     while (this.#place !== this.#own && this.#at(this.#place) === undefined) yield* this.#close(this.#place)
     const check = Effect.sync(() => void (wait.event = this.#at(this.#place)))
     const wait: Wait = { dueMs, isForChildren: false, check, event: this.#at(this.#place) }

@@ -1,4 +1,8 @@
-/** Lets a run of `work` go on when its calls don't match its history, by finding steps by name. */
+/**
+ * Lets a handler of `queue.work` go on when its calls (steps, sleeps and waits) don't match the
+ * job's history, as after a deployment. The replay waits a while for the missing call, and then
+ * *jumps*: it leaves the recorded order, and finds the stored outcomes by name.
+ */
 import * as Effect from "effect/Effect"
 import { parsePath } from "../../../model/StepRecords.ts"
 import type { CallScope, RunOfScopes } from "../calls/CallScope.ts"
@@ -15,9 +19,9 @@ export class GuessedCourse implements Course {
   readonly #scope: CallScope
   #hasJumped = false
   /**
-   * The steps that changed code has added. All other calls wait until these have ended. Otherwise
-   * another branch of the handler could overtake the branch with the new steps, and win a race that
-   * it lost in an earlier run.
+   * The steps that a new version of the handler makes, and that the history lacks. All other calls
+   * wait until these have ended. Otherwise another branch of the handler could overtake the branch
+   * with the new steps, and win a race that it lost in an earlier run.
    */
   #added: ReadonlyArray<string> = []
 

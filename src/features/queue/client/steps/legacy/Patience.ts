@@ -1,7 +1,7 @@
 /**
- * Decides how long a replay waits for the handler to make a call that an earlier run made. A call
- * can be missing because slow code outside of steps comes before it, or because the handler has
- * changed and will never make it.
+ * Decides how long a replay waits for the handler to make a call (a step, sleep or wait) that an
+ * earlier run of the handler made. The call can be missing because slow code outside of steps comes
+ * before it, or because the handler has changed and will never make it.
  */
 import { changedWorkMs, missingCallMs } from "../../../model/Limits.ts"
 import type { Blocked } from "../order/Replay.ts"
@@ -20,8 +20,8 @@ export class Patience {
   }
 
   /**
-   * Returns how long the replay waits for a missing call, from `sinceMs` on. The calls in `asking`
-   * are held back meanwhile.
+   * Returns how long the replay waits for a missing call, from `sinceMs` on. `asking` has the calls
+   * that the handler has already made, and that are held back meanwhile.
    */
   ms(
     { begunAt, reopenedAt, entryOf }: Timeline,
@@ -31,8 +31,9 @@ export class Patience {
   ): number {
     const mustRun = (id: string): boolean => !entryOf.has(id) && (reopenedAt.has(id) || !begunAt.has(id))
     const isRetry = gate.slowMs === 0 && asking.some((id) => mustRun(id) && reopenedAt.has(id))
-    // Wait only briefly if a held-back step probably has to run, or if the recorded order is only a
-    // guess. Otherwise, a timeout in the handler could end a step that had no chance to run.
+    // Wait only briefly if a held-back step probably has to run, or if the records are too old to
+    // show the order of calls reliably (`isGuessed`). Otherwise, a timeout in the handler could end
+    // a step that had no chance to run.
     if (gate.isLifted === true || gate.isGuessed === true || isRetry || asking.every(mustRun)) {
       return Math.min(this.#ms, changedWorkMs)
     }

@@ -11,8 +11,9 @@ export const releasedRules: RunRules = {
   hidesOwnErrors: false,
   pauseInWorkerMs: 0,
   failuresOf: (run, sequencer, scope) => new ReopenedFailures(run, sequencer, scope),
-  // A wait that has lost a race does no harm until it takes a message that was meant for a later
-  // wait. So `work` fails the job only then, and does nothing here.
+  // A `waitFor` that has lost a race stays open, but does no harm until it takes a message that was
+  // meant for a later wait. `queue.work` fails the job only at that point (`WaitCalls.ts`), so
+  // there is nothing to do when the later wait begins.
   onLostWait: () => Effect.void,
   onSteps: (worker) =>
     worker.logOnce(

@@ -1,8 +1,12 @@
 /**
- * The failures of one timeline in `work`. A failure normally stays in the history, and later runs
- * get a copy of its error. It is *reopened*, so that its step runs again, in two cases: the handler
- * fails with it or right after it, or the handler may have treated the copy differently from the
- * original error.
+ * Handles the failed steps of a handler of `queue.work`, or the failed inner steps of one step. A
+ * *run* is one execution of the handler, and its *calls* are its steps, sleeps and waits.
+ *
+ * A failure normally stays in the job's history, and later runs get a copy of its error. In two
+ * cases, the failure is *reopened*, which removes it so that its step runs again. Either the
+ * handler has failed with that error or right after it. Or the error may be *misread*: the copy
+ * lacks a part, such as the class, so the handler may have treated it differently from the
+ * original.
  */
 import * as Array from "effect/Array"
 import * as Cause from "effect/Cause"
@@ -34,8 +38,9 @@ interface Given {
 
 /**
  * Returns true if the handler may have treated a stored error differently from the original,
- * because it has looked at a part that the copy lacks. That counts only if the program uses neither
- * a step's `attempts` nor the option `errors`, since it may then rely on the original.
+ * because it has looked at a part that the copy lacks. Returns false if the step has used up its
+ * own `attempts`, or if the error's class is in the worker's option `errors`. Only a program that
+ * uses neither option may rely on getting the original error.
  */
 const mayBeMisread = ({ copy, failure }: Given): boolean =>
   copy !== undefined && copy.missed.size > 0 && !copy.isListed && failure.isLast !== true
@@ -100,9 +105,9 @@ export class ReopenedFailures implements Failures {
   }
 
   /**
-   * Notes the replayed errors that the handler throws, although an earlier run caught them and went
-   * on. The cause may be that the copy lacks the error's class, so this assumes that the handler
-   * has tested for that class.
+   * Looks in `cause` for replayed errors that the handler throws in this run, although an earlier
+   * run caught them and went on. The likely reason is that the copy lacks the error's class, so
+   * this assumes that the handler has tested for that class.
    */
   noteThrown(cause: Cause.Cause<unknown>): void {
     for (const given of this.#thrownBy(cause)) if (this.#unconfirmed.has(given)) given.copy?.suspectClass()
@@ -118,9 +123,9 @@ export class ReopenedFailures implements Failures {
    */
   #thrownBy(cause: Cause.Cause<unknown>): ReadonlyArray<Given> {
     if (this.#given.length === 0) return []
-    // Leave out an error that an earlier run caught and went on from, if the handler throws it now
-    // only because its copy lacks a part. The earlier run has already acted on the failure, for
-    // example by compensating for it, so the step must not run again.
+    // Leave out an error that an earlier run caught, and that the handler throws in this run only
+    // because the copy lacks a part. The earlier run has already acted on the failure, for example
+    // by compensating for it, so the step must not run again.
     const isMistaken = (given: Given): boolean =>
       given.copy?.isListed === true && given.copy.missed.size > 0 && this.#unconfirmed.has(given)
     const latest = new Map(this.#given.map((given) => [given.error, given]))
@@ -136,7 +141,7 @@ export class ReopenedFailures implements Failures {
       thrown.every(({ failure }) => !failure.isLast && failure.attempt !== this.#journal.attempt)
   }
 
-  /** Returns true if the work throws the error of a step that has used up its own attempts. */
+  /** Returns true if `cause` has the error of a step that has used up its own attempts. */
   isExhausted(cause: Cause.Cause<unknown>): boolean {
     return this.#thrownBy(cause).some(({ failure }) => failure.isLast)
   }
@@ -203,8 +208,8 @@ export class ReopenedFailures implements Failures {
 
   /**
    * Reopens the failures that have made an attempt fail, so that their steps run again. Returns
-   * false if the write is refused. The next attempt then gets the same errors, and tries to reopen
-   * them.
+   * false if the write is refused. The next attempt then gets the same errors, and tries again to
+   * reopen the failures.
    */
   #tryReopening(cause: Cause.Cause<unknown>, isForGood: boolean, restore: Restore): Effect.Effect<boolean> {
     const run = this.#run
@@ -213,8 +218,9 @@ export class ReopenedFailures implements Failures {
     const isOwn = this.#thrownBy(cause).length === 0
     const isStuck = isOwn && !sequencer.writer.hasAppended
     const isTimeout = [...StoredErrors.thrownBy(cause)].some((error) => propertiesOf(error).name === "TimeoutError")
-    // The handler may have failed because a step lost against a timer. Each replay would repeat
-    // that outcome, so store the record `ownFailure`, which gives such steps another chance.
+    // The handler may have failed because one of its own timeouts fired before a step had ended.
+    // Each replay would repeat that outcome, so store the record `ownFailure`, which lets such
+    // steps run again.
     const liftsTimers = hasSlowCalls && isOwn && (isStuck || isForGood || isTimeout)
     const write = Effect.isSuccess(Effect.all([
       this.reopen(cause, isForGood),

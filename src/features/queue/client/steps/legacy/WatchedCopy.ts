@@ -1,7 +1,7 @@
 /**
- * The copy of a stored error that later runs of `work` get. It records when the handler looks at a
- * part that was not stored, because only then can the handler treat it differently from the
- * original.
+ * The copy of a step's stored error, which a handler of `queue.work` gets when it runs again. The
+ * copy records when the handler looks at a part that was not stored, because only then can the
+ * handler treat the copy differently from the original.
  */
 import * as Cause from "effect/Cause"
 import type { ErrorClass } from "../../../model/JobOptions.ts"

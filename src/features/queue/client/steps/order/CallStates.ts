@@ -20,13 +20,13 @@ export interface Call {
   readonly id: string
   readonly isWait: boolean
   /**
-   * Returns true if the call's own records show that it had succeeded before the point `gate` in
-   * the history.
+   * Returns true if the call's own records show that it had succeeded before `gate`, which is a
+   * point between two stored outcomes in the history.
    */
   readonly endedBefore?: ((gate: Gate, id: string) => Effect.Effect<boolean, StepError>) | undefined
   /**
-   * The time of the call's outcome, by the leader's clock. Set only if some call of the scope was
-   * waiting then.
+   * The time of the call's outcome, by the leader's clock. Set only if some call of the same
+   * sequencer was in the state `Waiting` then.
    */
   endedAtMs?: number
 }
@@ -40,7 +40,10 @@ export type NextTurn = Deferred.Deferred<Turn, StepError>
 export type CallState =
   /** The call has been made, and waits for its stored outcome or for permission to start. */
   | { readonly _tag: "Asking"; readonly call: Call; readonly turn: NextTurn }
-  /** A `job.patched`, which only needs to know whether earlier runs got beyond this point. */
+  /**
+   * A `job.patched`, which only needs to know whether earlier runs of the handler got beyond this
+   * point.
+   */
   | { readonly _tag: "Probing"; readonly call: Call; readonly turn: NextTurn }
   /** The call has the turn. No other call gets it meanwhile. */
   | { readonly _tag: "Active"; readonly call: Call }

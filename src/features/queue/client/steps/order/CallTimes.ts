@@ -1,4 +1,8 @@
-/** Measures how long code outside of steps takes to begin a call, so that a replay waits for it. */
+/**
+ * Measures how long a handler's code outside of steps, such as a timer, takes before it begins a
+ * *call* (a step, sleep or wait). The job's history stores that time, so that a replay of the
+ * handler waits long enough for the call.
+ */
 import { missingCallMs, rivalMsMax } from "../../../model/Limits.ts"
 import type { LeaderClock } from "../../LeaderClock.ts"
 
@@ -22,8 +26,9 @@ export class CallTimes {
 
   /**
    * Notes that a call begins. Returns how long a replay should wait for this call to begin, or 0 if
-   * the default wait is enough. `isReaction` is true if the handler makes the call right after its
-   * start or after an outcome, and so has not waited for a timer or a request.
+   * the default wait is enough. `isReaction` is true if the handler makes the call right after the
+   * handler has started or has got another call's outcome, and so has not waited for a timer or a
+   * request.
    */
   begin(id: string, isWait: boolean, isReaction: boolean): number {
     const nowMs = this.#clock.elapsedMs
@@ -36,8 +41,8 @@ export class CallTimes {
   }
 
   /**
-   * Notes that a call has ended. `isTimedOut` is true if the handler has interrupted it without
-   * having just got another call's outcome, as a timeout does.
+   * Notes that a call has ended. `isTimedOut` is true if the call was interrupted, and not in
+   * reaction to another call's outcome. The likely cause is then a timeout in the handler.
    */
   exit(id: string, isTimedOut: boolean): void {
     const ageMs = isTimedOut ? this.#clock.elapsedMs - (this.#rivals.get(id) ?? this.#startMs) : 0

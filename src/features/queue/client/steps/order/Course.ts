@@ -1,6 +1,7 @@
 /**
- * A *course* decides what a run does when its calls differ from its history. This file has the
- * interface, and the strict course of workflows.
+ * A *course* decides what happens when a job's handler runs again, and its calls (steps, sleeps and
+ * waits) differ from those in the job's history. This file has the interface, and the strict course
+ * of workflows.
  */
 import * as Effect from "effect/Effect"
 import { missingCallMs } from "../../../model/Limits.ts"
@@ -50,9 +51,9 @@ export const strictCourse = (stop: Stop): Course => ({
     if (next._tag !== "Entry" || replay.firstNew === undefined) return next
     // The handler has made a call that the history lacks. That call is held back, and so is its
     // branch of the handler. Handing over the next stored outcome could then let another branch win
-    // a race that it had lost, so the replay blocks. The exception is a step's outcome when the
-    // handler has made all recorded calls. That must be allowed, because a concurrency limiter can
-    // make steps overlap differently in each run.
+    // a race that it had lost, so the replay blocks. There is one exception: once the handler has
+    // made all recorded calls, the outcome of a step is handed over anyway, because a concurrency
+    // limiter can make steps overlap differently in each run.
     return isBehind || !isStep(next.entry.call) ? replay.blockedAt(next.entry) : next
   },
   patienceMs: (replay, { gate }) => missingCallMs + (replay.firstNew === undefined ? 2 * gate.slowMs : 0),

@@ -1,4 +1,9 @@
-/** Stores the errors of failed calls in the job's history, and throws them in the handler. */
+/**
+ * Stores the errors of failed calls in the job's history, and throws them in the handler.
+ *
+ * A *call* is a step, sleep or wait. A *run* is one execution of the handler, from its start. A
+ * *scope* holds the calls of the handler itself, or those inside of one step.
+ */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import type * as Exit from "effect/Exit"
@@ -25,8 +30,9 @@ export interface RunOfFailures {
 }
 
 /**
- * Handles the failed calls of one scope. `workflow` and `work` each have an implementation. Of the
- * optional methods, `isStored` is for `workflow`, and the others are for `work`.
+ * Handles the failed calls of one scope. `queue.workflow` and `queue.work` each have an
+ * implementation. Of the optional methods, `isStored` is for `workflow`, and the others are for
+ * `work`.
  */
 export interface Failures {
   /** Stores the failure of a call, and then fails. */
@@ -39,8 +45,8 @@ export interface Failures {
    */
   isExhausted(cause: Cause.Cause<unknown>): boolean
   /**
-   * Returns the outcome to report for a failed attempt of the job. `ending` computes the usual one
-   * from the job's options, such as a retry after a pause.
+   * Returns the outcome to report for a failed attempt of the job. `ending` computes the default
+   * outcome from the job's options, such as a retry after a pause.
    */
   afterAttempt(cause: Cause.Cause<unknown>, ending: Effect.Effect<Ending>, restore: Restore): Effect.Effect<Ending>
   /**

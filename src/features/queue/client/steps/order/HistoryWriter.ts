@@ -1,6 +1,7 @@
 /**
- * Appends the outcomes of calls to the history of a handler, or of one step's work. It also writes
- * *notes*: records of what a replay needs to repeat the order, such as which calls had begun.
+ * Appends the outcomes of calls (steps, sleeps and waits) to the history of a handler, or of one
+ * step's work. Each later *run* of the handler replays that history. This file also writes *notes*:
+ * records of what a replay needs to repeat the order, such as which calls had begun.
  */
 import * as Effect from "effect/Effect"
 import { noteCallsMax } from "../../../model/Limits.ts"
@@ -106,8 +107,9 @@ export class HistoryWriter {
   }
 
   /**
-   * Writes `calls` and the replay's unstored jumps, split over as many notes as necessary. The last
-   * note is written together with `outcome`.
+   * Writes notes that list `calls` as begun, together with the unstored facts about timers and the
+   * replay's unstored jumps (departures from the stored order). Uses as many notes as necessary.
+   * The last note is written together with `outcome`.
    */
   readonly #write = Effect.fnUntraced(
     function*(this: HistoryWriter, replay: Replay, calls: ReadonlyArray<string>, own: Note, outcome?: NewRecord) {
@@ -146,7 +148,8 @@ export class HistoryWriter {
   /**
    * Stores a note that lists the new calls before they start, so that a replay after a crash knows
    * which path this run has taken. The note is needed if `isRequired` says so for one of the calls,
-   * or if a patch or a timer may have caused them. Otherwise, this returns `undefined`.
+   * or if an answer of `job.patched` or a timer may have caused the calls. Otherwise, this returns
+   * `undefined`.
    */
   noteCalls(replay: Replay, isRequired: (call: string) => boolean): Effect.Effect<void, StepError> | undefined {
     const calls = this.#newCalls(replay)
@@ -157,8 +160,8 @@ export class HistoryWriter {
 
   /**
    * Stores the period that later runs must replay at its original pace (`Pacing.ts`). The note
-   * lists no calls: an outcome that was held back may have made this run begin other calls than the
-   * history has.
+   * lists no calls, because this run's calls are unreliable: it has delayed a stored outcome, so
+   * the handler may have taken another path than in the history.
    */
   notePace(paced: Note["paced"]): Effect.Effect<unknown, StepError> {
     const note: Note = { scope: this.#scope, paced, isWorkflow: this.#isWorkflow }

@@ -1,4 +1,7 @@
-/** The waits of a run. Finds the one that has ended first, even if no worker ran at that time. */
+/**
+ * Tracks the open waits of a job's handler: for a time, a message or children. Finds the wait that
+ * has ended first, even if no worker was running the job at that time.
+ */
 import * as Effect from "effect/Effect"
 import type { StepError, StepJournal } from "../records/StepJournal.ts"
 

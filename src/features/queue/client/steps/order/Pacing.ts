@@ -2,11 +2,15 @@
  * Keeps a replay faithful when the handler uses timers that the history doesn't record, such as
  * `setTimeout`.
  *
- * A replay normally hands over stored outcomes at once. If such a timer begins the next call, the
- * replay then has to wait for it. Later outcomes are held back just as long, and may lose races
- * against timers of their own. A run that notices this only measures the wait, stores it and starts
- * over. Later runs hand over the outcomes before that point at their original pace, so the timer
- * has run out when they get there.
+ * A replay normally gives the handler the stored outcomes of its calls (steps, sleeps and waits) at
+ * once. Suppose that the handler starts a `setTimeout` of 5 seconds, runs 5 seconds' worth of
+ * steps, and makes its next call when the timer fires. A replay gets through those steps instantly,
+ * and then has to wait 5 seconds for that call. It holds back all later outcomes meanwhile, so
+ * their calls may time out, although they ended in time in the original run.
+ *
+ * A run that notices such a delay stores the period in the history, and starts over. Later runs
+ * hand over the outcomes of that period at their original pace, so the timer has already run out
+ * when they need the call.
  */
 import { briefWaitMs } from "../../../model/Limits.ts"
 import type { Entry, Gate, Note, Timeline } from "../records/History.ts"

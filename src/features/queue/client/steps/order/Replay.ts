@@ -1,8 +1,11 @@
 /**
- * Chooses the next stored outcome to give to a run. It follows the order of the job's history
- * (`History.ts`), including its *jumps*: the points at which an earlier run of `work` handed over
- * an outcome out of that order. The replay is *blocked* if the handler has not yet made a call that
- * must come before the next outcome. The run's `Course` decides what happens then.
+ * Chooses the next stored outcome to give to a job's handler when it runs again. The job's history
+ * (`History.ts`) has an *entry* for each outcome of a *call* (a step, sleep or wait). The replay
+ * follows the order of these entries, and also the history's *jumps*: the points at which an
+ * earlier run under `queue.work` handed over an outcome out of that order.
+ *
+ * The replay is *blocked* if the handler has not yet made a call that must come before the next
+ * outcome. The run's `Course` decides what happens then.
  */
 import type { Entry, Gate, Jump, Timeline } from "../records/History.ts"
 import type { Call, CallStates } from "./CallStates.ts"
@@ -34,8 +37,8 @@ export class Replay {
   readonly #given = new Set<Entry>()
   /**
    * A *gate* lists the calls that must have begun before an entry. This counts, for each gate, how
-   * many at the front of its list have begun. `missingAt` continues from there, because a list can
-   * have thousands.
+   * many calls at the front of its list have begun. `missingAt` continues from there, because a
+   * list can have thousands.
    */
   readonly #passed = new Map<Gate, number>()
   /**
@@ -60,8 +63,8 @@ export class Replay {
    */
   readonly unaskedPatches: Set<string>
   /**
-   * The first call that lost against a timer in this run, although the handler got its outcome in
-   * an earlier one. If it is set, the run has left the recorded path.
+   * The first call that a timer of the handler has cut short in this run, although an earlier run
+   * got that call's outcome. If it is set, this run has left the recorded path.
    */
   passedOver: string | undefined
 
@@ -78,8 +81,9 @@ export class Replay {
     const { begunAt, entries, unseen } = this.timeline
     if (!this.timeline.knows(call)) this.#new.add(call)
     this.pacing.begin(call, nowMs)
-    // In the history, this call followed the outcome of `cause`. If it begins while this run still
-    // holds that outcome back, the handler has gone on without it, as after a timeout.
+    // In the history, this call began after the outcome of the call `cause`. If it begins while
+    // this run has not handed over that outcome yet, the handler has gone on without the outcome,
+    // as after a timeout.
     const position = begunAt.get(call) ?? 0
     const cause = entries[position - 1]?.call ?? ""
     const isEarly = this.#calls.in("Asking").has(cause) && this.blockedAt(entries[position]).gate.slowMs === 0
@@ -91,7 +95,9 @@ export class Replay {
     if (this.timeline.entryOf.has(call) && !this.timeline.unseen.has(call)) this.passedOver ??= call
   }
 
-  /** The recorded call or patch that the handler has skipped in this run, if any. */
+  /**
+   * The recorded call, or call of `job.patched`, that the handler has skipped in this run, if any.
+   */
   get skipped(): string | undefined {
     const [patch] = this.unaskedPatches
     return this.passedOver ?? (patch === undefined ? undefined : `patch/${patch}`)
@@ -134,7 +140,8 @@ export class Replay {
   }
 
   /**
-   * Returns a `Blocked` for the point before `entry`, or for the end of the history without one.
+   * Returns a `Blocked` for the point before `entry`. If `entry` is `undefined`, that point is the
+   * end of the history.
    */
   blockedAt(entry: Entry | undefined): Blocked {
     const { entries, tail } = this.timeline

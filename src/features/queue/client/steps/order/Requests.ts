@@ -1,8 +1,11 @@
 /**
- * Detects the *requests* that a handler with Effect makes outside of steps. A request is any fiber
- * that waits for something other than a call, a timer, or the fibers that it has just started. This
- * matters for a pending timer. If it is the timeout of a request, the job has to stay in its
- * worker. If it is the timeout of a wait, the job can leave.
+ * Detects the *requests*, such as HTTP requests, that a handler with Effect makes outside of steps.
+ * A fiber counts as a request if it waits for anything but a *call* (`job.step`, `job.sleep` and
+ * the like), a timer, or the fibers that it has just started.
+ *
+ * This decides whether a waiting job with a pending timer may leave its worker. If the timer is the
+ * timeout of a request, the job has to stay, because leaving would interrupt the request. If the
+ * timer is the timeout of a call that waits, the job can leave.
  */
 import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"

@@ -1,4 +1,7 @@
-/** The run of a job, as its sequencers see it. */
+/**
+ * The parts of a *run*, one execution of a job's handler, that `Sequencer.ts` needs to order the
+ * handler's steps and waits.
+ */
 import type * as Effect from "effect/Effect"
 import type { LeaderClock } from "../../LeaderClock.ts"
 import type { StepError, StepJournal } from "../records/StepJournal.ts"

@@ -1,8 +1,9 @@
 /**
- * Gives the calls of a job's handler their outcomes, one at a time, so that every run sees the same
- * order. The stored outcomes come first, in their order, and then new ones in the order in which
- * they happen. The call that may go on has the *turn*. The handler runs between two turns. The
- * steps inside of a step have a sequencer of their own.
+ * Gives the *calls* of a job's handler (its steps, sleeps and waits) their outcomes, one at a time,
+ * so that every *run* of the handler sees the same order. The outcomes that the job's history has
+ * as *entries* come first, in their stored order. New ones follow in the order in which they
+ * happen. The call that may go on has the *turn*. The handler runs between two turns. The steps
+ * inside of a step have a sequencer of their own.
  */
 import type * as Context from "effect/Context"
 import * as Deferred from "effect/Deferred"
@@ -53,8 +54,9 @@ export class Sequencer {
    */
   #stayUntilMs = 0
   /**
-   * The time at which the last call without an entry ended (see `endsAlone`). Later entries get at
-   * least this time, because a replay compares times to tell that the call had ended before them.
+   * The time at which the last call without an entry ended (see `endsAlone`). Later entries are
+   * stored with at least this time, because a replay has only these times to tell that the call
+   * ended before those entries.
    */
   #aloneAtMs = 0
   #blockedSinceMs: number | undefined
@@ -122,7 +124,10 @@ export class Sequencer {
     return this.#nextTurn((turn) => ({ _tag: "Asking", call, turn }))
   }
 
-  /** Implements a sleep of the handler outside of steps. It ends when its timer gets the turn. */
+  /**
+   * Implements an `Effect.sleep` of the handler outside of steps, as opposed to `job.sleep`. It
+   * ends when its timer gets the turn.
+   */
   sleep(ms: number): Effect.Effect<number> {
     return Effect.withFiber((fiber) => {
       const timer = this.timers.watch(ms, () => {
@@ -201,9 +206,9 @@ export class Sequencer {
   }
 
   /**
-   * Interrupts the waits, because the handler has ended. Steps that have begun go on. After a
-   * failure, a workflow starts no further step, because an operator can retry a failed step only if
-   * no other has followed it.
+   * Interrupts the waits, because the handler has ended. Steps that have begun go on. If the
+   * handler has failed, a workflow starts no further step, because an operator can retry a failed
+   * step only if no other step has begun after the failure.
    */
   close(hasFailed: boolean = false): void {
     this.#isClosed = true
@@ -261,8 +266,8 @@ export class Sequencer {
   #fail(failure: Effect.Effect<never, StepError>): Effect.Effect<void> {
     this.#isRunning = false
     this.timers.close()
-    // Clear `#isRunning` before this, because a resumed handler can begin further calls at once,
-    // and those must start a new loop.
+    // `#isRunning` must be false before the calls are resumed, because the handler can then begin
+    // further calls at once, and those must start a new loop.
     for (const { call } of this.#calls.open) this.#resume(call, failure)
     return Effect.void
   }
@@ -299,9 +304,10 @@ export class Sequencer {
     if (paced !== undefined) return Effect.flatMap(this.writer.notePace(paced), () => this.#run.runAgain())
     const starting = next._tag === "Live" ? replay.asking.filter(({ id }) => next.only?.includes(id) ?? true) : []
     const mayStart = starting.length > 0
-    // Wait for pending log lines first. Storing a line takes time in the first run, but none in a
-    // replay, which skips it. That difference must not change which branch wins a race, or let a
-    // step that lost a race in an earlier run start again.
+    // Wait for the handler's pending `job.log` lines and progress reports first. Storing a line
+    // takes time in the first run, but none in a replay, which skips the line. That difference must
+    // not change which branch wins a race, or let a step that lost a race in an earlier run start
+    // again.
     const mayBeLoser = (id: string): boolean => replay.timeline.begunAt.has(id)
     const needsReports = this.#reportsLeft > 0 && (!mayStart || [...this.#asking.keys()].some(mayBeLoser))
     const reports = needsReports ? this.#run.reports : undefined
@@ -314,8 +320,8 @@ export class Sequencer {
     if (probing !== undefined) return this.#start([probing.call])
     const gate = next._tag === "Live" ? replay.timeline.tail : next._tag === "Entry" ? next.entry.gate : next.gate
     const fired = this.timers.firedBefore(gate)
-    // In the history, this timer interrupted calls that had begun before it fired. A request
-    // outside of steps may delay those calls in this run, so the timer fires only once they have
+    // In the history, this timer interrupted calls that had begun before it fired. In this run,
+    // slow code outside of steps may delay those calls, so fire the timer only once they have
     // begun.
     const after = fired && next._tag === "Blocked" ? replay.timeline.timers.get(fired.name)?.after : undefined
     const isEarly = after !== undefined && gate.dropped.some((id) => after.has(id) && !this.hasBegun(id))
@@ -336,7 +342,8 @@ export class Sequencer {
   #goOn(replay: Replay, starting: ReadonlyArray<Call>): Effect.Effect<unknown, StepError> {
     this.timers.endReplay()
     if (starting.some(({ isWait }) => isWait) || (starting.length > 0 && !this.timers.isOverdue)) {
-      // Only steps need a note that they have begun, because a wait writes a record of its own.
+      // Only steps need a note in the history that they have begun, because a wait writes a record
+      // of its own when it begins.
       const needsNote = (id: string): boolean => this.#course.recordsAll && this.#asking.get(id)?.call.isWait === false
       const noting = this.writer.noteCalls(replay, needsNote)
       return noting === undefined ? this.#start(starting) : this.timers.pausedFor(noting)
@@ -386,7 +393,7 @@ export class Sequencer {
 
   /**
    * Handles a replay that is blocked because the handler has not made a recorded call. Waits for
-   * that call as long as the course allows, and then calls the course's `giveUp`.
+   * that call for `Course.patienceMs`, and then calls `Course.giveUp`.
    */
   readonly #whileBlocked = Effect.fnUntraced(function*(this: Sequencer, replay: Replay, blocked: Blocked) {
     if (yield* this.#giveImplied(replay, blocked.gate, this.#asking.keys())) return

@@ -1,12 +1,16 @@
 /**
- * The timers of a handler with Effect, outside of its steps. They fire only when the sequencer
- * gives them the turn, and the history notes their place among the outcomes.
+ * Tracks the timers, such as `Effect.sleep` and `Effect.timeout`, that a handler starts outside of
+ * its steps. A timer fires only when the sequencer lets it. The job's history notes when it fired
+ * relative to the outcomes of *calls* (steps, `job.sleep` and waits), so that each later *run* of
+ * the handler sees the same order.
  *
  * A timer has no name of its own, so it is identified by its duration and by the call that began or
  * ended last. If its duration varies, as with jitter, its position among the timers since that call
- * identifies it. Requests outside of steps create different timers in each run, so a replay never
- * requires a recorded timer to appear. It waits for an unknown timer in real time, and checks which
- * calls that timer ends.
+ * (`place`) identifies it.
+ *
+ * *Requests* outside of steps, such as HTTP requests, create different timers in each run, so a
+ * replay never requires a recorded timer to appear. If the handler starts a timer that the history
+ * lacks, the replay waits for it in real time, and checks which calls it interrupts.
  */
 import * as Effect from "effect/Effect"
 import { createHash } from "node:crypto"
@@ -42,8 +46,8 @@ const hashOf = (text: string): string => createHash("sha256").update(text).diges
 
 /**
  * Returns true if two durations may belong to the same timer. Effect's jitter is up to a fifth
- * either way, and a pause that is computed from the clock varies too. Two round durations are taken
- * for constants of the program, and must be equal.
+ * either way, and a pause that is computed from the clock varies too. If both durations are
+ * multiples of 100 ms, they are assumed to be constants in the program, and must be equal.
  */
 const isSimilar = (a: number, b: number): boolean =>
   a % 100 === 0 && b % 100 === 0 ? a === b : Math.max(a, b) <= 1.5 * Math.min(a, b) + briefWaitMs
@@ -58,8 +62,8 @@ export class Timers {
   readonly #cancelled: Array<string> = []
   #timeline = new Timeline()
   /**
-   * The latest beginning or end of a call, after which new timers are named. `timers` counts the
-   * timers that have begun since, and `counts` does so for each duration.
+   * The latest beginning or end of a call. The names of new timers are derived from this `event`.
+   * `timers` counts the timers that have begun since, and `counts` does so for each duration.
    */
   #anchor = { event: "", atMs: 0, timers: 0, counts: new Map<number, number>() }
   /** The names of the recorded timers that the handler has started again in this run. */
@@ -192,15 +196,16 @@ export class Timers {
   areBehind(gate: Gate): boolean {
     const missing = gate.timers.filter((name) => !this.#resumed.has(name))
     if (!this.#isLive) return missing.length > 0 || this.firedBefore(gate) !== undefined
-    // The replay is over, but the timer for which the job left may still be missing: a request can
-    // delay it in one branch of the handler, while another branch reaches the end of the history.
+    // The replay is over, but the handler may not yet have started the timer that was pending when
+    // the job left its worker. A request can delay that timer in one branch of the handler, while
+    // another branch reaches the end of the history.
     return !this.#hasGoneOn && missing.some((name) => this.#timeline.timers.get(name)?.due !== undefined)
   }
 
   /**
-   * Returns true if a due timer must not fire yet, because it ran out while the job was away, and
-   * the handler is now repeating a request. The timer may be that request's timeout, and would end
-   * it at once.
+   * Returns true if a due timer must not fire yet. That is the case if it ran out while the job was
+   * suspended, and the handler is repeating a request in this run. The timer may be that request's
+   * timeout, and would end the request at once.
    */
   awaitsRequest(timer: Timer, limitAtMs: number): boolean {
     const { ms, sinceMs } = timer
@@ -307,7 +312,10 @@ export class Timers {
       : [{ dueMs, isForChildren: false, isBackoff: true, timer: isLate ? "Late" : "OnTime" }]
   }
 
-  /** Hands all timers back to the clock, because finalizers and detached fibers outlive the run. */
+  /**
+   * Lets the real clock finish the pending timers and any later ones, because finalizers and
+   * detached fibers outlive the run.
+   */
   close(): void {
     this.#isClosed = true
     this.hasFired = false

@@ -1,4 +1,4 @@
-/** Rebuilds the error that the handler gets from its stored form. */
+/** Rebuilds a failed step's error from its stored form, so that the job's handler can catch it. */
 import * as Cause from "effect/Cause"
 import { propertiesOf } from "../../../../../support/Properties.ts"
 import type { ErrorClass } from "../../../model/JobOptions.ts"
@@ -8,13 +8,17 @@ const copies = new WeakSet<object>()
 
 /**
  * Returns true if `error` was rebuilt from its stored form. Titan must pass such a copy to the
- * handler unread, because a `WatchedCopy` would count any read as one by the handler.
+ * handler unread, because a `WatchedCopy` records which missing parts the handler looks at, and
+ * would blame the handler for Titan's reads.
  */
 export const isCopy = (error: unknown): boolean => copies.has(propertiesOf(error))
 
 /** Supplies substitutes for the parts of an error that were not stored or can't be rebuilt. */
 export interface Gaps {
-  /** Describes a field that was stored only as `shown`. `path` is like "response.data". */
+  /**
+   * Returns the property for a field whose real value was not stored. `shown` is the text that was
+   * stored instead, if any, such as "<redacted>". `path` is like "response.data".
+   */
   readonly field: (shown: unknown, path: string, set: (value: unknown) => void) => PropertyDescriptor
   /** Returns the prototype for a class that the worker doesn't know. */
   readonly prototype: (className: string, nearest: object) => object

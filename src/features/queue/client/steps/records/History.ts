@@ -1,8 +1,12 @@
 /**
  * Reads the records of a job as its history. The history has a `Timeline` for the handler, and one
- * for each step with inner steps. A timeline lists the outcomes of calls as *entries*, in the order
- * in which the handler got them. Before each entry is a *gate*: the calls that had begun by then,
- * which a replay waits for. `StepRecords.ts` has the format.
+ * for each step with inner steps. A timeline lists the outcomes of *calls* (steps, sleeps and
+ * waits) as *entries*, in the order in which the handler got them. Before each entry is a *gate*:
+ * the calls that had begun by then, which a replay waits for. `StepRecords.ts` has the format.
+ *
+ * A *run* is one execution of the handler, from its start. `work` means `queue.work`, whose rules
+ * are looser than those of a workflow. A *patch* is a name that the handler passes to
+ * `job.patched`.
  */
 import { escape } from "../../../../../layers/kv/ReservedPrefixes.ts"
 import { timeMax } from "../../../model/Limits.ts"
@@ -23,12 +27,12 @@ export type Records = ReadonlyMap<string, StoredRecord>
 export type Jump = readonly [from: string, to: string]
 
 /**
- * An answer of `job.patched`. With `isAtOnce`, a replay gives it without pausing the handler.
- * Workers of 0.4.0 ignore `isAtOnce`, and pause at every patch.
+ * An answer of `job.patched`. With `isAtOnce`, a replay returns the answer at once, without waiting
+ * for the sequencer. Workers of 0.4.0 ignore `isAtOnce`, and pause at every patch.
  */
 export type PatchAnswer = readonly [name: string, isPatched: boolean, isAtOnce?: true]
 
-/** A fact about the timers of a handler with Effect. `Timers.ts` names them. */
+/** A fact about the timers of a handler with Effect. `timer` is a name that `Timers.ts` derives. */
 export type TimerFact =
   | readonly [kind: "begun", timer: string, ms: number, place: string]
   | readonly [kind: "fired", timer: string, atMs: number]
@@ -104,9 +108,9 @@ export interface Failure {
   /** The end of the pause before the step's next attempt. */
   readonly dueMs?: number | undefined
   /**
-   * Set if the call failed because its schema refused a message. It is the path of a record that
-   * lets `send` replace that message. The record is written when the failure is removed from the
-   * history, so that the call runs again.
+   * Set if the call failed because its schema refused a message. The value is the path of a marker
+   * record that lets `queue.send` replace that message. The marker is written only when this
+   * failure is removed from the history to let the call run again.
    */
   readonly refused?: string | undefined
   /**
@@ -137,8 +141,8 @@ export interface Gate {
   isGuessed?: boolean
   slowMs: number
   /**
-   * True if steps lost against a timer of the handler at this point, but may run again, because the
-   * attempt has failed since (`ownFailure` in `StepRecords.ts`).
+   * True if a timeout in the handler cut steps short at this point, and the job's attempt has
+   * failed since (`ownFailure` in `StepRecords.ts`). Those steps may then run again.
    */
   isLifted?: boolean
   atMs: number
@@ -162,8 +166,8 @@ export const attemptsPath = (call: string): string => `attempt/${escape(call)}/`
 export class Timeline {
   readonly entries: Array<Entry> = []
   /**
-   * The latest entry of each call. A call can have several, because workers that write format 1 run
-   * a failed step again.
+   * The latest entry of each call. A call can have several, because older workers, which write
+   * format 1 (`StepRecords.ts`), run a failed step again.
    */
   readonly entryOf = new Map<string, Entry>()
   /** For each call, the number of entries that the timeline had when the call began. */
@@ -178,8 +182,9 @@ export class Timeline {
   readonly jumps = new Map<string, string>()
   readonly patches = new Map<string, boolean>()
   /**
-   * The patches for which `job.patched` returns false without waiting for a turn. The job's earlier
-   * code had no call there, so a pause would change the order of its timers.
+   * The patches for which `job.patched` returns false at once, without waiting for the sequencer.
+   * The code that wrote the history didn't call `job.patched` there, so a pause would change the
+   * order of the handler's timers.
    */
   readonly patchesAtOnce = new Set<string>()
   /** The timers that notes list. Each is there under its name and under its position (`place`). */
@@ -387,7 +392,7 @@ export const failureIn = ({ text }: StepRecord): Failure => JSON.parse(text)
 
 /**
  * Returns the records that replace reopened failures, as texts by their paths. Of several failures
- * with the same name, the last one is kept.
+ * of steps with the same name, the last one is kept.
  */
 export const reopenedRecords = (failures: ReadonlyArray<Failure>): ReadonlyMap<string, string> => {
   const records = new Map<string, string>()

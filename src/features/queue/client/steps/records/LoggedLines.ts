@@ -1,4 +1,7 @@
-/** Recognizes the lines that earlier runs of a job have logged outside of steps. */
+/**
+ * Recognizes the lines that earlier runs of a job's handler have logged outside of steps. The
+ * handler runs from its start again after each wait, and would otherwise repeat those lines.
+ */
 import { hash } from "node:crypto"
 import { loggedLinesMax } from "../../../model/Limits.ts"
 import type { Records } from "./History.ts"
@@ -44,7 +47,10 @@ export class LoggedLines {
     return this.#add(hash("sha256", text, "base64").slice(0, hashLength))
   }
 
-  /** Returns the text of the next record, if there are new lines. */
+  /**
+   * Takes the hashes of new lines, as the text of the next `logged/` record. Returns `undefined` if
+   * there are none.
+   */
   take(): string | undefined {
     return this.#unstored.length === 0 ? undefined : this.#unstored.splice(0, recordLinesMax).join(" ")
   }

@@ -1,4 +1,9 @@
-/** Reads and writes the stored steps of one running job. */
+/**
+ * Reads and writes the stored steps of one running job.
+ *
+ * A *run* is one execution of the job's handler, and each run has its own journal. A *record* is
+ * one key below the job's steps, and its *path* is the rest of that key (`StepRecords.ts`).
+ */
 import * as Effect from "effect/Effect"
 import * as Semaphore from "effect/Semaphore"
 import { createHash } from "node:crypto"
@@ -83,9 +88,9 @@ export class StepJournal {
     let fullMs: number | undefined
     const passes = (error: RequestError) =>
       isFull(error) ? Effect.as(this.#lackRoom(error, fullMs ??= this.#queue.clock.elapsedMs), true) : isPassing(error)
-    // Stop retrying once the attempt has ended, which sets `isCompleted`. Check that the error has
-    // a `_tag` before treating it as a `RequestError`, because a transaction can fail with any
-    // value.
+    // Stop retrying once the attempt has ended. `isCompleted` is `undefined` until then. Check that
+    // the error has a `_tag` before treating it as a `RequestError`, because a transaction can fail
+    // with any value.
     return retrying(
       request,
       (error: unknown) => this.#job.isCompleted === undefined && isTagged(error) && passes(error as RequestError)
@@ -94,7 +99,8 @@ export class StepJournal {
 
   /**
    * Handles a full store. Once a write has waited for `roomMs`, the job leaves its worker if other
-   * jobs are waiting, and lets the next job of its group run. Their completion can make room.
+   * jobs are waiting in the queue or in its group. Those jobs can then run, and their completion
+   * can make room.
    */
   readonly #lackRoom = Effect.fnUntraced(function*(this: StepJournal, error: RequestError, sinceMs: number) {
     const { clock, keys, store } = this.#queue
@@ -108,9 +114,9 @@ export class StepJournal {
   }, (waiting) => Effect.ignore(waiting))
 
   /**
-   * Called for a job that has no steps yet while the store is nearly full. Postpones the job, so
-   * that the remaining room goes to jobs that have begun. An empty write to the job's log tests
-   * whether there is room again.
+   * Called for a job that has no steps yet, after a full store has refused a step in this worker.
+   * An empty write to the job's log tests whether there is room again. If not, the job is
+   * postponed, so that the remaining room goes to jobs that have begun.
    */
   #admit(): Effect.Effect<void, RequestError> {
     const { id, revision, worker } = this.#job
@@ -208,8 +214,8 @@ export class StepJournal {
   }
 
   /**
-   * Reads a step's record from the store, bypassing the cache. Another worker may have stored it,
-   * or a write of this run that got no answer.
+   * Reads a step's record from the store, bypassing the cache. The record may come from another
+   * worker, or from a write of this run that got no answer.
    */
   reread(path: string): Effect.Effect<StepRecord | undefined, StepError> {
     const read = this.#queue.store.txn(Txn.if(this.#isHeld).then(Txn.get(this.#prefix + path)))
@@ -241,7 +247,7 @@ export class StepJournal {
     this.#own.set(path, record)
   }
 
-  /** Returns a record with the lines that the work has logged since the last write. */
+  /** Returns a record with the lines that the handler has logged since the last write. */
   takeLines(): NewRecord | undefined {
     const text = this.lines.take()
     return text === undefined ? undefined : { path: this.newPath("logged"), text }

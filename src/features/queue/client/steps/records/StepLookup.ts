@@ -46,8 +46,8 @@ const newestOf = (records: Records | undefined): readonly [path: string, revisio
 }
 
 /**
- * Reads a job's steps. Returns `undefined` if `isHeld` is false, because the steps may then be
- * gone, or belong to another job.
+ * Reads a job's steps. The condition `isHeld` says that the calling worker still holds the job. If
+ * it fails, this returns `undefined`, because the steps may then be gone, or belong to another job.
  */
 export const read = Effect.fnUntraced(
   function*(queue: QueueClient, id: string, isHeld?: Txn.Condition, cached?: StoredSteps) {
@@ -65,7 +65,7 @@ export const read = Effect.fnUntraced(
     const empty: StoredSteps = { since, news: marker?.revision ?? 0, records: new Map(), children: new Map() }
     if (steps.count === 0) return empty
     // Use the cache only if its newest record is unchanged. A restore can lose records, and another
-    // worker can have reopened failures.
+    // worker can have deleted the records of failures to let their steps run again.
     const known = cached?.since === since && newestNow?.items[0]?.revision === after ? cached : undefined
     const fresh = known && (yield* store.range({ prefix }, { minRevision: after + 1, limit: listLimitMax }))
     const merged = known && fresh && merge(known.records, prefix, since, fresh.items)

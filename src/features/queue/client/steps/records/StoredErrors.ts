@@ -96,8 +96,8 @@ const gettersOf = (prototype: object): ReadonlyArray<string> =>
   Object.entries(Object.getOwnPropertyDescriptors(prototype)).flatMap(([name, { get }]) => get ? [name] : [])
 
 /**
- * Returns true for an `Error`. It tries the native check first, because a `WatchedCopy` would
- * record an `instanceof` as a test by the handler.
+ * Returns true for an `Error`. It tries the native check first, because the value may be a replayed
+ * error (`WatchedCopy.ts`), which records an `instanceof` as if the handler had tested its class.
  */
 const isError = (value: unknown): value is Error => types.isNativeError(value) || value instanceof Error
 
@@ -116,8 +116,8 @@ const gap: StoredValue = { type: "gap" }
 interface Walk {
   readonly listed: ReadonlyArray<ErrorClass>
   /**
-   * The most entries of a list that is stored. The limits on fields, on depth and on the length of
-   * strings are derived from it.
+   * A list with more entries than this is left out. The limits on fields, on depth and on the
+   * length of strings are derived from it.
    */
   readonly width: number
   readonly budget: { characters: number }
@@ -203,8 +203,8 @@ export const brief = (name: string, message: string): StoredError => (
 )
 
 /**
- * Returns the stored form of an error. It copies fewer entries per value until the result fits, so
- * that a huge field can't crowd out the small ones.
+ * Returns the stored form of an error. If the result is too large, it tries again with lower limits
+ * on the size of each value (`width`), so that a huge field can't crowd out the small ones.
  */
 export const store = (cause: Cause.Cause<unknown>, listed: ReadonlyArray<ErrorClass>): StoredError => {
   for (let width = 256; width >= 1; width /= 4) {
