@@ -87,8 +87,8 @@ export interface BucketOptions {
 }
 
 /**
- * Adds the tokens of all complete intervals, and those by which the limit was raised. The interval
- * of a full bucket begins now.
+ * Adds one token for each refill interval that has passed, plus the amount by which the limit was
+ * raised. If the bucket is then full, its current interval restarts now.
  */
 const refill = (bucket: Bucket | undefined, nowMs: number, { limit, refillMs }: BucketOptions): Bucket => {
   if (bucket === undefined) return { tokens: limit, sinceMs: nowMs }

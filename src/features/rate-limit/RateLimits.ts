@@ -29,7 +29,8 @@ export interface RateLimiterStoreOptions {
  * Times are those of the programs' clocks. If clocks differ by a second, a window can last up to a
  * second less or more. Nobody waits longer than one window because of a clock that is far ahead.
  *
- * A new limit or a shorter window applies at once, and a longer fixed window after the present one.
+ * If you change the options, a new limit or a shorter window applies at once. A longer fixed window
+ * applies only after the present window has ended.
  *
  * **Example** (Ten requests a second for all programs together)
  *

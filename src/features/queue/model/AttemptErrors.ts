@@ -1,4 +1,7 @@
-/** The errors of a job's attempts, as programs and people see them. The dashboard loads this. */
+/**
+ * The errors of a job's attempts, as programs and people see them. The dashboard bundles this
+ * module.
+ */
 
 /**
  * An error of a job, as data.
@@ -26,11 +29,11 @@ export interface JobError {
 /**
  * The error with which an attempt has ended.
  *
- * It has up to 4 KiB and 8 causes. After a crash, its tag is `WorkerDied`.
+ * It is cut to 4 KiB and 8 causes. If the worker has crashed, its tag is `WorkerDied`.
  *
- * `Redacted` values stay hidden, and so do passwords and queries of URLs in fields, and fields with
- * names such as `password` or `token`. Errors are kept when a failed job is retried, and are
- * deleted together with the job's log.
+ * Secrets are hidden: `Redacted` values, fields with names such as `password` or `token`, and the
+ * password and query string of a URL in a field. Errors are kept when a failed job is retried, and
+ * are deleted together with the job's log.
  *
  * @category models
  * @since 0.2.0

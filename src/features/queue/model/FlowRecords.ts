@@ -20,7 +20,10 @@ export interface Member {
   readonly root: JobRef
   readonly parent?: JobRef & { readonly index: number } | undefined
   readonly children: number
-  /** The job's key below `blocked/`, until the job may begin. */
+  /**
+   * The job's key below `blocked/` in its queue. It is set while the job waits for its children, or
+   * for the rest of its flow to be added.
+   */
   readonly blocked?: string | undefined
   readonly dueMs?: number | undefined
   /** True if the record of the completed job is kept only until its parent has got the result. */
@@ -36,11 +39,11 @@ export interface Member {
   readonly since?: number | undefined
   /** The positions of all children that the parent has added in the same step as this job. */
   readonly siblings?: Range | undefined
-  /** True if the job was cancelled, from feature level 5 on. */
+  /** True if the job was cancelled. It is stored from feature level 5 on. */
   readonly isCancelled?: boolean | undefined
   /**
    * Set on the root while the flow is still being added in several commands. No job of the flow
-   * begins before the last of them has arrived.
+   * begins before the last command has arrived.
    */
   readonly open?: { readonly token: string; readonly atMs: number } | undefined
 }

@@ -109,8 +109,9 @@ export interface Job<A, B> extends Relatives {
   /** The latest progress of the running attempt. */
   readonly progress: unknown
   /**
-   * The error of the last attempt, with its stack, of a job that has failed or that waits for its
-   * next attempt. For a parent, `get` names the failed job that holds it up.
+   * The error of the last attempt, with its stack. It is set if the job has failed, or waits for
+   * its next attempt. If a failed job below a parent blocks that parent, `get` names the failed job
+   * here.
    */
   readonly error: string | undefined
   /**
@@ -147,8 +148,8 @@ export interface Group {
 
 /**
  * The options and counters that are stored with a job. Its options override the defaults of its
- * workers. Earlier versions ignore these fields, and drop them when they claim the job. The field
- * names are part of the stored format.
+ * workers. Workers of earlier versions ignore these fields, and drop them when they claim the job.
+ * The field names are part of the stored format.
  */
 export interface StoredOptions {
   /** Jobs with a higher priority run first. Without one, it is 0. */
@@ -164,7 +165,10 @@ export interface StoredOptions {
   readonly onChildFailure?: OnChildFailure | undefined
   /** Set from the moment at which the job leaves its worker to wait, until it runs again. */
   readonly suspended?: "for children" | "in a step" | undefined
-  /** True once the job has come back from a wait, from feature level 5 on. */
+  /**
+   * True once the job has run again after leaving its worker to wait. It is stored from feature
+   * level 5 on.
+   */
   readonly hasWaited?: boolean | undefined
   /** The time for which the record of the completed job is kept. */
   readonly keepMs?: number | undefined
@@ -181,8 +185,9 @@ export interface StoredOptions {
   /** The number of children. Only the jobs of flows have it. */
   readonly children?: number | undefined
   /**
-   * A child's own `keep`, if it is shorter than `childKeepMs`. `keepMs` is then raised to
-   * `childKeepMs`, because earlier feature levels need the record that long.
+   * A child job's own `keep`, if it is shorter than `childKeepMs` (`Limits.ts`). `keepMs` is then
+   * raised to `childKeepMs`, because at earlier feature levels the record must last until the
+   * leader has copied the result to the parent.
    */
   readonly shortKeepMs?: number | undefined
   /** The number of attempts in a row during which its worker has died. */

@@ -1,4 +1,6 @@
-/** Encodes the messages of queues as messages of the store. */
+/**
+ * Encodes the commands and subscriptions of queues as extensions of the key-value store's protocol.
+ */
 import * as Store from "../../../layers/kv/v2/Messages.ts"
 import { type TypeOf, union } from "../../../layers/wire/Encoding.ts"
 import { type Codec, type Codecs, protocolOf } from "../../../services/StateMachine.ts"

@@ -1,6 +1,6 @@
 /**
- * The messages of job queues, from feature level 3 on. `timeMs` is the time of the leader's clock,
- * as far as the sender knows it.
+ * The messages of job queues, from feature level 3 on. A command's `timeMs` is the sender's
+ * estimate of the leader's clock. An *end* is a worker's report of how one attempt has ended.
  */
 import type { TypeOf } from "../../../layers/wire/Encoding.ts"
 import {
@@ -19,8 +19,8 @@ import { firstLevel } from "../../../support/Features.ts"
 import { commandBytes, jobsMax, shortTextMax } from "./Limits.ts"
 
 /**
- * Returns the cost of a job for the servers, where a plain job costs 1. A long key costs more, and
- * so does a long header, which has options to parse, such as a group.
+ * Estimates the servers' work for one job, where a plain job costs 1. A long key costs more. So
+ * does a long header, because it has options to parse, such as a group.
  */
 export const weightOf = (key: string, header?: Uint8Array): number =>
   1 + (key.length >> 8) + Number(header !== undefined && header.length > 40)
@@ -59,7 +59,7 @@ const newJob = struct({ id: text, element: bytes, ticket: bytes }, {
 export type NewJob = TypeOf<typeof newJob>
 
 const outcome = union({
-  /** The job has succeeded. Without `result`, its record only reserves its id. */
+  /** The job has succeeded. Without `result`, a kept record only keeps the id from being reused. */
   Completed: struct({}, { result: bytes }),
   Failed: struct({ error: text }),
   /**
@@ -68,20 +68,23 @@ const outcome = union({
    */
   Delayed: struct({ dueMs: count, isCounted: flag }, { delayMs: decimal, error: text, isDeclined: flag }),
   /**
-   * The job waits for a worker again. It goes behind the jobs that were waiting when it began, so
-   * that it can't block them.
+   * The job waits for a worker again. It goes behind the jobs that were waiting when its attempt
+   * began, so that it can't block them. `isCounted` says whether the attempt counts.
    */
   Released: struct({ isCounted: flag }),
   /** The worker gives back a job that it has not begun. The job is the next to run again. */
   Returned: struct({}),
-  /** Sent just before the end of an attempt, to store its `JobError`. It needs feature level 4. */
+  /**
+   * Stores an attempt's `JobError`. A worker lists it just before the attempt's real outcome. It
+   * needs feature level 4.
+   */
   Explained: struct({ details: bytes }),
   /**
    * The job waits until `dueMs`, a message, or the end of children. `isForChildren` means that only
    * the retry or removal of a failed child can end the wait. It needs feature level 4.
    */
   Suspended: struct({ dueMs: count, isForChildren: flag }),
-  /** The handler's calls differ from the job's history. It needs level 6. */
+  /** The handler's calls differ from the job's history. It needs feature level 6. */
   Stuck: struct({ expected: text, actual: text })
 })
 export type Outcome = Exclude<TypeOf<typeof outcome>, { readonly _tag: "Explained" }>
@@ -100,8 +103,8 @@ const work = struct({
   /** The most attempts for jobs that don't have the option `attempts`. */
   attempts: count,
   /**
-   * True if the worker's subscription is at the leader. Only then may it get jobs without asking,
-   * because the leader would notice if its connection ended.
+   * True if the worker's subscription is connected to the leader. Only then may the worker get jobs
+   * without asking, because the leader would notice if that connection ended.
    */
   canReceive: flag
 })
@@ -125,8 +128,8 @@ const flowPart = struct({ id: text, token: text, jobs: shortList(() => flowJob),
 export type FlowPart = TypeOf<typeof flowPart>
 
 /**
- * A job whose changes the leader passes on to the rest of its flow. `place` is its current key, if
- * it waits or is delayed.
+ * A job whose change, such as its completion or removal, must be applied to the records of its
+ * flow. `place` is the key that holds the job's state, if the leader has found one.
  */
 const followed = struct(ref, { place: text })
 export type Followed = TypeOf<typeof followed>
@@ -152,8 +155,9 @@ export type FlowStep = TypeOf<typeof flowStep>
 export const bulkStates = ["blocked", "waitingInGroups", "waiting", "delayed", "failed", "ended"] as const
 
 /**
- * Removes the next batch of jobs after the key `after`, or retries failed ones. It skips jobs that
- * were added after the revision `addedUpTo`, or reached their state after `placedUpTo`.
+ * Removes the next batch of jobs in `state`, starting after the key `after`. With `isRetry`, it
+ * retries failed jobs instead. It skips jobs that were added after the revision `addedUpTo`, or
+ * reached their state after `placedUpTo`.
  */
 const bulk = struct({
   state: literals(...bulkStates),
@@ -174,9 +178,10 @@ export interface BulkResult {
 }
 
 /**
- * Advances a schedule whose key below `due` is `key`. The command carries `nextMs`, because servers
- * may differ in their time zone rules. Without `nextMs`, the schedule is gone or damaged. With
- * `isEarly`, its time has not come, and no job is added.
+ * Advances a schedule to its next time, `nextMs`. `key` is the schedule's key below `due`. The
+ * leader computes `nextMs`, because servers may differ in their time zone rules. `nextMs` is absent
+ * if the schedule is gone or damaged. `isEarly` means that the schedule is not due yet and is only
+ * being corrected, so no job is added.
  */
 const firing = struct({ key: text, revision: count, isEarly: flag }, { nextMs: count })
 export type Firing = TypeOf<typeof firing>
@@ -198,8 +203,9 @@ const action = union({
    */
   Keep: struct({ keys: shortList(() => text) }, {
     /**
-     * The store's revision just before the sender read its clock for `timeMs`. Job starts up to
-     * this revision are known to precede `timeMs`, so the rate limits give only those that time.
+     * The store's revision just before the sender read its clock for `timeMs`. Rate limits record
+     * `timeMs` as the start time of jobs that began up to this revision. Later jobs may have begun
+     * after `timeMs`, so they get their time from a later command.
      */
     seen: count
   }),
@@ -225,7 +231,10 @@ const action = union({
   Steps: struct({ steps: shortList(() => step), isShortOfRoom: flag }),
   /** Removes a job that has not ended, and lets the leader remove all its descendants. */
   Cancel: jobPlace,
-  /** Like `Send`, but messages with one name queue up. One that repeats a `key` is dropped. */
+  /**
+   * Like `Send`, but several messages with one name queue up. A message is dropped if the job
+   * already has one with the same name and `key`.
+   */
   SendWithKey: struct({ id: text, name: text, message: bytes, key: text }),
   /** Starts a job anew, without its history. The job must not be running or completed. */
   Restart: jobPlace

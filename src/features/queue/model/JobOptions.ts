@@ -1,6 +1,6 @@
 /**
- * The options of jobs. Their checks, their flags and the dashboard's form come from the table at
- * the end. The dashboard bundles this module, so it imports only types and limits.
+ * The options of jobs. The table at the end defines their validation, their command-line flags and
+ * the dashboard's form. The dashboard bundles this module, so it imports only types and limits.
  */
 import type * as Durations from "../../../services/options/Durations.ts"
 import type { OnChildFailure, StoredOptions } from "./Job.ts"
@@ -34,7 +34,7 @@ export interface JobOptions {
    * `{ first: "1 second", factor: 2, longest: "5 minutes" }`.
    */
   readonly backoff?: Durations.Input | GrowingPauses | undefined
-  /** Each pause is longer by a random time up to this one. Default: 0. */
+  /** The most random extra time that is added to each pause between attempts. Default: 0. */
   readonly jitter?: Durations.Input | undefined
   /** The time after which an attempt is interrupted and counts as failed. Default: no limit. */
   readonly timeLimit?: Durations.Input | undefined
@@ -78,7 +78,7 @@ export interface AddOptions extends JobOptions {
   /**
    * The job does not start before this time has passed.
    *
-   * It uses the leader's clock, and begins anew if that clock is set back.
+   * The delay is measured on the leader's clock, and begins anew if that clock is set back.
    */
   readonly delay?: Durations.Input | undefined
   /**
@@ -87,12 +87,12 @@ export interface AddOptions extends JobOptions {
    * is returned. Jobs with one key never run at the same time, and a newer one replaces an older
    * one that waits for its next attempt.
    *
-   * Only `add` and `run` take it, and not with `id`. A key that looks like a duration, such as "5
-   * seconds", is refused unless you also give `delay`.
+   * Only `add` and `run` accept this option, and not together with `id`. A key that looks like a
+   * duration, such as "5 seconds", is refused unless you also give `delay`.
    *
    * A newer job waits while an older one runs. If the older job waits in a step, the newer one may
-   * run, and the older one goes on later. An older job that has ended stays. If you retry it, the
-   * newer one replaces it.
+   * run, and the older one goes on later. An older job that has already ended is not replaced,
+   * unless you retry it.
    *
    * A replaced job does not run again. It is removed, unless it has `keep` or a caller of `run`
    * waits for it. In that case it stays `waiting`, and then gets the result or the error of the
@@ -117,12 +117,13 @@ export interface AddOptions extends JobOptions {
    */
   readonly group?: string | undefined
   /**
-   * Jobs that are added with this one, all or none. It begins when they have completed, and gets
-   * their results as `job.children`.
+   * Child jobs that are added together with this job, all or none. The whole tree is called a
+   * *flow*. The parent begins when its children have completed, and gets their results as
+   * `job.children`.
    *
-   * The parent counts as `waiting`, even with a `delay`, and later begins before newer jobs. Its
-   * worker reads all results into memory as plain JSON, within `timeLimit`. A retried parent gets
-   * the same results again.
+   * Until then, the parent's state is `waiting`, even with a `delay`. It keeps its place in the
+   * queue, ahead of newer jobs. Its worker reads all results into memory as plain JSON, within
+   * `timeLimit`. A retried parent gets the same results again.
    *
    * If the id of the top job exists, `isNew` is false. If the id of a child exists, `add` fails
    * with `Malformed`. If the program dies while it adds a flow, the leader removes the added jobs
@@ -179,9 +180,10 @@ export interface WorkOptions extends Pick<JobOptions, "attempts" | "backoff" | "
   /**
    * The number of jobs that this program runs at the same time. Default: 1.
    *
-   * Jobs whose steps pause don't count. A queue's only worker prefetches up to 64 jobs, and returns
-   * unstarted ones after 50 ms. If that worker stalls, a new worker gets its prefetched jobs only
-   * after `ttl`. With several workers, a new job never waits for a stalled one.
+   * Jobs don't count while their steps pause between attempts. A queue's only worker prefetches up
+   * to 64 jobs, and returns unstarted ones after 50 ms. If that worker stalls, a new worker gets
+   * its prefetched jobs only after `ttl`. With several workers, a new job never waits for a stalled
+   * one.
    */
   readonly concurrency?: number
   /**
@@ -200,8 +202,8 @@ export interface WorkOptions extends Pick<JobOptions, "attempts" | "backoff" | "
    */
   readonly groupRate?: Limit | undefined
   /**
-   * Limits the jobs that begin in a time, such as `{ jobs: 10, per: "1 second" }`. It binds all
-   * workers of the queue together while this one lives. Default: no limit.
+   * Limits the rate at which jobs begin, such as `{ jobs: 10, per: "1 second" }`. The limit applies
+   * to all workers of the queue together, for as long as this worker lives. Default: no limit.
    *
    * If workers have different limits, up to 256 of them all apply. A restart of the workers keeps
    * the count, and a new limit counts from 0. If the leader's clock goes back, the period begins
@@ -214,8 +216,9 @@ export interface WorkOptions extends Pick<JobOptions, "attempts" | "backoff" | "
    */
   readonly groupLimit?: number | undefined
   /**
-   * The time that running jobs have to finish after an interruption. No job begins then. Jobs that
-   * have not finished run again elsewhere, and the attempt does not count. Default: 0.
+   * The time that running jobs have to finish after the worker is told to stop. No new job begins
+   * meanwhile. Jobs that have not finished run again elsewhere, and the attempt does not count.
+   * Default: 0.
    *
    * After this time, the worker stores no result, even of an uninterruptible handler.
    */
@@ -228,9 +231,10 @@ export interface WorkOptions extends Pick<JobOptions, "attempts" | "backoff" | "
    * It can't end a job that another worker has taken.
    *
    * If a job crashes its process within five minutes of its start, each other job of that process
-   * loses at most two attempts. To find the culprit, the jobs of a crashed process run one at a
-   * time in each process: after their second crash in a row, and in their last attempt. New jobs
-   * still run beside them. Jobs with `attempts: 1` fail at the first crash.
+   * loses at most two attempts. To find the culprit, a job of a crashed process is isolated after
+   * its second crash in a row, and in its last attempt: its process then runs no other job that has
+   * been through a crash. New jobs still run beside it. Jobs with `attempts: 1` fail at the first
+   * crash.
    */
   readonly ttl?: Durations.Input | undefined
   /** Names this program in lists of jobs. Default: the environment variable `HOSTNAME`. */
@@ -244,7 +248,10 @@ export interface Row {
   readonly type: "text" | "choice" | "integer" | "duration" | "backoff" | "rate"
   readonly choices?: ReadonlyArray<string>
   readonly takers: ReadonlyArray<Taker>
-  /** The range of an integer, by default from 1. A duration with `min` must be longer than 0. */
+  /**
+   * The range of an integer option. `min` defaults to 1. For a duration, any `min` means that the
+   * duration must be longer than 0.
+   */
   readonly min?: number
   readonly max?: number
   /** An example of a valid duration, for error messages. */
@@ -252,8 +259,9 @@ export interface Row {
   /** Advice at the end of the error message for an invalid text. */
   readonly advice?: string
   /**
-   * Names what other queue libraries take this option as a fraction of, such as "the backoff". If
-   * set, a number above 0 and up to 1 is refused, because it is probably meant as such a fraction.
+   * Set if other queue libraries take this option as a fraction of something. It names that thing,
+   * such as "the backoff". A number above 0 and up to 1 is then refused, because it is probably
+   * meant as such a fraction.
    */
   readonly fractionOf?: string
   /**

@@ -10,12 +10,15 @@ export type PartResult =
   /** `FlowGone`: the earlier parts of the flow were removed. */
   | { readonly _tag: "PartAdded" | "FlowGone" }
   /**
-   * `Busy`: an earlier flow still holds the ids for a moment. `taken` has the jobs whose ids exist
-   * already.
+   * `Busy`: an earlier flow still holds one of the ids, but only for a moment. `IdsTaken`: a job
+   * with one of the ids exists. `taken` lists the new jobs whose ids exist already.
    */
   | { readonly _tag: "Busy" | "IdsTaken"; readonly taken: ReadonlyArray<FlowJob> }
 
-/** The result of all other actions, and of adding a part of a flow on servers that are too old. */
+/**
+ * The result of an action that has nothing to report. Servers of earlier versions also return it
+ * for adding a part of a flow.
+ */
 export const noResult = { _tag: "None" } as const
 
 export type JobResult = AddResult | WorkResult | PartResult | typeof noResult
@@ -35,8 +38,9 @@ export const encodeResult = (action: Action, result: JobResult): ReadonlyArray<b
 }
 
 /**
- * Decodes the flags of a reply. A client that executes `Work` itself, in several transactions, gets
- * one flag for each, and the last one counts.
+ * Decodes the flags of a reply. If the servers are too old for queue commands, the client executes
+ * `Work` itself, in several transactions. It then gets one flag for each transaction, and the last
+ * flag counts.
  */
 export const decodeResult = (action: Action, flags: ReadonlyArray<boolean>): JobResult => {
   if (action._tag === "Add" || action._tag === "Steps") return { _tag: "JobsAdded", areNew: flags }

@@ -1,4 +1,4 @@
-/** Describes the steps of a job for people. The dashboard loads this. */
+/** Describes the steps of a job for people. The dashboard bundles this module. */
 import type { JobStep } from "./Job.ts"
 
 const isWork = (kind: JobStep["kind"]): boolean => kind === "step" || kind === "transaction"
@@ -20,7 +20,7 @@ export const waitsInWords = (steps: ReadonlyArray<JobStep>): string | undefined 
   return named.join(", ") + (open.length > namedMax ? ` and ${open.length - namedMax} more` : "")
 }
 
-/** Explains why the retry of all failed jobs has left some out. */
+/** Explains why `count` jobs were skipped when an operator retried all failed jobs. */
 export const refusalsInWords = (count: number): string =>
   `${count === 1 ? "1 job stays" : `${count} jobs stay`} failed, because other steps have followed the failure; `
   + "restart or remove such jobs"

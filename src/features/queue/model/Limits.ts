@@ -1,4 +1,10 @@
-/** The defaults and limits of queues. The dashboard bundles this module, so it imports nothing. */
+/**
+ * The defaults and limits of queues. The dashboard bundles this module, so it imports nothing.
+ *
+ * A job's *history* is the stored record of its handler's *calls*: its steps, sleeps and waits. A
+ * *replay* runs the handler again, and answers its calls from the history. A *flow* is a tree of
+ * parent and child jobs.
+ */
 
 // Defaults of options. The docstrings of the options repeat them.
 
@@ -20,7 +26,10 @@ export const flowJobsMax = 10_000
  * pauses. That leaves about an hour to deploy a worker that accepts it.
  */
 export const declines = { max: 70, pauses: { firstMs: 100, factor: 2, longestMs: 60_000 } } as const
-/** The pause before a stuck job runs again, on servers below feature level 6. */
+/**
+ * The pause before a job whose handler doesn't match its history runs again, on servers below
+ * feature level 6.
+ */
 export const unmarkedStuckMs = 15_000
 /** The record of a job whose result `run` waits for is kept for at least this time. */
 export const awaitedMs = 60_000
@@ -45,9 +54,9 @@ export const unstartedMs = 50
 /** A worker keeps taking jobs while at most this many results wait for room in the store. */
 export const parkedMax = 64
 /**
- * A worker with more than `parkedMax` waiting results *stalls* if none finds room for `afterMs`. It
- * then delays the children of younger flows by up to `delayMsMax`, and holds up to
- * `stall.parkedMax` results.
+ * A worker *stalls* if more than `parkedMax` of its results wait for room in the store, and none is
+ * stored for `afterMs`. It then delays the children of all flows but the oldest by up to
+ * `delayMsMax`, and holds up to `stall.parkedMax` results.
  */
 export const stall = { afterMs: 10_000, delayMsMax: 600_000, parkedMax: 256 } as const
 /** A worker repeats a failed report after this time. */
@@ -60,8 +69,8 @@ export const parkedMsMin = 10
 /** The shortest time between two identical warnings of a worker about a full store. */
 export const warningMs = 60_000
 /**
- * A worker that shuts down tries for this long to store the results of completed jobs. It is also
- * the time limit of each clean-up then.
+ * A worker that shuts down tries for this long to store the results of completed jobs. During the
+ * shutdown, this is also the time limit of each clean-up (`job.defer`).
  */
 export const closingMs = 5000
 /** The most steps of one job. A worker reads all of them into its memory. */
@@ -71,28 +80,34 @@ export const stepAttemptsMax = 1000
 export const cachedStepBytesMax = 32 << 20
 /** The time for which a replay waits for the handler to make a call that its history has. */
 export const missingCallMs = 1000
-/** Replaces `missingCallMs` if the handler asks only for steps that have not run yet. */
+/**
+ * A shorter wait that replaces `missingCallMs` if the missing call will probably never come, for
+ * example because the handler asks only for steps that have not run yet.
+ */
 export const changedWorkMs = 50
 /**
- * A timer that interrupted a step in an earlier run takes as long in a replay, so the replay waits
- * longer for the next call. This caps that extra time, unless the timer itself began the call
- * (`CallTimes.ts`).
+ * Caps the extra time for which a replay waits for a call that follows a slow step. The handler may
+ * have raced that step against a timer, which takes just as long in the replay. The cap doesn't
+ * apply to a call that the handler made after waiting for a timer or a request (`CallTimes.ts`).
  */
 export const rivalMsMax = 60_000
-/** The most calls that one note in a job's history lists, and the most jumps. */
+/**
+ * The most entries in each list of a *note*, which is a record in a job's history that tells a
+ * replay the order of calls. Longer lists are split over several notes.
+ */
 export const noteCallsMax = 100
 /** The most log lines that a job remembers, so that later runs don't repeat them. */
 export const loggedLinesMax = 30_000
 /**
  * After an attempt has failed, its running steps get this long before they are asked to stop. It is
- * also the time limit of each clean-up.
+ * also the time limit of each clean-up (`job.defer`).
  */
 export const unfinishedMs = 30_000
 /** The longest name of a step or a schedule, in characters. */
 export const nameMax = 200
 /**
- * The number of times that the sequencer yields to the handler after an outcome, so that concurrent
- * fibers can finish deciding a race.
+ * The number of times that the worker yields to the handler after giving it the outcome of a call,
+ * so that the handler's concurrent fibers can finish deciding a race.
  */
 export const settleTurns = 3
 /**
@@ -102,8 +117,9 @@ export const settleTurns = 3
  */
 export const reportsMax = 16
 /**
- * The longest time that a job with a pending timer stays in its worker for a request that its
- * handler makes outside of steps (`Requests.ts`).
+ * A job that waits normally leaves its worker. If its handler has a pending timer and an open
+ * request outside of steps, the timer may be that request's timeout. The job then stays for up to
+ * this time (`Requests.ts`).
  */
 export const requestStayMs = 60_000
 /**
@@ -112,8 +128,8 @@ export const requestStayMs = 60_000
  */
 export const timerStayMs = 10_000
 /**
- * The most timers that the history records as fired between two calls. Further ones are assumed to
- * belong to a heartbeat.
+ * The most timers that the history records as fired between two calls. Further firings are assumed
+ * to come from a repeating timer, such as a heartbeat, and are not recorded.
  */
 export const notedFiringsMax = 1000
 /**
@@ -133,7 +149,10 @@ export const overlapMs = 1000
  * towards its `concurrency`.
  */
 export const pausingJobsMax = 256
-/** The longest time that a step waits for a slot of its worker. Its job then leaves the worker. */
+/**
+ * The longest time that a step waits for one of its worker's `concurrency` slots. The job then
+ * leaves the worker.
+ */
 export const slotWaitMs = 60_000
 /**
  * The time for which a step waits in its worker while the store is full. Its job then leaves the
@@ -141,7 +160,8 @@ export const slotWaitMs = 60_000
  */
 export const roomMs = 30_000
 
-// Limits of the rules. Servers compute their state with these, so a change needs a feature level.
+// Limits of the rules, which execute queue commands on every server. The replicated state depends
+// on these limits, so changing one needs a new feature level.
 
 /**
  * The latest time that a `Date` can have, in milliseconds. It fits the 16 digits that keys have for
@@ -150,7 +170,10 @@ export const roomMs = 30_000
 export const timeMax = 8.64e15
 /** The highest priority. It fits the 4 digits that keys have for it. The lowest is its negative. */
 export const priorityMax = 1000
-/** The most jobs that one command adds. The same limit applies to ends, moves and dispatches. */
+/**
+ * The most jobs that one command adds. It also limits the attempts that one command ends, and the
+ * jobs that it moves or dispatches.
+ */
 export const jobsMax = 64
 /** The number of plain jobs that one `Bulk` command changes. */
 export const bulkJobsMax = 256
@@ -183,8 +206,8 @@ export const latestLogBytesMax = 4 << 10
  */
 export const clockStepMs = 10_000
 /**
- * If a schedule's next time and the clock disagree by less than this, the clock counts as right,
- * and not as having jumped.
+ * A schedule assumes that the clock has jumped only if its next time and the clock differ by more
+ * than this.
  */
 export const clockJumpMs = 86_400_000
 /**
@@ -196,20 +219,20 @@ export const rateLimitsReadMax = 16
 export const rateLimitsMax = 256
 /**
  * Only the jobs of a group that have a *turn* may run (`GroupRules.ts`). An urgent job can take the
- * turn of a job that has not begun. The rules compare it with about `holdersMax` such jobs, and
- * read at most `turnsMax` turns to find them.
+ * turn of a job that has not begun. The rules compare the urgent job with about `holdersMax` such
+ * jobs, and read at most `turnsMax` turns to find them.
  */
 export const holdersMax = 16
 export const turnsMax = 1024
 /**
  * A *suspect* is a job that was running when its process crashed, and a *mark* is the key that
- * records that one is running (`CrashRules.ts`). The rules read at most this many marks of a
+ * records that a suspect is running (`CrashRules.ts`). The rules read at most this many marks of a
  * process.
  */
 export const marksMax = 16
 /**
  * The longest time for which a running suspect keeps other suspects out of its process. Without a
- * limit, a suspect that waits for one of them would never end.
+ * limit, a suspect whose handler waits for another suspect could wait for ever.
  */
 export const markMs = 300_000
 /** The most jobs of one debounce key that the rules read at once, the newest first. */
@@ -219,7 +242,10 @@ export const seriesReadMax = 16
  * callers wait for its result.
  */
 export const answerKeepMs = 60_000
-/** The most jobs that one command adds to a flow, or handles in `Follow`. At most `jobsMax`. */
+/**
+ * The most jobs that one command adds to a flow, or that one `Follow` command updates in their
+ * flows. It must not exceed `jobsMax`.
+ */
 export const flowPartMax = 32
 export const flowLevelsMax = 32
 export const flowTokenMax = 64
@@ -241,14 +267,17 @@ export const childKeepMs = 60_000
 export const stepKeysMax = 4000
 /** The most messages that one job takes, from feature level 5 on. */
 export const messagesMax = 10_000
-/** The most refused messages that `send` examines to find one that it can replace. */
+/**
+ * A new message can replace one that a worker's schema has refused. `send` examines at most this
+ * many refused messages to find one.
+ */
 export const refusalsMax = 16
 /**
  * An older worker that would misread a job's history doesn't get the job. The job is delayed
  * instead: by `present` if the queue has a newer worker, and otherwise by `absent`.
  */
 export const newerWorkerMs = { present: 1000, absent: 15_000 } as const
-/** The pauses between the runs of a stuck job. */
+/** The pauses between the runs of a job whose handler doesn't match its history. */
 export const stuckPauses = { firstMs: [1000, 2000, 4000, 8000, 16_000, 32_000], laterMs: 60_000 } as const
 /** The most steps of a finished or removed job that a command deletes. The leader does the rest. */
 export const sweptStepsMax = 16

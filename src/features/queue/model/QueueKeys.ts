@@ -1,6 +1,12 @@
 /**
  * The keys of a job queue. `QueueRecords.ts` has their values.
  *
+ * PLACE is a text that orders the waiting jobs. A job's *header* holds its counters and options,
+ * and its *record* is what remains of it after it has ended. A *turn* is the right of a job in a
+ * group to run. A *mark* says that a job runs again after a crash, and a *start* says that a job of
+ * a group has begun. Both expire through a key below `expiring`, whose value is their key. In the
+ * table, "the same" repeats the condition of the row above.
+ *
  * | key | exists while | value |
  * | --- | --- | --- |
  * | `jobs/ID` | the job is not completed | the payload as JSON |
@@ -50,7 +56,7 @@ const time = (atMs: number): string => padded(Math.min(Math.max(0, Math.ceil(atM
 /**
  * Returns the first part of a *place*, which is the text in a waiting job's key that orders the
  * queue. This part sorts higher priorities first. It is empty for priority 0, so that such a place
- * begins with a digit, as in earlier versions.
+ * begins with a digit, like the places that earlier versions write.
  */
 const priorityOf = (priority: number): string => {
   if (priority === 0) return ""
@@ -77,8 +83,8 @@ export const placeAfter = (revision: number, next: number, priority: number = 0)
   `${priorityOf(priority)}${revisionPart(revision)}${String(next % 1e6).padStart(6, "0")}`
 
 /**
- * Returns the place for a job whose worker has crashed (`CrashRules.ts`). It is as long as the
- * usual place, so that the key still fits.
+ * Returns the place for a *suspect*, which is a job whose worker has crashed (`CrashRules.ts`). The
+ * result is as long as `place`, so that the job's key stays within the size limit.
  */
 export const asSuspect = (place: string): string => `!${place.replace("-", "")}`
 
@@ -176,7 +182,7 @@ export const scheduledId = (name: string, dueMs: number): string => `schedule/${
 /** Returns the root of the queue to which a key belongs. */
 export const rootOf = (key: string): string => key.slice(0, key.indexOf("/", allQueues.length) + 1)
 
-/** Splits the rest of a key, behind a prefix such as `waiting`, into its first part and the id. */
+/** Splits a key of the form `PREFIX/PART/ID`, such as `waiting/PLACE/ID`, into its part and id. */
 export const splitKey = (prefix: string, key: string): { readonly part: string; readonly id: string } => {
   const end = key.indexOf("/", prefix.length)
   return { part: key.slice(prefix.length, end), id: key.slice(end + 1) }
@@ -188,7 +194,7 @@ export const splitKey = (prefix: string, key: string): { readonly part: string; 
  */
 export const rankOf = (keys: QueueKeys, key: string): string => splitKey(keys.waiting, key).part.replace(/[!-]/g, "")
 
-/** Returns the job's id in a key below `prefix`, which is that of a state, such as `waiting`. */
+/** Returns the job's id in a key. `prefix` is the prefix of the job's state, such as `waiting`. */
 export const idIn = (keys: QueueKeys, prefix: string, key: string): string => {
   if (prefix === keys.ended) return key.slice(prefix.length)
   const { id, part } = splitKey(prefix, key)
@@ -208,7 +214,9 @@ export const timeIn = (prefix: string, key: string): number =>
  */
 export const workerPattern = /^[\w-]{1,23}$/
 
-/** The name of a worker ends with this if it reads format 2 of `StepRecords.ts`. */
+/**
+ * The suffix of a worker's name if the worker can read step records in format 2 (`StepRecords.ts`).
+ */
 export const readsHistories = "_2"
 
 /** Returns the longest key that a job can get. */

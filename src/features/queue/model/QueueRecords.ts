@@ -1,4 +1,7 @@
-/** Encodes and decodes the values of a queue's keys. All versions share these bytes. */
+/**
+ * Encodes and decodes the values of a queue's keys. Other versions of Titan read and write the same
+ * values, so the formats must stay compatible.
+ */
 import * as Result from "effect/Result"
 import { Buffer } from "node:buffer"
 import { isLocal } from "../../../services/machine/encoding/Reply.ts"
@@ -84,7 +87,10 @@ export const decodeTimed = (value: Uint8Array): TimedHeader => {
 
 export const decodeHeader = (value: Uint8Array): JobHeader => decodeTimed(value).header
 
-/** Failures and results hold a header as an object, with the names and the order of `toJson`. */
+/**
+ * The form of a header inside the record of a failed or completed job. The field names and their
+ * order in `toJson` are part of the stored format.
+ */
 type HeaderJson = ReturnType<typeof toJson>
 
 const toJson = ({ attempts, isCustomId, maxAttempts, options, payloadBytes }: JobHeader) => (
@@ -98,8 +104,8 @@ const fromJson = ({ attempts, elementBytes, isCustomId, maxAttempts, terms }: He
 export const encodeFailure = (header: JobHeader, error: string): string => JSON.stringify({ ...toJson(header), error })
 
 /**
- * The end of the error of a job that has failed because of a child. It is part of the stored
- * format, because nothing else marks such a failure.
+ * The last words of the error message of a job that has failed because of a child. They are part of
+ * the stored format, because nothing else marks such a failure.
  */
 const childErrorSuffix = "below it has failed"
 
@@ -117,7 +123,8 @@ interface Failure {
 }
 
 /**
- * Decodes the record of a job that has failed for good. Its payload is not in it, but below `jobs`.
+ * Decodes the record of a job that has failed for good. The job's payload is stored separately,
+ * below `jobs`.
  */
 export const decodeFailure = (value: Uint8Array): Failure => {
   const json = JSON.parse(textOf(value))
@@ -239,7 +246,8 @@ export interface SeriesOrder {
   /** The job that has run last. */
   readonly last: string
   /**
-   * The job that `releaseNext` has most recently put back into the queue, after it was held back.
+   * The job that was most recently put back into the queue, after it had been held back because
+   * another job of the key was running.
    */
   readonly next: string
 }
@@ -273,7 +281,7 @@ export const decodeHost = (value: Uint8Array | undefined): Omit<JobWorker, "labe
 
 /**
  * Returns true if an idle worker of an earlier version has no job yet. The value of its key below
- * `idle` is one line until it gets one.
+ * `idle` has a single line until the worker gets a job.
  */
 export const isAsleep = (idle: Uint8Array): boolean => !idle.includes(10)
 
@@ -292,8 +300,9 @@ export const decodeTurn = (value: Uint8Array | undefined) => {
 }
 
 /**
- * Encodes the record that a job runs again after a crash (`CrashRules.ts`). `company` says whether
- * other such jobs may run beside it, and `running` is the job's key below `running`.
+ * Encodes a *mark*, which records that a job is running again after a crash (`CrashRules.ts`).
+ * `company` is "together" if other such jobs may run in its process, and otherwise "apart".
+ * `running` is the job's key below `running`.
  */
 export const encodeMark = (company: string, running: string): string => `${company} ${running}`
 

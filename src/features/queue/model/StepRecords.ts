@@ -1,7 +1,10 @@
 /**
- * The keys below `steps/ID/`. Each value is a time and a text. In the order of their revisions,
- * they are the history of the job (`History.ts`). A value that is older than the job belongs to an
- * earlier job with the same id, and `LogRules.ts` deletes it.
+ * The records that a job stores below `steps/ID/`. Each value is a time and a text. In the order of
+ * their revisions, the records are the job's *history* (`History.ts`). A value that is older than
+ * the job belongs to an earlier job with the same id, and `LogRules.ts` deletes it.
+ *
+ * A *call* is one step, transaction, sleep or wait of the handler, and CALL is its path, such as
+ * `step/NAME`. A failure is *reopened* if it is removed so that its call runs again.
  *
  * Format 1, which all workers read:
  *
@@ -13,11 +16,11 @@
  * | `message/` | the milliseconds for which a run stays in its worker, see `overrun` |
  * | `refused/NAME` | nothing; the schema of a worker has refused the message, so `send` can replace it |
  * | `children/NAME` | the position of the first child among those of the job, and their number |
- * | `end/NAME` | the kind of a wait or transaction whose outcome the work has got |
- * | `unread` | nothing; a message or a result has come while the job ran, and the key goes when it would wait |
+ * | `end/NAME` | the kind of a wait or transaction whose outcome the handler has received |
+ * | `unread` | nothing; a message or result came during a run, so the job reruns at its next wait |
  *
- * In format 2, workers end the time with ".2", and there are further keys. Workers of format 1
- * ignore both:
+ * In format 2, workers append ".2" to the time in each value, and there are further keys. Workers
+ * that know only format 1 ignore both:
  *
  * | key | text |
  * | --- | --- |
@@ -28,8 +31,8 @@
  * | `retried/` | nothing; an attempt has failed outside of steps, see `ownFailure` |
  * | `attempt/CALL/N` | a `Failure` after which a step with its own attempts pauses; number 0 is its latest `RetryLater` |
  * | `note/RUN-N` | a `Note` as JSON |
- * | `logged/RUN-N` | the hashes of lines that the work has logged outside of steps |
- * | `inbox/NAME` | the number from which `send` looks for a free place |
+ * | `logged/RUN-N` | the hashes of lines that the handler has logged outside of steps |
+ * | `inbox/NAME` | the N from which `send` searches for an unused `+message/N/NAME` |
  * | `sent/NAME/KEY` | nothing; the job has a message with this key |
  */
 import { Buffer } from "node:buffer"
@@ -56,20 +59,25 @@ export interface StepRecord {
 export const timedOut = "timeout"
 
 /**
- * The reserved name of a message that a worker sends to wake its own job, if the handler has gone
- * on after the job left to wait.
+ * The reserved name of a message that a worker sends to wake its own job. The worker sends it if
+ * the handler keeps running after the job was suspended, which shows that the handler didn't need
+ * that wait. The message says how long the next run must stay in its worker.
  */
 export const overrun = ""
 
 export const unread = "unread"
 
 /**
- * The path of the record that says that an attempt has failed outside of steps. Steps that lost
- * against a timer of the handler before this record get another chance.
+ * The path of the record that says that an attempt has failed outside of steps. The cause may be a
+ * step that lost a race against one of the handler's timers. Steps that lost such a race before
+ * this record was written may therefore run again.
  */
 export const ownFailure = "retried/"
 
-/** Returns a key below the steps of a job. With the kind of a call, it also identifies the call. */
+/**
+ * Returns the path of a record below `steps/ID/`. If `kind` is a `CallKind`, the path also serves
+ * as the id of the call.
+ */
 export const pathOf = (kind: Kind, name: string, occurrence: number = 1): string =>
   occurrence === 1 ? `${kind}/${name}` : `+${kind}/${occurrence}/${name}`
 

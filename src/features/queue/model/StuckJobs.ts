@@ -29,7 +29,8 @@ export const stuckInWords = ({ actual, expected }: Mismatch): string =>
   + "If the code is unchanged, move its limiters and timers into steps"
 
 /**
- * Replaces a `Stuck` end with one that servers below level 6 know, and that a full store accepts.
+ * Converts a `Stuck` outcome to `Delayed`, for servers below feature level 6. The error is cut
+ * short, so that even a full store accepts it.
  */
 export const withoutStuck = (end: AttemptEnd, nowMs: number): AttemptEnd => {
   if (end.outcome._tag !== "Stuck") return end

@@ -48,7 +48,8 @@ export const dueSchedules = (store: Keys, keys: QueueKeys, timeMs: number): JobC
  */
 export const correction = (store: Keys, keys: QueueKeys, timeMs: number, key: string): JobCommand | undefined => {
   const stored = scheduleOf(store, keys, key)
-  // The schedule has already added jobs for the times from now on, so leave it as it is.
+  // The schedule's jobs so far cover the span from `sinceMs` until its next time. If that span has
+  // begun, a reset would add some of those jobs again, so leave the schedule as it is.
   if (stored === undefined || decodeSchedule(stored.value).sinceMs <= timeMs) return undefined
   const after = (ms: number): number => nextAfter(stored, ms) ?? timeMax
   // Correct the schedule only if it would skip at least two of its times. If it skips just one, it

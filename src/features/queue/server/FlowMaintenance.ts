@@ -1,7 +1,8 @@
 /**
  * Proposes `Follow` commands while this server leads. They update the records of a flow after one
- * of its jobs has changed (`FlowRules.ts`). This module finds those jobs in the store's history, so
- * that other jobs cost nothing while the store has no flow.
+ * of its jobs has changed (`FlowRules.ts`). A flow is a tree of parent and child jobs. This module
+ * finds the changed jobs by reading the store's history of changes, and skips that work while the
+ * store has no flow.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -19,7 +20,7 @@ import { FlowRules } from "../model/rules/FlowRules.ts"
 import { findJob, firstKeys, keysIn } from "./JobExecution.ts"
 import { keysBelow, propose, retryMs, wouldChange } from "./QueueMaintenance.ts"
 
-/** The maintainer yields to other fibers after this many steps. */
+/** The maintainer yields to other fibers after checking this many changes or jobs. */
 const sliceSteps = 128
 
 const endPattern = new RegExp(`^${allQueues}([^/]*)/(jobs|ended)/(.*)$`, "s")
@@ -144,14 +145,16 @@ export const maintainFlows = (store: LocalStore, leader: Leader): Effect.Effect<
   const isDue = Latch.makeUnsafe(true)
   const follow = Effect.fnUntraced(function*(jobs: ReadonlyArray<Followed>, timeMs: number) {
     yield* propose(leader, { queue: "", timeMs, action: { _tag: "Flow", step: { _tag: "Follow", jobs } } })
-    // Check these jobs again, because the command may have reached its limit before the last one.
+    // Check these jobs again, because the command may have reached its limit of changes and skipped
+    // some.
     for (const job of jobs) maintainer.checkLater(job, false)
     isDue.openUnsafe()
   })
   const round = Effect.gen(function*() {
     if (maintainer.toCheck.size === 0) yield* isDue.await
     else yield* Effect.timeoutOption(isDue.await, retryMs)
-    // The latch opens while the server applies a batch of entries. Yield, so that it finishes.
+    // The latch opens while the server applies a batch of entries. Yield, so that the server
+    // finishes the batch first.
     yield* Effect.yieldNow
     isDue.closeUnsafe()
     if (store.level() < firstLevel.flows) return

@@ -48,8 +48,8 @@ const toStored = (key: string, stored: StoredValue.StoredValue): Stored => ({
 })
 
 /**
- * Returns the first keys below a prefix, or those from `from` on. Leaves out keys that are no text,
- * and adds them to `damaged`.
+ * Returns the first keys below a prefix, or those from `from` on. Leaves out keys that are not
+ * valid text, and adds them to `damaged`.
  */
 export const firstKeys = (
   state: State,
@@ -89,7 +89,8 @@ export const keysIn = (state: State, revision: number = state.revision): Keys =>
   count: (prefix) => state.keys.count(ByteKeys.ofText(prefix), ByteKeys.ofText(prefix) + ByteKeys.end),
   put: (text, value, lease) => {
     const key = ByteKeys.ofText(text)
-    // Only a damaged key can lead to a key this long. Drop its job, so that it blocks no others.
+    // A key this long can only be derived from a damaged key. Skip the write, which drops the job,
+    // so that it blocks no others.
     if (key.length > keyBytesMax) return
     if (value.length > valueBytesMax) throw new Error("a value is too long")
     write(state, key, state.keys.get(key), toBytes(value), revision, lease)
@@ -104,7 +105,8 @@ const remove = (state: State, key: string, revision: number): void => {
 
 /**
  * Wakes idle workers of earlier versions, by deleting their keys below `idle`. Such workers expect
- * a key to change at most once per revision. That holds, because no rule writes these keys.
+ * a key to change at most once per revision. Deleting the keys here is safe, because no rule writes
+ * these keys.
  */
 const wakeEarlier = (store: Keys, idle: string, jobs: number): void => {
   const found = store.first(idle, jobsMax)
@@ -112,7 +114,7 @@ const wakeEarlier = (store: Keys, idle: string, jobs: number): void => {
   for (const { key } of sleeping.length < jobs ? found : sleeping.slice(0, jobs)) store.delete(key)
 }
 
-/** Returns why the rules can't execute a command. */
+/** Returns why the rules can't execute a command, or `undefined` if they can. */
 const problemOf = (keys: QueueKeys, action: Action): string | undefined => {
   // An action has at most one list: its jobs, ends, keys, schedules or steps.
   const list = Object.values(action).find(Array.isArray) ?? []

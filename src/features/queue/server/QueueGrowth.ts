@@ -1,4 +1,7 @@
-/** Estimates how a command of a queue changes the sizes of keys, before it is in the log. */
+/**
+ * Estimates how a queue command would change the sizes of keys, so that a full store can refuse the
+ * command before it enters the log. An *end* is a worker's report of how an attempt has ended.
+ */
 import * as Result from "effect/Result"
 import type { Change, Growth } from "../../../layers/kv/machine/Growth.ts"
 import { allQueues, unescape } from "../../../layers/kv/ReservedPrefixes.ts"
@@ -80,8 +83,9 @@ const changesOfEnd = (state: State, queue: string, worker: string, end: AttemptE
   const bytes = textSize(outcome) + recordBytes
   if (running?.createRevision !== revision) {
     const record = added(keys.endOf(id), bytes)
-    // An attempt from a revision that this server has not applied yet is not late: the command that
-    // begins it may still wait in the log. So its end counts in full.
+    // If this server has not yet applied the revision at which the attempt began, the end is not
+    // late: the command that begins the attempt may still wait in the log. So count the end in
+    // full.
     return revision > state.revision
       ? [record, ...copyForParent(state, memberOf(state, { queue, id }), bytes)]
       : [{ ...record, after: 0 }]
@@ -95,8 +99,8 @@ const changesOfEnd = (state: State, queue: string, worker: string, end: AttemptE
 }
 
 /**
- * Returns the size changes of a command. Moves of jobs and short ends count as nothing, so that
- * workers can empty a full queue.
+ * Returns the size changes of a command. Moving a job between states counts as nothing, and so does
+ * an end with a short error or result, so that workers can empty a full queue.
  */
 const changesOfJobs = (state: State, { action, queue }: JobCommand): ReadonlyArray<Change> => {
   switch (action._tag) {

@@ -1,8 +1,8 @@
 /**
- * Proposes `Keep` commands while this server leads. They are needed when a delay or a record
- * expires, and after changes that bypass the queue's rules, such as the end of a lease or a
- * client's transaction. Each command is first tried on the local state, and proposed only if it
- * changes something. This module also fires schedules.
+ * Proposes `Keep` commands, which maintain a queue, while this server leads. They are needed when a
+ * delay or a record expires, and after changes that bypass the queue's rules, such as the end of a
+ * lease or a client's transaction. Each command is first tried on the local state, and proposed
+ * only if it changes something. This module also fires schedules.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -36,8 +36,9 @@ interface Maintainer {
   readonly leader: Leader
   readonly queues: Map<string, Chores>
   /**
-   * A queue's fiber holds a permit of this semaphore while it yields. That limits how many of them
-   * run at once, so the server's other work goes on when thousands of queues are due together.
+   * A queue's fiber holds a permit of this semaphore while it yields. That limits how many such
+   * fibers run at once, so the server's other work goes on when thousands of queues are due
+   * together.
    */
   readonly pace: Semaphore.Semaphore
 }
@@ -60,8 +61,9 @@ const watchMs = 1000
 export const retryMs = 500
 
 /**
- * Iterates over the keys below a prefix, which may change meanwhile. With `folderOf`, it yields
- * only the first key of each prefix that this function returns.
+ * Iterates over the keys below a prefix. The store may change during the iteration. `folderOf` maps
+ * a key to a longer prefix, its folder. If it is given, only the first key of each folder is
+ * yielded.
  */
 export function* keysBelow(store: LocalStore, prefix: string, folderOf?: (key: string) => string): Generator<Stored> {
   for (let from = prefix;;) {
@@ -129,8 +131,9 @@ function* expand({ workers, store }: Maintainer, keys: QueueKeys, toCheck: Itera
 const watchClock = Effect.fnUntraced(function*({ queues }: Maintainer) {
   const clock = yield* Clock.Clock
   const hooks = yield* TestHooks.Current
-  // Tells a test's clock how far it may skip. A queue without `farMs` counts as due now, because it
-  // can choose a later time at any moment.
+  // Returns the earliest time at which a queue needs attention, so that a test's clock can skip
+  // ahead to it. A queue without `farMs` counts as due now, because it can set `farMs` at any
+  // moment.
   const firstMs = (): number => Iterable.reduce(queues.values(), Infinity, (ms, { farMs = 0 }) => Math.min(ms, farMs))
   const pause = hooks.pause(watchMs, () => firstMs() - watchMs - clock.currentTimeMillisUnsafe())
   for (let latestMs = 0, woken = 0;; yield* pause) {
@@ -145,8 +148,9 @@ const watchClock = Effect.fnUntraced(function*({ queues }: Maintainer) {
 })
 
 /**
- * Returns a command that saves the results which the next `Keep` would delete although a parent
- * needs them. From feature level 4 on, `Keep` does that itself.
+ * Returns a command that copies the results of completed children to their parents, if the next
+ * `Keep` would otherwise delete those results as expired. From feature level 4 on, `Keep` copies
+ * them itself.
  */
 const savingResults = (store: LocalStore, { expiring, name }: QueueKeys, timeMs: number): JobCommand | undefined => {
   const isNeeded = (job: JobRef): boolean =>
@@ -176,7 +180,8 @@ const maintain = Effect.fnUntraced(function*(maintainer: Maintainer, queue: Queu
     if (!trial.success) return
     const saving = savingResults(maintainer.store, queue, timeMs)
     if (saving !== undefined) yield* propose(maintainer.leader, saving)
-    // Check the key `receiver` only once, because its worker may have connected again meanwhile.
+    // List the key `receiver` in only one command. `Keep` deletes that key, and the worker that it
+    // names may have reconnected and written it again since.
     else if (yield* propose(maintainer.leader, command)) keys = keys.filter((key) => key !== receiver)
   }
 })

@@ -1,6 +1,7 @@
 /**
  * Sends jobs to the workers that are connected to this server, and wakes idle ones for jobs that
- * wait. A worker that has missed a message reads its running keys. `DispatchRules.ts` picks jobs.
+ * wait. A worker that has missed a message finds its jobs by reading its keys below `running`.
+ * `DispatchRules.ts` decides which jobs a worker gets.
  */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
@@ -42,8 +43,8 @@ interface Workers {
 }
 
 /**
- * A worker of an earlier version is woken only if it can run one of the next waiting jobs. This is
- * the number of jobs that are looked at.
+ * The number of waiting jobs that `isForNewer` checks to decide whether waking a worker of an
+ * earlier version is useful.
  */
 const lookAhead = 16
 

@@ -1,8 +1,9 @@
 /**
  * Sends the requests of one database, and decodes their replies.
  *
- * A "turn" is the leader's id for an open transaction, which the client sends with its next
- * statements. While a transaction holds its turn, other writes wait.
+ * An open transaction that holds the database's write lock has the *turn*, and other writes wait
+ * meanwhile. The leader gives the turn an id, `turn`, which the client sends with the transaction's
+ * next statements.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -78,14 +79,15 @@ const secureSeed = (): Uint8Array => {
  * `shared` requests travel in common batches. `grouped` is for a write whose result has no rows,
  * which may also share its command and its revision (`WriteBatching.ts`).
  *
- * A `holder` has the turn, and must not queue behind other requests, because those may be waiting
- * for that turn. A `waiter` asks for the turn, and must get its answer as soon as it is granted.
+ * A `holder` request belongs to the transaction that has the turn. It must not queue behind other
+ * requests, because those may be waiting for that turn. A `waiter` asks for the turn, and must get
+ * its answer as soon as the turn is granted.
  */
 export type Way = "grouped" | "shared" | "holder" | "waiter"
 
 /**
  * Turns an old leader's refusal of a command into an error that names the servers to upgrade. The
- * names come from the servers' status, because such a leader can't give them.
+ * names come from the servers' status, because the old leader's refusal doesn't list them.
  */
 const explainUnreadable = (
   { status = Effect.succeed([]) }: Client,
@@ -124,7 +126,7 @@ export const release = ({ run }: Pick<Access, "run">, turn: Version): Effect.Eff
 
 /**
  * Wraps a request for the turn. If the caller is interrupted, the request may still get the turn.
- * It is then released, so that other writers don't wait for it in vain.
+ * The turn is then released, so that other writers don't wait for it in vain.
  */
 const releasingIfInterrupted = (access: Pick<Access, "run">, sent: ReturnType<Access["run"]>): typeof sent =>
   Effect.flatMap(Effect.forkDetach(sent, atOnce), (fiber) => {

@@ -7,8 +7,8 @@ export class CallOrder {
   #ended = 0
 
   /**
-   * The number of calls that have ended, or `undefined` while a call is under way. If two readings
-   * are the same number, the transaction was idle between them.
+   * The number of calls that have ended, or `undefined` while a call is under way. If this returns
+   * the same number twice, the transaction was idle in between.
    */
   get idleAfter(): number | undefined {
     return this.#places.size === 0 ? this.#ended : undefined

@@ -1,7 +1,8 @@
 /**
- * Decides whether transactions take the write lock in their first attempt. A client keeps one
- * `Contention` for each text of a first statement, so that conflicts between its writing
- * transactions don't make its read-only ones take the lock.
+ * Decides whether a transaction takes the write lock in its first attempt, or runs optimistically
+ * without it. A client tells kinds of transactions apart by the SQL text of their first statement,
+ * and keeps one `Contention` for each kind. Conflicts between writing transactions then don't make
+ * read-only ones take the lock.
  */
 
 /**
@@ -15,7 +16,7 @@ export class Contention {
   #share = 0
   #locked = 0
   /**
-   * True once one of these transactions has succeeded without a write. Later ones may only read
+   * True once a transaction of this kind has succeeded without a write. Later ones may only read
    * too, so none of them takes the lock in its first attempt.
    */
   hasReaders = false

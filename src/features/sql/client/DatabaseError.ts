@@ -15,8 +15,8 @@ import { type Failure, reasons } from "../model/Messages.ts"
  *
  * - `Statement`: SQLite can't run it, for example because a table is missing.
  * - `Constraint`: a row would violate a constraint, such as `unique`.
- * - `Refused`: it needs another file, or a connection of its own, such as `attach`. Or it needs the
- *   write lock of an enclosing transaction.
+ * - `Refused`: the statement needs another file or a connection of its own, as `attach` does. Or it
+ *   needs the write lock, which an enclosing transaction holds.
  * - `Limit`, `TimeLimit`: it returns too much, or takes too long.
  * - `Full`: the database (`bytesMax`) or the leader's disk has no room for it.
  * - `Migration`: a migration of the server has failed, or is not applied yet.

@@ -1,8 +1,9 @@
 /**
  * Uploads a SQLite file to the leader, which then imports it as one transaction.
  *
- * A new leader gets the upload again, and an abandoned upload is deleted after a minute. The CLI
- * needs space in `TMPDIR` to import a dump, and to copy a file that has a WAL or mostly free pages.
+ * If the leader changes, the client uploads the file again. The leader deletes an abandoned upload
+ * after a minute. The CLI needs space in `TMPDIR` to import a dump, and to copy a file that has a
+ * WAL or mostly free pages.
  */
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
@@ -95,8 +96,8 @@ const attempt = Effect.fnUntraced(
       { concurrency: piecesUnderWay, discard: true }
     )
     const statement = { sql: "", values: [], upload: { id, mayOverwrite } }
-    // Skip the migration's usual check of foreign keys. The importer does its own, which only warns
-    // of the violations that the file already has.
+    // The import runs as a migration, but without a migration's check of foreign keys. The importer
+    // has its own check, which only warns of violations that the file already has.
     const options = { isMigration: true, isUnchecked: true }
     const { results } = yield* Writes.send(Access.make(client, name), [statement], options)
     const [counts, ...warnings] = results[0]?.rows ?? []

@@ -5,7 +5,10 @@ import * as Txn from "../../../../layers/kv/client/Txn.ts"
 import { pauses } from "../../../../services/retries/Retry.ts"
 import { countKey, type QueueClient, readAll } from "../QueueClient.ts"
 
-/** Ends when the job that had this id at `revision` has completed, failed for good, or is gone. */
+/**
+ * Waits until the job has completed, has failed for good, or is gone. `revision` is one at which
+ * the job existed, so a job with this id that was created after it is a different job.
+ */
 export const untilEnded = ({ keys, store }: QueueClient, id: string, revision: number): Effect.Effect<void> =>
   Effect.gen(function*() {
     for (;;) {

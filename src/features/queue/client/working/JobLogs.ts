@@ -32,7 +32,10 @@ export class Writer {
     this.#job = job
   }
 
-  /** Adds a line to the next batch. Call it uninterruptibly, so that every batch is sent. */
+  /**
+   * Adds a line to the next batch. Call it uninterruptibly, so that every batch is sent. `restore`
+   * makes only the wait for the servers' answer interruptible.
+   */
   add(
     text: string,
     restore: <E>(wait: Effect.Effect<void, E>) => Effect.Effect<void, E>
@@ -61,8 +64,8 @@ export class Writer {
 }
 
 /**
- * Returns the log of a job, or no lines if the job is gone. That is checked separately, because the
- * log of a removed job is deleted only a moment later.
+ * Returns the log of a job, or no lines if the job is gone. It reads the job's own keys to check
+ * that the job exists, because the log of a removed job is deleted only a moment later.
  */
 export const read = Effect.fnUntraced(function*({ keys, store }: Pick<QueueClient, "keys" | "store">, id: string) {
   const { results: [older, latest, { items: [job] }, ended] } = yield* run(

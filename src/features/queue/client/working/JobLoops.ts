@@ -1,4 +1,4 @@
-/** The fibers of a worker. Each runs one job after the other. */
+/** The fibers of a worker. Each fiber runs jobs one at a time, in a loop. */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
@@ -18,8 +18,8 @@ const untilStopped = Effect.fnUntraced(function*<R>(loop: (onLost: () => void) =
       fiber.interruptUnsafe()
     }))
     const exit = yield* Effect.onInterrupt(Fiber.await(fiber), () => Fiber.interrupt(fiber))
-    // If a function in the work returns something that is no effect, Effect ends the fiber with a
-    // defect, and runs none of its error handlers. Pass that defect on.
+    // If a function in the job's handler returns something that is no effect, Effect ends the fiber
+    // with a defect, and runs none of its error handlers. Pass that defect on.
     if (Exit.hasDies(exit)) return yield* exit
   }
 })

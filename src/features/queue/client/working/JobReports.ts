@@ -1,4 +1,8 @@
-/** The progress and the log lines of one run. */
+/**
+ * Stores the progress and the log lines that a handler reports during one *run*, which is one
+ * execution of the handler. After a job has left its worker to wait, a new run executes the handler
+ * from the start.
+ */
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 import * as Json from "../../../../layers/kv/client/Json.ts"
@@ -16,8 +20,8 @@ import type { QueueWorker } from "./QueueWorker.ts"
 
 /**
  * The most log lines that a run remembers before its first step. A job with steps stores hashes of
- * its lines, so that later runs don't repeat them. Most jobs have no steps, so the hashing waits
- * until the first step.
+ * its lines, so that later runs don't repeat them. Most jobs have no steps, so a run keeps its
+ * early lines as text, and hashes them only at its first step.
  */
 const earlyLinesMax = 100
 
@@ -64,8 +68,9 @@ export class Reports {
 
   /**
    * Sends progress or a log line. If the store is full, the report is dropped, so that the job can
-   * finish, which may make room. In a workflow, other errors are only logged too. A replay would
-   * not get the same error, and so would take another path through the handler.
+   * finish, which may make room. In a workflow, any other error is also logged instead of being
+   * passed to the handler. A replay would not get the same error, and so would take another path
+   * through the handler.
    */
   #send<E extends RequestError>(report: (isInStep: boolean) => Effect.Effect<unknown, E>): Effect.Effect<void, E> {
     const tracked = Effect.withFiber((fiber) => {
@@ -76,9 +81,9 @@ export class Reports {
       return Effect.acquireUseRelease(
         Effect.sync(() => pending.add(latch)),
         () => report(false),
-        // Keep the report pending until the handler has resumed and awaits something again. It
-        // resumes only after this effect has ended, and no outcome may be stored before it has made
-        // its next call.
+        // Keep the report pending until the handler has resumed and awaits something again. The
+        // handler resumes only after this effect has ended. It must get to make its next call
+        // before the outcome of any other call is stored.
         () => this.#steps === undefined ? end : Effect.forkDetach(Effect.andThen(this.#steps.settle, end))
       )
     })
@@ -105,8 +110,8 @@ export class Reports {
   }
 
   /**
-   * Logs a line. Code outside of steps runs again after each wait, so a line that an earlier run
-   * has logged there is dropped.
+   * Logs a line. Code outside of steps runs again after each wait, so a line from such code is
+   * dropped if an earlier run has already logged it.
    */
   log(text: string): Effect.Effect<void, RequestError> {
     const write = Effect.uninterruptibleMask((wait) =>

@@ -1,4 +1,7 @@
-/** The steps, reports and clean-ups of one run. Steps and clean-ups are set up on first use. */
+/**
+ * Holds the state of one *run*, which is one execution of a job's handler: its steps, its progress
+ * and log reports, and its clean-ups. Steps and clean-ups are set up on first use.
+ */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import type * as Exit from "effect/Exit"

@@ -94,11 +94,13 @@ export class QueueWorker {
   }
 
   /**
-   * Runs an attempt, or delays the job instead. It delays a job only if the worker is stalled,
-   * because a full store refuses its results, and the job is a child in a flow other than the
-   * oldest. The worker thus reaches the jobs of the oldest flow, for which the store keeps the most
-   * room. The delay grows with the stall, so that delayed jobs stay out of the way even if the
-   * oldest flow has a low priority.
+   * Runs an attempt, or delays the job if this worker is *stalled*, which means that a full store
+   * keeps refusing its results.
+   *
+   * A stalled worker delays the child jobs of every flow (a tree of jobs) except the oldest. It
+   * thus gets to the jobs of the oldest flow, for which the store reserves the most room. The delay
+   * grows with the length of the stall, so that delayed jobs stay out of the way even if the oldest
+   * flow has a low priority.
    */
   unlessPassedOver<E, R>(job: HeldJob, attempt: () => Effect.Effect<Ending, E, R>): Effect.Effect<Ending, E, R> {
     const { stalledMs } = this.#reporter
@@ -118,9 +120,10 @@ export class QueueWorker {
   }
 
   /**
-   * Reports the last ends and leaves the queue. It waits only briefly for the servers, because they
-   * take the jobs back anyway when the lease ends. If the result of a completed job is not stored
-   * yet, it waits up to `closingMs`, because that job would run again.
+   * Reports the attempts that have ended, and unregisters the worker. The worker waits only briefly
+   * for the servers, because they take the jobs back anyway when the lease ends. If the result of a
+   * completed job is not stored yet, the worker waits up to `closingMs`, because that job would
+   * otherwise run again.
    */
   #close(): Effect.Effect<void> {
     const limitMs = [...this.jobs.held.values()].some(({ isCompleted }) => isCompleted) ? closingMs : undefined

@@ -1,4 +1,4 @@
-/** Works on the jobs of a queue. */
+/** Implements the worker of a queue: takes jobs, and runs the program's handler for each. */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -51,10 +51,10 @@ export interface RunningJob {
   readonly attempts: number
   /**
    * A condition for transactions that is true while this worker still holds the job. It becomes
-   * false if the cluster considers this program dead, and another one gets the job.
+   * false if the cluster considers this program dead, and another worker gets the job.
    */
   readonly isHeld: Txn.Condition
-  /** The results of its children, in their order. A child that was removed has `undefined`. */
+  /** The results of the job's children, in their order. A removed child's result is `undefined`. */
   readonly children: ReadonlyArray<unknown>
   /** Stores the job's progress, which others can read with `get`. It can be any JSON value. */
   readonly progress: (value: unknown) => Effect.Effect<void, KeyValueClient.WriteError>
@@ -108,11 +108,7 @@ export interface DurableJob extends JobWithSteps {
    * Each clean-up has 30 seconds, or 5 while the worker stops.
    */
   readonly defer: <R>(cleanUp: Effect.Effect<unknown, unknown, R>) => Effect.Effect<void, never, R>
-  /**
-   * Waits for the end of the job, in any worker.
-   *
-   * @internal
-   */
+  /** Waits until the job has ended, even if another worker finishes it. */
   readonly untilEnded: () => Effect.Effect<void>
 }
 
@@ -124,8 +120,9 @@ export interface DurableJob extends JobWithSteps {
  */
 export interface WorkflowJob extends DurableJob {
   /**
-   * Lets a deployment change the steps after this point. Returns false for a job that passed this
-   * point under the old code, and true for all others. A job keeps its answer for each name.
+   * Lets a new version of the handler change the steps after this call, without breaking jobs that
+   * are under way. Returns false for a job that passed this point under the old code, and true for
+   * all others. Later runs of the job get the same answer for the same `name`.
    */
   readonly patched: (name: string) => Effect.Effect<boolean, StepError>
 }
@@ -285,8 +282,8 @@ export const work = <A, B, E, R>(
             const traced = () =>
               Spans.processing(queue.keys.name, job, attempt(worker, job, performer, ofWorker, restore))
             const ending = worker.unlessPassedOver(job, () => announced(job, traced()))
-            // `ending` can be interrupted too, while it asks for the leader's time. Release the job
-            // in that case.
+            // `ending` can also be interrupted outside of the handler, while it asks for the
+            // leader's time. Give the job back to the queue in that case.
             return Effect.map(Effect.exit(ending), (exit) => {
               worker.jobs.end(job, exit._tag === "Success" ? exit.value : released)
             })

@@ -1,6 +1,7 @@
 /**
  * Tells the servers how a worker's attempts have ended, and how many jobs it can hold. The report
- * on one attempt is called an *end*. Only one command is under way at a time.
+ * on one attempt is called an *end*. Only one command is under way at a time. An end that a full
+ * store refuses is *parked*: the worker keeps it, and sends it again later.
  */
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
@@ -40,7 +41,8 @@ export class WorkReporter {
   #attempts = 1
   /**
    * The time since which the full store has been refusing more than `parkedMax` results of this
-   * worker, at least one of them from a job in a flow. It is reset when one of them is stored.
+   * worker, at least one of them from a job in a flow. It is reset when one of those results is
+   * stored.
    */
   #fullSinceMs: number | undefined
 
@@ -161,8 +163,9 @@ const toEnds = ({ job: { id, revision }, outcome }: Ended): ReadonlyArray<Attemp
 }
 
 /**
- * Returns the servers' cost of storing an attempt's end, where a plain job costs 1. Writing a
- * record or an error doubles it, and so does letting the next job of a group run.
+ * Estimates the servers' work to store an attempt's end, in units of one plain job. The cost
+ * doubles if the servers must write a record of the job or an error. It also doubles for a job in a
+ * group, because they must then let the group's next job run.
  */
 export const jobsOf = (
   { root }: QueueClient["keys"],
@@ -173,7 +176,8 @@ export const jobsOf = (
   (header.options?.group ? 2 : 1)
 
 /**
- * Returns an end's size. A kept job's payload counts, because the servers copy it to its record.
+ * Returns an end's size in bytes. If the job's record is kept after completion, the payload counts
+ * too, because the servers copy it into that record.
  */
 const bytesOf = ({ job, outcome }: Ended): number =>
   job.id.length + textSize(outcome) + (outcome.details?.length ?? 0) +

@@ -1,6 +1,7 @@
 /**
- * Tells a worker that is stalled by a full store which jobs to delay. It picks the oldest flow in
- * the same way as `QueueGrowth.ts`, which gives that flow the largest reserve.
+ * Tells a worker which jobs to delay while a full store refuses its results: the children in all
+ * flows (trees of jobs) but the oldest. The oldest flow is picked in the same way as in
+ * `QueueGrowth.ts`, because the store reserves the most room for that flow.
  */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"

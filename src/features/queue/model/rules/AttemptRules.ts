@@ -69,7 +69,8 @@ const isSuspect = ({ store }: RuleContext, { options }: JobHeader): boolean =>
 
 /**
  * Returns true if an outcome shows that the job doesn't crash its process, so that it is no longer
- * suspected of that (`CrashRules.ts`). An attempt that a deployment has interrupted proves nothing.
+ * suspected of that (`CrashRules.ts`). An attempt that was interrupted because its worker shut down
+ * proves nothing.
  */
 const clearsSuspect = (outcome: Outcome): boolean =>
   ["Delayed", "Suspended", "Stuck"].includes(outcome._tag) || (outcome._tag === "Released" && outcome.isCounted)

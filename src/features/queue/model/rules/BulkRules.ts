@@ -1,6 +1,7 @@
 /**
- * Removes or retries many jobs that don't run, from feature level 4 on. One command takes a few
- * milliseconds, and returns the key behind which the next one continues.
+ * Removes or retries jobs in bulk, from feature level 4 on. Running jobs are left alone. One
+ * command handles a batch that takes a few milliseconds, and returns the key after which the next
+ * command continues.
  */
 import { Buffer } from "node:buffer"
 import { forRetry, keepMsOf } from "../Job.ts"

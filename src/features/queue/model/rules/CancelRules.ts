@@ -1,6 +1,6 @@
 /**
- * Cancels a job, from feature level 5 on. Unlike a removal, it leaves a mark in the job's flow, so
- * that `FlowRules.ts` also removes the descendants that run.
+ * Cancels a job, from feature level 5 on. Unlike a plain removal, a cancellation sets `isCancelled`
+ * in the job's flow record, so that `FlowRules.ts` also removes descendants that are running.
  */
 import { isLocal } from "../../../../services/machine/encoding/Reply.ts"
 import { encodeMember, flowKeysOf } from "../FlowRecords.ts"
@@ -27,8 +27,8 @@ const markFlow = (store: Keys, job: JobRef): boolean => {
 }
 
 /**
- * Cancels a job. `count` is 0 if the job has changed its state since the client read it. `last` is
- * the job's id if it has children.
+ * Cancels a job. In the result, `count` is 0 if the job has changed its state since the client read
+ * it. `last` is the job's id if it has children.
  */
 export const cancel = (store: Keys, keys: QueueKeys, moves: Moves, { place, revision }: JobPlace): BulkResult => {
   const states = [keys.running, keys.waiting, keys.waitingInGroups, keys.blocked, keys.delayed]

@@ -1,8 +1,9 @@
 /**
- * Isolates a job that crashes its process, so that the jobs beside it keep their attempts. This
- * applies from feature level 4 on. Every job of a dead worker becomes a *suspect*. Most crashes
- * have another cause, so suspects first run together again. After a second crash, and for its last
- * attempt, a suspect runs *apart*: meanwhile, its process runs no other suspect of any queue.
+ * Isolates a job that crashes its process, so that the other jobs of that process don't use up
+ * their attempts. This applies from feature level 4 on. Every job of a dead worker becomes a
+ * *suspect*. Most crashes are not caused by a job, so at first the suspects may run together again.
+ * After a second crash, and for its last attempt, a suspect runs *apart*: meanwhile, its process
+ * runs no other suspect of any queue.
  *
  * Suspects wait below their own prefix, so that other jobs can pass them. Each running suspect has
  * a *mark*: the key `_titan/suspects/PROCESS/REVISION/ID`, on its worker's lease. A key below
@@ -28,10 +29,7 @@ const withCrashes = (header: JobHeader, crashes: number | undefined): JobHeader 
 
 export const afterCrash = (header: JobHeader): JobHeader => withCrashes(header, crashesOf(header) + 1)
 
-/**
- * Returns the header without its count of crashes, for a suspect whose attempt has ended without
- * one.
- */
+/** Returns the header without its count of crashes, so that the job is no longer a suspect. */
 export const cleared = (header: JobHeader): JobHeader => withCrashes(header, undefined)
 
 const companyOf = ({ attempts, maxAttempts, options }: JobHeader): Company =>
@@ -79,7 +77,10 @@ export const unmark = (store: Keys, keys: QueueKeys, running: Stored): void => {
   store.delete(keys.expiringAt((decodeTimed(running.value).timeMs ?? 0) + markMs, id))
 }
 
-/** Deletes the mark that a key below `expiring` names, if it belongs to this queue. */
+/**
+ * Takes a due entry below `expiring`. If its value is the key of a mark of this queue, deletes that
+ * mark.
+ */
 export const expire = (store: Keys, keys: QueueKeys, { value }: Stored): void => {
   const key = !hasFeature(store, "suspects") || value.length > keyBytesMax ? "" : textOf(value)
   const mark = key.startsWith(allSuspects) ? store.get(key) : undefined

@@ -2,9 +2,11 @@
  * Orders the jobs of one debounce key, from feature level 5 on. They form a *series*, which is
  * named by the common start of their ids. A newer job has a lower id.
  *
- * Every run begins with a dispatch, so a single check there, `holdBack`, keeps the order for all
- * commands. After each change of a series, the leader has `settle` move the jobs that were held
- * back. Those jobs wait below `blocked`, where clients of all versions find, count and remove them.
+ * A job may not begin while another job of its series runs, or if a newer job replaces it. Every
+ * run begins with a dispatch to a worker, so `holdBack` checks this there, whichever command has
+ * queued the job. After each change of a series, the leader proposes a command that calls `settle`
+ * to move the jobs that were held back. Those jobs wait below `blocked`, where clients of all
+ * versions find, count and remove them.
  */
 import { hasFeature } from "../../../../support/Features.ts"
 import { type JobHeader, keepMsOf } from "../Job.ts"
@@ -38,7 +40,7 @@ export const record = (store: Keys, keys: QueueKeys, series: string, change?: Pa
   store.put(keys.orderOf(series), Records.encodeOrder({ ...read(store, keys, series), ...change }))
 
 /**
- * Counts the jobs of a series and the records of its ended jobs. Those count too, because an
+ * Counts the jobs of a series and the records of its ended jobs. The records count too, because an
  * operator can retry them.
  */
 const sizeOf = (store: Keys, keys: QueueKeys, series: string): number =>
@@ -100,8 +102,9 @@ const moveTo = (context: RuleContext, prefix: string, series: string, job: Place
 }
 
 /**
- * Returns true if a worker may prefetch the job. A worker may give such a job back unstarted. A
- * debounced job would then lose its `maxDelay`, or the attempt in which it has waited in a step.
+ * Returns true if a worker may prefetch the job. A worker can give a prefetched job back unstarted,
+ * but by then the dispatch has cleared the job's `maxDelay` deadline and its `suspended` flag. So a
+ * debounced job that has either is not prefetched.
  */
 export const mayPrefetch = (store: Keys, job: Placed): boolean =>
   seriesOfJob(store, job) === undefined
@@ -120,17 +123,17 @@ export const holdBack = (context: RuleContext, job: Placed): boolean => {
 }
 
 /**
- * Notes that a job begins, and returns its header. If jobs that it replaces need its result, the
- * header keeps its record for at least `answerKeepMs`.
+ * Records that a job begins, and returns its new header. If older jobs that it replaces need its
+ * result, `keepMs` in the header is raised to at least `answerKeepMs`.
  */
 export const begin = (context: RuleContext, job: Placed): JobHeader => {
   const { keys, store } = context
   const series = seriesOfJob(store, job)
   if (series === undefined) return job.header
   const options = job.header.options && { ...job.header.options, latestMs: undefined }
-  // Set `hasWaited` if the job has paused between the attempts of a step. Only its stored attempts
-  // show that. During the pause it was delayed and not marked as suspended, so that a newer job
-  // could replace it.
+  // Set `hasWaited` if the job has paused between the attempts of a step. Only the step's records
+  // below `attempt/` show such a pause. The header doesn't, because the job was left without the
+  // flag `suspended`, so that a newer job could replace it.
   const hasPaused = store.count(`${keys.stepsOf(job.id)}attempt/`) > 0
   const header: JobHeader = { ...job.header, options: hasPaused ? { ...options, hasWaited: true } : options }
   if (sizeOf(store, keys, series) === 1 && store.get(keys.orderOf(series)) === undefined) return header
@@ -170,8 +173,8 @@ const replace = (context: RuleContext, series: string, job: Placed): void => {
 }
 
 /**
- * Lets one of the oldest held-back jobs wait for a worker again. If all were released, each run of
- * the series would have to hold the others back again.
+ * Lets one of the oldest held-back jobs wait for a worker again. It releases only one, because only
+ * one can run, and the others would just be held back again.
  */
 const releaseNext = (context: RuleContext, series: string): void => {
   const { keys, moves, store } = context

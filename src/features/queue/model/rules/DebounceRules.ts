@@ -17,8 +17,8 @@ const unbegun = (store: Keys, keys: QueueKeys, series: string, id: string): Stor
   const isOrdered = hasFeature(store, "debounceOrder")
   const isHeld = isOrdered && place?.key.startsWith(keys.held) === true
   if (place === undefined || (place.key.startsWith(keys.blocked) && !isHeld)) return undefined
-  // A newer job with this key has already run, and an operator has retried this older one. It will
-  // be replaced and not run, so it must not get the new payload.
+  // A newer job with this key has already run, and an operator has retried this older one. The
+  // older job will be replaced and not run, so it must not get the new payload.
   if (isOrdered && DebounceOrder.overtakerOf(store, keys, series, id) !== undefined) return undefined
   const header = decodeHeader(place.value)
   const hasBegun = header.attempts !== 0 || continuesAttempt(store, header) || store.count(keys.stepsOf(id)) > 0
@@ -39,8 +39,8 @@ const isInSameLine = (a: JobHeader, b: JobHeader): boolean =>
   priorityOf(a) === priorityOf(b) && a.options?.group?.name === b.options?.group?.name
 
 /**
- * Adds or replaces a debounced job. `job.id` is the debounce key. In the result, `last` is the real
- * id, and `count` is 1 if the job is new.
+ * Adds or replaces a debounced job. `job.id` is the debounce key. In the result, `last` is the
+ * job's full id, and `count` is 1 if the job is new.
  */
 export const add = (store: Keys, keys: QueueKeys, moves: Moves, job: NewJob, timeMs: number): BulkResult => {
   const { dueMs, element: payload, id: key } = job

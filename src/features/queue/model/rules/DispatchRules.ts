@@ -43,8 +43,9 @@ export const toWorker = (context: RuleContext, work: Work): boolean => {
 }
 
 /**
- * If the queue has only one worker, dispatches jobs to it without being asked. With several
- * workers, each has to ask, so that a paused or disconnected one keeps no job from the others.
+ * If the queue has only one worker, dispatches jobs to it without waiting for its request. That
+ * worker is called the *receiver*. With several workers, each has to ask, so that a paused or
+ * disconnected one keeps no job from the others.
  */
 export const toReceiver = (context: RuleContext): void => {
   const { keys, store } = context

@@ -1,9 +1,10 @@
 /**
  * The rules of flows, which are trees of jobs in which a parent waits for its children. Workers and
- * clients of every version end, retry and remove the jobs of a flow like any others. The leader
- * then proposes `Follow`, which *follows* such a job: it updates the flow's records to match the
- * job's keys. From feature level 4 on, a command that completes a job follows it at once. Every
- * server runs these rules, so what they compute is fixed for each feature level.
+ * clients of every version end, retry and remove the jobs of a flow like any other jobs, without
+ * updating the flow. The leader then proposes `Follow`, which *follows* such a job: it updates the
+ * flow's records to match the job's keys. From feature level 4 on, a command that completes a job
+ * follows it at once. Every server runs these rules, so what they compute is fixed for each feature
+ * level.
  */
 import { hasFeature } from "../../../../support/Features.ts"
 import {
@@ -48,8 +49,9 @@ const indexOf = (job: FlowJob): number => job.parent?.index ?? 0
 const notTree = (): Error => new Error("a flow must be a tree that begins with its root and has each job once")
 
 /**
- * Returns the parents of `jobs` that don't come earlier in `jobs` itself. Throws unless the jobs
- * can be part of a tree, because a cycle would keep the leader from following all other flows.
+ * Returns the parents of `jobs` that are not listed before their child in `jobs`, and so must exist
+ * already. Throws unless the jobs can be part of a tree, because a cycle would keep the leader from
+ * following all other flows.
  */
 const outerParents = (root: JobRef, jobs: ReadonlyArray<FlowJob>): ReadonlyArray<JobRef> => {
   if (jobs.length === 0) throw notTree()
@@ -117,7 +119,8 @@ export class FlowRules {
     if (member === undefined) return undefined
     const { keys } = this.#queue(queue)
     if (member.blocked !== undefined) {
-      // If the `blocked` key is gone, the job was removed. Any job with its id is a later one.
+      // If the `blocked` key is gone, the job was removed. A job that has its id now is a different
+      // job, which was added later.
       const blocked = store.get(member.blocked)
       return { queue, id, member, keys, blocked, ended: undefined, state: blocked ? "present" : "removed" }
     }
@@ -228,8 +231,8 @@ export class FlowRules {
   }
 
   /**
-   * Returns true if an ancestor was cancelled. Checking the parent is not enough, because it may
-   * complete before the leader removes it.
+   * Returns true if an ancestor was cancelled. Checking only the parent is not enough: if the
+   * grandparent was cancelled, the parent may complete before the leader removes it.
    */
   #isBelowCancelled(job: Found, levels: number = flowLevelsMax): boolean {
     const parent = levels > 0 && hasFeature(this.#store, "cancelDescendants") ? this.#waiterOf(job) : undefined
@@ -258,8 +261,9 @@ export class FlowRules {
   }
 
   /**
-   * Records in the parent's flow which failed job, the child or one below it, blocks this child. If
-   * a step added the child, wakes the parent, so that the step decides what to do.
+   * Records under the parent's `failed` keys which job has failed: the child `job` itself, or a
+   * descendant that blocks it. If a step of the parent added the child, this wakes the parent, so
+   * that the step decides what to do.
    */
   #reportFailure(job: Found, parent: Found, index: number): void {
     const store = this.#store
@@ -280,8 +284,9 @@ export class FlowRules {
   }
 
   /**
-   * Deletes a child's failure. If other children have failed too, this wakes the parent, so that
-   * its handler can decide whether they matter. The steps that added them may have lost a race.
+   * Deletes the parent's record of a child's failure. If other children have failed too, this wakes
+   * the parent, so that its handler can decide whether those failures matter. They may not, if the
+   * step that added those children has lost a race against another step.
    */
   #clearFailure({ member }: Found, parent: JobRef, index: number): void {
     const store = this.#store
@@ -310,8 +315,8 @@ export class FlowRules {
   }
 
   /**
-   * Returns the first failed descendant, unless it has been retried since. In that case, the leader
-   * checks the other failed jobs when it follows the retry.
+   * Returns the first descendant that is recorded as failed, or `undefined` if that job has been
+   * retried since. The other failed descendants are then checked when the leader follows the retry.
    */
   #failedBelow(job: JobRef): JobRef | undefined {
     const [failed] = this.#store.first(flowKeysOf(job).failed, 1).map(({ value }) => this.find(decodeChild(value)))
@@ -319,8 +324,8 @@ export class FlowRules {
   }
 
   /**
-   * Called when a child has ended. If it was the last one of its step, wakes the parent, even if
-   * another step still has pending children.
+   * Called when a child has ended. If a step of the parent added it, and no other child of that
+   * step is pending, this wakes the parent, even if another step still has pending children.
    */
   #afterChild(parent: Found, { member: { siblings } }: Found): void {
     this.#unblock(parent)
@@ -353,15 +358,16 @@ export class FlowRules {
       return this.#queue(job.queue).moves.fail(id, ended, error, this.#timeMs)
     }
     if (blocked === undefined) return this.#release(job, undefined, held.value, wokenPlace(store, keys, id, header))
-    // The parent keeps its place. At the end of the queue, it would hold its children's results in
-    // the store until all later flows had run.
+    // The parent keeps its original place in the queue. If it went to the end, its children's
+    // results would take up room in the store until all later flows had run.
     const place = hasFeature(store, "parentKeepsPlace") ? splitKey(keys.blocked, blocked.key).part : undefined
     this.#release(job, member.dueMs, blocked.value, place)
   }
 
   /**
-   * Removes a job of a flow. `place` is its key as the leader has found it. A running job is only
-   * detached from its parent, unless an ancestor was cancelled or the queue has no worker.
+   * Removes a job of a flow. `place` is the key that held the job's state when the leader proposed
+   * the command. A running job is only detached from its parent, unless an ancestor was cancelled
+   * or the queue has no worker.
    */
   #remove(job: Found, place: string | undefined): void {
     const store = this.#store

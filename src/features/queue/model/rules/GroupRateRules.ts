@@ -1,8 +1,8 @@
 /**
- * Limits the rate at which the jobs of each group begin, from feature level 4 on. Each start writes
- * a key, and a group with too many such keys may start no further job. The leader adds the time to
- * a start later, with `Keep`. The worker's own time would not do, because its command can be
- * applied long after it has read the clock.
+ * Limits the rate at which the jobs of each group begin, from feature level 4 on. Each job that
+ * begins writes a key, called a *start*, and a group with too many starts may begin no further job.
+ * The leader writes the time into a start later, with its maintenance command `Keep`. The worker's
+ * own time would not do, because a command can be applied long after its sender has read the clock.
  */
 import { keyBytesMax } from "../../../../layers/kv/model/Limits.ts"
 import { unescape } from "../../../../layers/kv/ReservedPrefixes.ts"
@@ -63,7 +63,7 @@ export const stamp = (store: Keys, keys: QueueKeys, { key, value }: Stored, time
   store.put(keys.expiringAt(timeMs + countsMs(Number.parseInt(id) || 0), `start/${id}`), key)
 }
 
-/** Deletes the start that a key below `expiring` names. */
+/** Takes a due entry below `expiring`. If its value is the key of a start, deletes that start. */
 export const expire = (store: Keys, keys: QueueKeys, moves: Moves, { value }: Stored): void => {
   const key = !hasFeature(store, "groupRates") || value.length > keyBytesMax ? "" : textOf(value)
   if (!key.startsWith(keys.starts)) return

@@ -1,8 +1,9 @@
 /**
  * Gives the jobs of groups their *turns*. Only a job with a turn may wait for a worker or run, and
  * a group has at most `groupLimit` turns. With the feature `revocableTurns`, a job that has not
- * begun can lose its turn: to a more urgent job of its group, to an older one that was woken, or
- * because a lower limit applies now. At earlier levels, the key of a turn has an empty value.
+ * begun can lose its turn: to a more urgent job of its group, to an older one that was woken from a
+ * wait in a step, or because a lower limit applies now. Without that feature, the key of a turn has
+ * an empty value.
  */
 import { hasFeature } from "../../../../support/Features.ts"
 import { type JobHeader, priorityOf } from "../Job.ts"
@@ -46,8 +47,8 @@ export const limitAfterWorkers = (store: Keys, keys: QueueKeys, id: string, head
 }
 
 /**
- * Converts a waiting job to a `Holder`. A turn from an earlier feature level has no stored place,
- * so it counts as the first of its priority.
+ * Converts a waiting job to a `Holder`. A turn that was given at an earlier feature level has no
+ * stored place, so the job counts as the first of its priority.
  */
 export const toHolder = (store: Keys, keys: QueueKeys, { key, value }: Stored): Holder => {
   const { id } = splitKey(keys.waiting, key)
@@ -56,7 +57,9 @@ export const toHolder = (store: Keys, keys: QueueKeys, { key, value }: Stored): 
   return { id, key, header, place: place ?? placeAfter(0, 0, priorityOf(header)) }
 }
 
-/** Returns about `count` holders of a group, in reverse order of their places. */
+/**
+ * Returns about `count` holders of a group, sorted so that the last in the group's order is first.
+ */
 const holders = (store: Keys, keys: QueueKeys, group: string, count: number = turnsMax): Array<Holder> => {
   const turns = keys.turnsOf(group)
   const found = new Array<Holder>()
@@ -126,8 +129,8 @@ const giveTurn = (context: RuleContext, group: string, { key, value }: Stored, i
   const turn = hasFeature(store, "revocableTurns") ? encodeTurn(place, isBorrowed) : ""
   const header = decodeHeader(value)
   context.take(key, value)
-  // Store no turn for a job whose damaged header doesn't name this group, because its end would
-  // never free the turn.
+  // Store no turn for a job whose damaged header doesn't name this group, because the job would not
+  // free the turn when it ends.
   if (header.options?.group?.name === group) store.put(`${keys.turnsOf(group)}${id}`, turn)
   const isStuckLast = lastPlace(context, header) !== undefined
   if (continuesAttempt(store, header) || isStuckLast) moves.offerAt(id, header, place)

@@ -1,6 +1,7 @@
 /**
  * The writes that move a job into a state. They read nothing, so both the servers' rules and the
- * clients' transactions can use them.
+ * clients' transactions can use them. A *place* is the part of a waiting job's key that orders the
+ * queue.
  */
 import { hasFeature } from "../../../../support/Features.ts"
 import type { JobHeader } from "../Job.ts"
@@ -26,7 +27,7 @@ export interface Stored {
   readonly lease: number
 }
 
-/** The store during one command. Reads see its earlier changes. */
+/** The view of the key-value store during one command. Reads see the command's earlier writes. */
 export interface Keys extends Writer {
   /** The revision of the command. */
   readonly revision: number
@@ -34,7 +35,7 @@ export interface Keys extends Writer {
   readonly get: (key: string) => Stored | undefined
   /**
    * Returns the first `count` keys below a prefix, starting at the key `from` if given. Rules below
-   * level 4 don't pass `from`.
+   * feature level 4 don't pass `from`.
    */
   readonly first: (prefix: string, count: number, from?: string) => ReadonlyArray<Stored>
   readonly count: (prefix: string) => number
@@ -53,15 +54,15 @@ export class Moves {
   /** The sequence number for the next job's place. It orders jobs that have the same revision. */
   next: number
   /**
-   * The groups that these writes have changed, so that another of their jobs may be able to run.
+   * The groups that these writes have changed. In each of them, another job may now be able to run.
    */
   readonly groups = new Set<string>()
   /** The number of jobs that have begun to wait for a worker. */
   waiting = 0
 
   /**
-   * Jobs that these moves queue wait behind those that were added up to `revision`. `next` is the
-   * first sequence number for their places.
+   * A job that this object puts into the queue goes behind the jobs that were added up to
+   * `revision`. `next` is the first sequence number for the places of such jobs.
    */
   constructor(writer: Writer, keys: QueueKeys, revision: number, next: number = 0) {
     this.#writer = writer
@@ -80,7 +81,8 @@ export class Moves {
   }
 
   /**
-   * Lets a job wait for a worker. A job of a group must already have its turn (`GroupRules.ts`).
+   * Lets a job wait for a worker. A job in a group must already have its *turn*, which is its
+   * group's permission to run (`GroupRules.ts`).
    */
   offer(id: string, header: JobHeader, revision: number = this.#revision): void {
     this.offerAt(id, header, placeAfter(revision, this.next++, header.options?.priority))
@@ -93,8 +95,8 @@ export class Moves {
   }
 
   /**
-   * Lets a job wait for a worker, or first in its group's queue. `given` is its place in the queue.
-   * By default, it goes to the end.
+   * Queues a job. A job in a group goes into the group's own queue, and any other job waits for a
+   * worker. `given` is the job's place. By default, the job goes to the end.
    */
   wait(id: string, header: JobHeader, given?: string): void {
     const group = this.#groupOf(id, header)

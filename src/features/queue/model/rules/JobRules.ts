@@ -1,7 +1,7 @@
 /**
- * The rules of job queues: they execute a command on the keys of its queue, and know nothing else.
- * Every server runs them, so what they compute is fixed for each feature level. Below level 3,
- * clients run them (`OldServerFallback.ts`).
+ * The rules of job queues execute a command, using only the command and the keys of its queue.
+ * Every server runs them, so what they compute must not change within a feature level. Below
+ * feature level 3, clients run them instead (`OldServerFallback.ts`).
  */
 import type { Action, JobCommand, NewJob } from "../JobCommands.ts"
 import { type JobResult, noResult } from "../JobResults.ts"
@@ -51,7 +51,7 @@ export class Rules {
         maintain(context, action.keys, action.seen)
         break
       default:
-        // `JobExecution.ts` has made the changes of the other actions.
+        // `JobExecution.ts` has already executed the other actions. They only need the steps below.
         break
     }
     Groups.giveTurns(context)

@@ -1,7 +1,7 @@
 /**
- * The logs of jobs. A log has two keys, so that a new line rewrites only a short value. Each value
- * has a line of JSON for each line of the log. A value that is older than the job belongs to an
- * earlier one with the same id.
+ * The logs of jobs. A log has one key for its latest lines and one for its older lines, so that a
+ * new line rewrites only a short value. Each value has a line of JSON for each line of the log. A
+ * value that is older than the job belongs to an earlier job with the same id.
  *
  * From feature level 4 on, further keys have the errors of the attempts, and the steps. They are
  * deleted together with the log, so a job with errors or steps has at least an empty log.
@@ -53,8 +53,9 @@ export const appendError = (store: Keys, keys: QueueKeys, id: string, error: Sto
 }
 
 /**
- * Deletes a log, with the errors and steps, if its job is gone. `isEnding` means that this command
- * is removing the job, so they are deleted in any case.
+ * Deletes a job's log, errors and steps if the job is gone, or if they belong to an earlier job
+ * with the same id. `isEnding` means that this command is removing the job, so they are deleted in
+ * any case.
  */
 export const sweep = (store: Keys, keys: QueueKeys, id: string, isEnding: boolean = false): void => {
   const log = store.get(keys.log(id))

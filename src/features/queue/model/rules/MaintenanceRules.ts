@@ -1,4 +1,7 @@
-/** Executes `Keep`: moves due jobs, deletes expired records, and recovers jobs of dead workers. */
+/**
+ * Executes `Keep`, the leader's maintenance command: moves due jobs into the queue, deletes expired
+ * records, and recovers the jobs of dead workers.
+ */
 import { unescape } from "../../../../layers/kv/ReservedPrefixes.ts"
 import { clockStepMs } from "../Limits.ts"
 import { splitKey, timeIn } from "../QueueKeys.ts"
@@ -56,7 +59,7 @@ const expire = ({ keys, moves, store }: RuleContext, due: Stored): void => {
 
 /**
  * Checks a key that the leader has listed in `Keep`, and repairs it if that is still needed. The
- * key's prefix decides what that means.
+ * kind of repair depends on the key's prefix.
  */
 const correct = (context: RuleContext, key: string): void => {
   const { keys, store, timeMs } = context
@@ -72,8 +75,8 @@ const correct = (context: RuleContext, key: string): void => {
 }
 
 /**
- * Makes the command check which jobs of a group may run next. If the key is the *turn*
- * (`GroupRules.ts`) of a job that has ended, frees it.
+ * Marks the key's group, so that the command checks which of its jobs may run next. A job needs a
+ * *turn* to run (`GroupRules.ts`). If the key is the turn of a job that has ended, this frees it.
  */
 const correctGroup = (context: RuleContext, key: string, found: Stored | undefined): void => {
   const { keys, moves, store } = context
@@ -97,8 +100,8 @@ const correctDelay = (context: RuleContext, { key, value }: Stored): void => {
 }
 
 /**
- * Takes a job from a dead worker, but only once the queue has another worker. Until then, the dead
- * one may come back and go on with it.
+ * Takes a job from a worker whose lease has ended, but only once the queue has another worker.
+ * Until then, the first worker may come back and continue the job.
  */
 const recover = (context: RuleContext, running: Stored): void => {
   const { keys, store } = context

@@ -1,6 +1,7 @@
 /**
- * Stores the messages of a job, from feature level 5 on. The messages of a name have numbered
- * places. The Nth wait reads the Nth place, and its timeout fills that place.
+ * Stores the messages that are sent to a job, from feature level 5 on. The messages with one name
+ * fill numbered slots, called *places*. The handler's Nth `waitFor` with that name reads the Nth
+ * place. If that wait times out, the place holds `timedOut` instead of a message.
  */
 import { escape } from "../../../../layers/kv/ReservedPrefixes.ts"
 import type { BulkResult, Message } from "../JobCommands.ts"
@@ -44,7 +45,10 @@ class Inbox {
     this.#store.put(this.#prefix + path, encodeStep(this.#timeMs, text))
   }
 
-  /** Finds a message that workers have refused and never read, and returns its place for reuse. */
+  /**
+   * Finds a message that a worker's schema has refused and that the handler has never received.
+   * Deletes the refusal, and returns the message's place for reuse.
+   */
   takeRefused(): number | undefined {
     const later = this.#store.first(`${this.#prefix}+refused/`, refusalsMax)
     for (const path of [pathOf("refused", this.#name), ...later.map(({ key }) => key.slice(this.#prefix.length))]) {
@@ -81,7 +85,11 @@ class Inbox {
   }
 }
 
-/** Returns the place for a new message, or `undefined` if it is a repetition or comes too late. */
+/**
+ * Returns the place for a new message, or `undefined` to drop it. A message with a key is dropped
+ * if the key was sent before. One without a key is dropped unless it gets the first place, or a
+ * wait has begun for its place.
+ */
 const admit = (inbox: Inbox, { key, name }: Message): number | undefined => {
   const sent = key === undefined ? undefined : pathOf("sent", `${escape(name)}/${key}`)
   if (sent !== undefined && inbox.has(sent)) return undefined

@@ -1,10 +1,10 @@
 /**
- * Limits the number of jobs that begin in a time. A limit applies to all workers while one of them
- * has it.
+ * Limits the number of jobs that begin per period. A limit applies to all workers of a queue for as
+ * long as any worker has it in its options.
  *
  * The command that dispatches jobs counts their starts, but records no time, because it can be
- * applied long after its sender has read the clock. The leader adds the time with `Keep`, and
- * removes the starts when they no longer count.
+ * applied long after its sender has read the clock. The leader adds the time with its maintenance
+ * command `Keep`, and removes the starts when they no longer count.
  */
 import { hasFeature } from "../../../../support/Features.ts"
 import { rateLimitsMax, rateLimitsReadMax } from "../Limits.ts"
@@ -44,8 +44,9 @@ const extended = (list: ReadonlyArray<Starts>, [at, count]: Starts, joins: (last
 }
 
 /**
- * Returns the stored limits. Unused limits of earlier deployments stay until their period ends, so
- * those in use are also looked up, in case the first read has missed them.
+ * Returns the stored limits. Limits that no worker uses any more stay until their period ends, and
+ * can fill the first read of `rateLimitsReadMax` keys. If that read is full, the limits in use are
+ * therefore also looked up one by one.
  */
 const storedLimits = (store: Keys, keys: QueueKeys): ReadonlyArray<Stored> => {
   const first = store.first(keys.limits, rateLimitsReadMax)

@@ -1,7 +1,7 @@
 /**
- * Starts a job anew, from feature level 6 on. Its key is deleted and created again, so its old
- * steps, messages and idempotency keys count as those of an earlier job. A client's transaction
- * can't do both in one revision.
+ * Starts a job anew, from feature level 6 on. The job's key is deleted and created again, so its
+ * old steps, messages and idempotency keys count as those of an earlier job. This needs its own
+ * command, because a client's transaction can't delete and create a key in one revision.
  */
 import { flowKeysOf } from "../FlowRecords.ts"
 import { forRetry } from "../Job.ts"
@@ -12,8 +12,8 @@ import type { Keys, Moves } from "./JobMoves.ts"
 import * as Logs from "./LogRules.ts"
 
 /**
- * Restarts a job. `count` is 0 if the job has changed its state since the client read it, or if its
- * flow prevents the restart. In the second case, `last` is its id.
+ * Restarts a job. In the result, `count` is 0 if the job has changed its state since the client
+ * read it, or if its flow prevents the restart. In the second case, `last` is its id.
  */
 export const restart = (store: Keys, keys: QueueKeys, moves: Moves, { place, revision }: JobPlace): BulkResult => {
   const states = [keys.waiting, keys.waitingInGroups, keys.blocked, keys.delayed, keys.failed]

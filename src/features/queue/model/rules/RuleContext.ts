@@ -13,8 +13,8 @@ export class RuleContext {
   /** The most jobs that the command dispatches. */
   readonly dispatchMax: number
   /**
-   * The work that the command may still do on maintenance, such as moving due jobs, counted in
-   * plain jobs. The leader does the rest in later commands.
+   * The work that the command may still do on maintenance, such as moving due jobs, where a plain
+   * job costs 1 (`weightOf`). The leader does the rest in later commands.
    */
   budget: number
 
@@ -35,7 +35,7 @@ export class RuleContext {
 }
 
 /**
- * Returns true if a worker of an earlier version decides which jobs of groups run next. Such a
- * worker expects that the servers don't do so too.
+ * Returns true if a worker of an earlier version decides which jobs of groups run next. The servers
+ * must then leave that decision to the worker.
  */
 export const hasCoordinator = (store: Keys, keys: QueueKeys): boolean => givesTurns(store.get(keys.coordinator)?.value)

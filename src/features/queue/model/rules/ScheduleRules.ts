@@ -45,7 +45,7 @@ export const decodeSchedule = (value: Uint8Array): ScheduleRecord => {
   return { nextMs, sinceMs, former, times, header, payload: payload.join("\n") }
 }
 
-/** Returns the progress after a firing, and whether that adds a job. */
+/** Returns a schedule's progress after it has fired, and whether the firing adds a job. */
 const advance = (before: Progress, nextMs: number, isEarly: boolean, timeMs: number): readonly [Progress, boolean] => {
   if (isEarly) {
     const former = [before.nextMs, before.sinceMs, ...before.former].slice(0, formerMax)

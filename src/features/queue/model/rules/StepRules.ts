@@ -1,7 +1,7 @@
 /**
  * Stores steps, suspends jobs and wakes them, from feature level 4 on. A suspended job is a delayed
- * one that a message or its children can wake early. Its work then runs from the start, so a
- * needless wake does no harm.
+ * one that a message or its children can wake early. A woken job's handler runs from the start, and
+ * waits again if it has to, so a needless wake does no harm.
  */
 import { hasFeature } from "../../../../support/Features.ts"
 import { flowKeysOf } from "../FlowRecords.ts"
@@ -62,8 +62,9 @@ export const resumed = (store: Keys, header: JobHeader): JobHeader => {
 }
 
 /**
- * The records that workers of format 1 (`StepRecords.ts`) misread. They would run a failed step
- * again, or take a repeated name for a mistake.
+ * The path prefixes of records that older workers misread, because they know only format 1
+ * (`StepRecords.ts`). Such a worker would run a failed step again, or treat a repeated name of a
+ * sleep or wait as a mistake.
  */
 const newerPaths: ReadonlyArray<string> = ["failed/", "attempt/", "+sleep/", "+wait/", "ended/"]
 
@@ -122,9 +123,9 @@ export const wake = (store: Keys, keys: QueueKeys, moves: Moves, id: string): vo
 }
 
 /**
- * Stores a message at feature level 4, which keeps only the first message of each name, unless
- * workers have refused that one. In the result, `last` is set if the job exists, and `count` is 1
- * if the message is new.
+ * Stores a message at feature level 4, which keeps only the first message of each name, unless a
+ * worker's schema has refused that message. In the result, `last` is set if the job exists, and
+ * `count` is 1 if the message is new.
  */
 export const send = (
   store: Keys,

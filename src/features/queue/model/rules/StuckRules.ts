@@ -1,8 +1,8 @@
 /**
  * Delays *stuck* jobs, whose handler makes other calls than their history has recorded. This
  * applies from feature level 6 on. Only a run can tell whether a worker's code matches, so such a
- * job is offered again after growing pauses. Its header has the reason. Between its runs, it has a
- * key below `stuck`, so that stuck jobs can be counted without reading them.
+ * job is offered again after growing pauses. The job's header records the mismatch. Between its
+ * runs, the job has a key below `stuck`, so that stuck jobs can be counted without reading them.
  */
 import { hasFeature } from "../../../../support/Features.ts"
 import { isAmount, type JobHeader, type Mismatch } from "../Job.ts"
@@ -37,7 +37,7 @@ export const cleared = (context: RuleContext, header: JobHeader): JobHeader =>
 export const delay = (context: RuleContext, id: string, header: JobHeader, { actual, expected }: Mismatch): void => {
   const runs = runsOf(context, header) + 1
   const stuck = { expected: expected.slice(0, shortTextMax), actual: actual.slice(0, shortTextMax), runs }
-  // `hasWaited` keeps the next runs from repeating the lines of the log.
+  // Set `hasWaited`, so that the next runs skip the log lines that this run has already written.
   const next: JobHeader = { ...header, options: { ...header.options, stuck, hasWaited: true } }
   context.moves.delay(id, next, context.timeMs + pauseMs(runs), pauseMs(runs))
   mark(context, id, next)

@@ -1,4 +1,8 @@
-/** Finds the place of a job whose wait in a step has ended, from feature level 5 on. */
+/**
+ * Finds where a job goes in the queue after its wait in a step has ended, from feature level 5 on.
+ * A *place* is the part of a waiting job's key that orders the queue. It consists of a priority, a
+ * revision and a position within that revision.
+ */
 import { hasFeature } from "../../../../support/Features.ts"
 import { type JobHeader, priorityOf } from "../Job.ts"
 import { jobsMax } from "../Limits.ts"

@@ -1,4 +1,7 @@
-/** The parts that the steps of all jobs of one worker share: their commands, and a cache. */
+/**
+ * The state that all jobs of one worker share for their steps: it batches the commands that store
+ * steps, and caches histories. A job's *history* is the stored records of its steps.
+ */
 import * as Effect from "effect/Effect"
 import { type NewStep, weightOf } from "../../../model/JobCommands.ts"
 import type { ErrorClass } from "../../../model/JobOptions.ts"
@@ -43,14 +46,15 @@ export class WorkerSteps {
   readonly #warnings = new Set<string>()
   readonly errors: ReadonlyArray<ErrorClass>
   /**
-   * True after a full store has refused a step, until `StepJournal` finds room again. Meanwhile,
-   * jobs without steps are postponed before their first one.
+   * True after a full store has refused a step, until `StepJournal` finds room again. Meanwhile, a
+   * job that has no stored steps yet is postponed, so that the remaining room goes to jobs that
+   * have begun.
    */
   isShortOfRoom = false
 
   /**
-   * Stores some records of one job. They share a command with the records of other jobs. Returns
-   * true if the first of the given records was not stored before.
+   * Stores some records of one job. They are batched into one command with the records of other
+   * jobs. Returns true if the first of the given records was not stored before.
    */
   readonly add = shared<ReadonlyArray<NewStep>>(
     (groups) =>
