@@ -1,6 +1,7 @@
 /**
  * Runs a write whose result is too large for the log, where sessions keep results for retries. The
- * client first gets the rows of an open transaction, and then sends a commit without rows.
+ * client first runs the statements in a transaction that stays open, and so gets their rows. It
+ * then commits in a second request, whose result has no rows.
  */
 import * as Effect from "effect/Effect"
 import { encodeWork, type Outcome, type Work } from "../model/Messages.ts"

@@ -21,8 +21,8 @@ export class LockConnection {
   }
 
   /**
-   * Opens the subscription for `turn`. Does nothing if one is open, or if the servers have refused
-   * it.
+   * Opens the subscription for `turn`, the leader's id for the open transaction. Does nothing if a
+   * subscription is open, or if the servers have refused an earlier one.
    */
   keep(turn: Version): Effect.Effect<void> {
     const exit = this.#fiber?.pollUnsafe()

@@ -47,8 +47,8 @@ export interface Nesting {
    */
   readonly isNested: boolean
   /**
-   * True while an enclosing transaction holds the lock. A lock that it has only reserved before its
-   * first write doesn't count, because that one expires soon.
+   * True while an enclosing transaction holds the lock. A reserved lock, which a transaction may
+   * have before its first write, doesn't count because it expires soon.
    */
   readonly isLockedOut: () => boolean
 }
@@ -68,9 +68,10 @@ export const staysLockedOut = (isLockedOut: () => boolean): Effect.Effect<boolea
   Effect.repeat(Effect.delay(Effect.sync(isLockedOut), 20), { times: 24, while: (stays): boolean => stays })
 
 /**
- * A write outside of any transaction fails once the enclosing transaction has held the lock idly
- * for this long. An inner transaction gives up sooner. A single write gets more time, because
- * programs often don't await it, for example when it adds a row to a log table.
+ * The time limit for a write that is made in a transaction's callback, but not with its `tx`. The
+ * write fails once that transaction has held the lock idly for this long. That is longer than an
+ * inner transaction waits (`staysLockedOut`), because programs often don't await such a write, for
+ * example an insert into a log table.
  */
 const idleMsMax = 3000
 

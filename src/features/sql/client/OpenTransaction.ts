@@ -1,6 +1,8 @@
 /**
  * Sends the statements of one transaction to the leader, which keeps it open between them. The
- * leader identifies the open transaction by a "turn".
+ * leader identifies the open transaction by a "turn". A "step" is a statement that has run, with
+ * the result that the program has seen. Steps run on the "writer", the leader's SQLite connection
+ * for writes, or on a "reader", a read-only connection.
  *
  * The leader may take the transaction back, which means that it rolls it back. The client then
  * sends all statements again, with the results that the program has seen. The transaction goes on
@@ -27,7 +29,8 @@ import { attemptsMax } from "./Writes.ts"
 export interface Options {
   /**
    * The initial time for which other writes wait for this transaction's next statement. With 0,
-   * none wait. With `lockHoldMs`, the first request to the leader's writer takes the lock.
+   * none wait. The special value `lockHoldMs` asks for the write lock, with the first request to
+   * the writer.
    */
   readonly holdMs: number
   /** Called with the first statement. If it returns a `holdMs`, that statement takes the lock. */
@@ -40,7 +43,8 @@ export interface Options {
   readonly isTiedToConnection?: boolean
   /**
    * Lets the first statements return *tentative* results, which may show earlier commits that are
-   * not in the log yet. The caller must end with `confirm`, which waits for those.
+   * not in the log yet. The caller must end with `confirm`, which waits until those commits are in
+   * the log.
    */
   readonly acceptsTentative?: boolean
   /** Gives the statements the longer time limit of a migration. */
@@ -75,8 +79,8 @@ interface Request {
 }
 
 /**
- * Up to this many statements and bytes, a transaction blocks no other writes. Each of its requests
- * then repeats all its statements, in case the leader has rolled them back.
+ * A transaction within these limits of statements and bytes need not block other writes. Each of
+ * its requests then repeats all its statements, in case the leader has rolled them back.
  */
 const shortSteps = 4
 const shortBytes = 16 << 10
@@ -160,8 +164,8 @@ export class OpenTransaction {
   }
 
   /**
-   * Builds the next request. It has the next steps that the leader may lack, and `end` if that fits
-   * too.
+   * Builds the next request. It contains as many as fit of the steps that the leader may lack,
+   * followed by `end` if that fits too.
    */
   #nextRequest(end: End, endBytes: number): Request {
     const { phase, revision } = this.#state
@@ -295,9 +299,9 @@ export class OpenTransaction {
   }
 
   /**
-   * Sends `end` without replaying the earlier reads, if nobody has written since them. A replay can
-   * fail although they are still valid, for example if they use the clock or a view with
-   * `random()`.
+   * Sends `end` without replaying the earlier reads. Returns `Conflict` if the database has changed
+   * since those reads. A replay can have other results even if it hasn't, for example if the reads
+   * use the clock or a view with `random()`.
    */
   readonly #sendIfCurrent = Effect.fnUntraced(function*(this: OpenTransaction, end: End, reads: SnapshotReads) {
     if (!(yield* reads.isCurrent)) return conflict
@@ -309,7 +313,8 @@ export class OpenTransaction {
   })
 
   readonly #sendAfterSnapshot = Effect.fnUntraced(function*(this: OpenTransaction, end: End, reads: SnapshotReads) {
-    // Avoid a replay that may have other results, because its conflict would lose the lock.
+    // Avoid a replay that may have other results. It would end in a conflict, and the transaction
+    // would lose its lock.
     if (this.lockState === "Held" && !this.transcript.isDeterministic && (yield* reads.isCurrent)) {
       return yield* this.#sendIfCurrent(end, reads)
     }
@@ -370,8 +375,9 @@ export class OpenTransaction {
   }
 
   /**
-   * Waits for the write lock, and keeps it until the end or the idle timeout. The steps so far run
-   * again under it. Returns `Open`, `Conflict` if their results differ, or `Failed`.
+   * Waits for the write lock, and keeps it until the transaction ends or reaches the idle timeout.
+   * The steps so far run again under the lock. Returns `Open`, `Conflict` if their results differ,
+   * or `Failed`.
    */
   readonly lock: Effect.Effect<Outcome, SqlFailure> = Effect.suspend(() => {
     this.#state = step(this.#state, { _tag: "NeedsLock" })

@@ -1,4 +1,7 @@
-/** Warns if a write waits for an idle `begin` of the same program, which looks like a hang. */
+/**
+ * Warns if a write waits for the lock of an idle transaction that the same program has opened with
+ * `begin`. To the user, that wait looks like a hang.
+ */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import type { Access } from "./Access.ts"
@@ -11,8 +14,8 @@ const warning = (name: string): string =>
   "Otherwise the write waits for transactionIdleMs (--transaction-idle-ms)"
 
 /**
- * Wraps `access`, so that it logs the warning at most once. The wrapper knows that a `begin` has
- * the lock while a `Lock` subscription is open, because only `begin` makes one.
+ * Wraps `access`, so that it logs the warning at most once. The wrapper detects the lock by an open
+ * `Lock` subscription, which only a transaction from `begin` makes.
  */
 export const add = (access: Access, name: string): Access => {
   let hasWarned = false

@@ -76,12 +76,14 @@ export interface Statement {
 /**
  * Runs single statements. Each function takes both reads and writes, such as `insert … returning`.
  *
- * A write can outlast `deadlineMs` while the leader reports that it is waiting or running. Pragmas
- * that only tune, such as `synchronous`, or that set the present value do nothing.
+ * A write can outlast `deadlineMs` while the leader reports that it is waiting or running. A pragma
+ * does nothing if it only tunes performance, such as `synchronous`, or if it sets the value that is
+ * already in force.
  *
- * Outside of a transaction, a write that returns more than 1 MiB runs twice and commits once,
- * because the log keeps no larger result for retries. Writes that were sent after it may pass it.
- * With the session headers of the HTTP API, it fails with `Limit`.
+ * The log keeps at most 1 MiB of a write's result for retries. Outside of a transaction, a write
+ * that returns more therefore runs twice and commits once. Writes that were sent after it may
+ * commit before it. If it is sent with the session headers of the HTTP API, it fails with `Limit`
+ * instead.
  *
  * @category models
  * @since 0.2.0
@@ -114,8 +116,9 @@ export interface Savepoint {
 /**
  * A transaction. Its statements, jobs and keys take effect together, or not at all.
  *
- * It begins with `changes()` and `last_insert_rowid()` at 0. Only in a transaction does `or fail`
- * keep the rows before the error. A job that is too large fails the commit.
+ * It begins with `changes()` and `last_insert_rowid()` at 0. If a statement with `or fail` fails in
+ * a transaction, it keeps the rows that it changed before the error. Outside of a transaction, it
+ * keeps none. A job that is too large fails the commit.
  *
  * @category models
  * @since 0.2.0
@@ -144,8 +147,8 @@ export interface Transaction extends Statements<never> {
  * disconnects, or it is idle for `transactionIdleMs`. So always commit it or roll it back.
  *
  * A statement that is refused or too large fails alone. A failed `commit` ends the transaction, and
- * a second one repeats the first result. With a token for reading, the transaction uses a read
- * snapshot instead of the lock.
+ * a second `commit` returns the result of the first. If the client's token only allows reads, the
+ * transaction uses a read snapshot instead of the lock.
  *
  * @category models
  * @since 0.2.0
@@ -174,23 +177,26 @@ export interface Database extends Statements<Reading> {
   readonly batch: (statements: ReadonlyArray<Statement>) => Effect.Effect<ReadonlyArray<Result>, SqlFailure>
   /**
    * Runs a text with several statements as one transaction, after the statements in `first`. It
-   * checks foreign keys at the end and runs none of their actions, so that it can rebuild tables.
+   * checks foreign keys only at the end, and doesn't run actions such as `on delete cascade`, so
+   * that the script can rebuild tables.
    *
    * The check fails if a table has more violations than before. A renamed table may keep its
    * violations, if their number stays the same and no new table takes its old name. SQLite can't
    * check a table that has a "foreign key mismatch".
    *
-   * It ignores `begin`, `commit`, and the pragmas `foreign_keys`, `defer_foreign_keys` and
-   * `writable_schema`. So it takes a `.dump` of `sqlite3` that has no virtual tables.
+   * `migrate` ignores `begin`, `commit`, and the pragmas `foreign_keys`, `defer_foreign_keys` and
+   * `writable_schema`. So it accepts the output of `.dump` in `sqlite3`, if that has no virtual
+   * tables.
    */
   readonly migrate: (script: string, first?: ReadonlyArray<Statement>) => Effect.Effect<void, SqlFailure>
   /**
    * Runs `body` as a serializable transaction. If other writes change what it has read, `body` runs
    * again, so it must have no other effects.
    *
-   * If `body` writes or has the lock, `tx` can show another commit a moment before other reads do.
-   * `tx.require` always sees that commit. The result of `body` waits for it, and `body` runs again
-   * if the log loses it.
+   * If `body` writes or has the lock, `tx` can see another transaction's commit just before that
+   * commit is in the log and visible to other reads. The conditions of `tx.require` then see that
+   * commit too. `transaction` returns only once that commit is in the log, and runs `body` again if
+   * the commit is lost.
    */
   readonly transaction: <A, E, R>(
     body: (tx: Transaction) => Effect.Effect<A, E, R>
@@ -220,7 +226,7 @@ export interface Database extends Statements<Reading> {
     table: string,
     options?: WatchOptions
   ) => Effect.Effect<Stream.Stream<Change<R>, WatchError>>
-  /** Like `transaction`, for a `body` that commits by itself and may go on afterwards. */
+  /** Like `transaction`, but `body` calls `tx.commit` itself, and may go on afterwards. */
   readonly attempts: <A, E, R>(
     body: (tx: OpenTransaction) => Effect.Effect<A, E, R>
   ) => Effect.Effect<A, E | SqlFailure, R>

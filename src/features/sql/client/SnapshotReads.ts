@@ -1,11 +1,13 @@
 /**
  * Sends the reads of a batch, or of a transaction before its first write. They see one state of the
- * database, and take no lock. A result of `undefined` tells the caller to send them to the leader's
- * writer instead, as at feature level 4.
+ * database, and take no lock. They run on a "reader", a read-only connection of a server. A result
+ * of `undefined` tells the caller to send them to the "writer" instead, the leader's connection for
+ * writes. That happens with servers at feature level 4, for example.
  *
- * A snapshot ends after `transactionIdleMs` without a read. Without one, each read repeats the
- * earlier ones, and has a conflict if their results have changed. The writer answers if that
- * exceeds 1,000 statements or the size of a result, or if the leader has no usable file.
+ * A reader can keep a snapshot of the database open for a transaction, until `transactionIdleMs`
+ * passes without a read. Without a snapshot, each request repeats the earlier reads, and has a
+ * conflict if their results have changed. The writer answers instead if such a request exceeds
+ * 1,000 statements or the size limit of a result, or if the leader's database file is unusable.
  */
 import * as Effect from "effect/Effect"
 import { type Outcome, type Query, replies, type Statement } from "../model/Messages.ts"
@@ -80,9 +82,10 @@ export const batch = (access: Access, statements: ReadonlyArray<Statement>): Rea
 export class SnapshotReads {
   readonly #access: Access
   /**
-   * If true, every statement goes to a snapshot until SQLite finds a write. If false, only queries
-   * go to readers, and another client's write between the first queries can cause a conflict. It
-   * becomes true with the first statement that needs a snapshot.
+   * True if the transaction asks for a snapshot. Every statement then runs in that snapshot, until
+   * SQLite reports that one is a write. If false, only queries go to readers, and another client's
+   * write between the first queries can cause a conflict. The flag becomes true with the first
+   * statement for which `needsSnapshot` is true.
    */
   isEager: boolean
   #snapshot: string | undefined

@@ -26,8 +26,8 @@ const charactersMax = 4096
 const textsMax = 20
 
 /**
- * Describes a statement for its span. `sql` may be anything in a program without types. This must
- * not throw then, so that the statement's own error is reported within the span.
+ * Describes a statement for its span. A JavaScript caller may pass a `sql` that is no string. This
+ * function must not throw then, so that the statement's own error is reported within the span.
  */
 const ofStatement = (sql: unknown): Call => {
   const text = typeof sql === "string" ? withoutLiterals(sql.slice(0, charactersMax)).trim() : ""

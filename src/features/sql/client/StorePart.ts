@@ -1,4 +1,7 @@
-/** Collects the jobs, keys and conditions of a transaction into one command of the store. */
+/**
+ * Collects the jobs, keys and conditions of a transaction into one command for the key-value store,
+ * which takes effect together with the transaction's SQL statements.
+ */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import { expecting, malformed } from "../../../layers/kv/client/StoreAccess.ts"

@@ -25,8 +25,9 @@ export class TransactionQueue {
   #outage: { readonly asked: number; readonly error: SqlFailure } | undefined
 
   /**
-   * Runs `ask` after the earlier requests. If one of them began and timed out while this one was
-   * queued, this one fails with the same error instead of waiting for another deadline.
+   * Runs `ask` after the earlier requests. If an earlier request both began and failed with one of
+   * the `outages` while `ask` was queued, `ask` doesn't run. The caller gets that error at once,
+   * instead of waiting for another deadline.
    */
   run<A>(ask: Effect.Effect<A, SqlFailure>): Effect.Effect<A, SqlFailure> {
     return this.#order.run((turn) => {

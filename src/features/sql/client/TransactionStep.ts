@@ -3,7 +3,8 @@
  * which statements the leader has, and so which ones the next request repeats.
  *
  * A turn is the leader's id for the open transaction. The writer is the leader's SQLite connection
- * that runs writes.
+ * that runs writes, and readers are read-only connections. A result is confirmed once the client
+ * knows that the rows it shows are committed to the log.
  */
 import { lockHoldMs, longHoldMs } from "../model/Limits.ts"
 import type { Outcome, Version } from "../model/Messages.ts"
@@ -11,8 +12,9 @@ import type { SnapshotReads } from "./SnapshotReads.ts"
 
 export type Phase =
   /**
-   * Readers answer the statements, and the writer knows nothing of them. The first write uses the
-   * `reserved` turn, which may have expired by then.
+   * Readers answer the statements, and the writer knows nothing of them. `reserved` is a turn that
+   * the transaction has got in advance for its first write. It may have expired by the time of that
+   * write.
    */
   | { readonly _tag: "Reading"; readonly reads: SnapshotReads; readonly turn?: undefined; readonly reserved?: Version }
   /** The writer has none of the statements, so the next request begins with the first one. */
@@ -47,8 +49,9 @@ export interface State {
 }
 
 /**
- * The reply to a `Final` request confirms all results so far, and that to a `Partial` one doesn't.
- * The reply to a `Tentative` one may show rows that the log lacks.
+ * The kinds of requests. The reply to a `Final` request confirms all results so far. The reply to a
+ * `Partial` request doesn't confirm earlier results. The reply to a `Tentative` request may itself
+ * show rows that aren't in the log yet.
  */
 export type RequestKind = "Partial" | "Tentative" | "Final" | "Commit"
 

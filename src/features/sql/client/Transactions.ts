@@ -11,9 +11,10 @@
  * SQLite, or if it uses time or random numbers. Other writes then wait 1 second for each of its
  * statements.
  *
- * Reads begin without a snapshot, and the attempt runs again with one if a write changes their
- * results. Time, random numbers, pragmas, `explain` and `savepoint` get a snapshot at once. If five
- * attempts can't keep one state, the next takes the lock.
+ * The first attempt reads without a snapshot of the database. If a write changes the results of
+ * those reads, the next attempt uses a snapshot. A statement with time, random numbers, a pragma,
+ * `explain` or `savepoint` gets a snapshot at once. If five attempts have had a conflict while only
+ * reading, the next one takes the lock.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -107,9 +108,10 @@ class Attempt {
   }
 
   /**
-   * Waits until the tentative results that the transaction's function has seen are in the log. This
-   * is needed even without a commit, because the function may have based its return value or its
-   * error on them.
+   * Waits until the tentative results that the transaction's function has seen are in the log. Such
+   * results may show other commits that the log doesn't have yet. The wait is needed even if this
+   * transaction doesn't commit, because the function may have based its return value or its error
+   * on them.
    */
   confirm(): Effect.Effect<void, SqlFailure> {
     const isNeeded = (): boolean => this.#steps.isUnconfirmed && !this.hasConflict
@@ -247,8 +249,9 @@ class Attempt {
       if (outcome._tag === "Failed") return Effect.fail(this.#toError(outcome))
       if (outcome._tag !== "StoreRefused") return outcome._tag === "Done" ? Effect.void : unexpected(outcome)
       if (!wasUnconfirmed) return storeRefusal(outcome.reply)
-      // The leader checks conditions on the applied keys, which may be older than the tentative
-      // rows that this transaction has seen. So wait for the log, and try the commit again.
+      // The leader checks the conditions of `require` against the applied state of the key-value
+      // store. That state may be older than the tentative rows that this transaction has seen. So
+      // wait until those rows are in the log, and try the commit again.
       return Effect.andThen(this.#confirm(), () => this.hasConflict ? this.#conflict() : this.#commit(store))
     })
   }
@@ -304,16 +307,20 @@ const secondHoldMs = 500
 const readingAttemptsMax = 5
 
 /**
- * The number of attempts that ask for no tentative results after a leader at feature level 4 has
- * refused them. The client then asks again, in case the leader was upgraded.
+ * A leader at feature level 4 refuses requests for tentative results (see `Attempt.confirm`). After
+ * such a refusal, this many attempts don't ask for them. The client then asks again, in case the
+ * leader was upgraded.
  */
 const plainAttemptsMax = 1000
 
 /**
- * - `Locked` has the write lock until its end.
+ * The ways in which `begin` takes the write lock:
+ *
+ * - `Locked` has the lock until the transaction ends.
  * - `Snapshot` reads a snapshot, and takes the lock at its first write, like SQLite's `begin`.
- * - `Reserved` is a `Snapshot` that has the lock for its first second. Programs call both updates
- *   and reports "deferred". An update must not conflict, and a report must not keep the lock.
+ * - `Reserved` is a `Snapshot` that has the lock for its first second. It serves `begin deferred`,
+ *   which programs use both for updates and for long reports. An update needs the lock to avoid a
+ *   conflict, and a report must not keep it.
  */
 export type Mode = "Locked" | "Reserved" | "Snapshot"
 
@@ -327,7 +334,7 @@ export const beginDeferred = (database: Service.Database): Begin => beginAs(data
 
 /**
  * Begins a transaction. A client with a read-only token gets a snapshot instead of the lock,
- * because libraries begin reading and writing transactions in the same way.
+ * because libraries use the same `begin` for transactions that read and for those that write.
  */
 const beginOnce: (access: Access, wanted: Mode, observe: UnusedLockWarning.Observe) => Begin = Effect.fnUntraced(
   function*(access, wanted, observe) {

@@ -35,8 +35,9 @@ export const sizeOf = ({ sql, values }: Statement): number =>
 const mayDiffer = ({ seen, statement }: Step): boolean => seen.digest !== undefined && unrepeatable.test(statement.sql)
 
 /**
- * Returns true for a write with random numbers. Writes with times don't count, because migration
- * tools store a time for each migration, but read back only the names.
+ * Returns true for a write that stores random numbers, which a later read may return. Writes that
+ * store the time don't count: migration tools store a time for each migration, but read back only
+ * the migrations' names.
  */
 const storesRandom = ({ statement: { sql } }: Step): boolean => changesRows(sql) && /\brandom(?:blob)?\s*\(/i.test(sql)
 

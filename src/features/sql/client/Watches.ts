@@ -1,6 +1,9 @@
 /**
  * Watches a table at any server, and goes on at another one after a failure. Each change arrives
  * exactly once, in order.
+ *
+ * A revision numbers one write command, which can contain several transactions. The server sends
+ * the changed rows of a revision in one or more "pieces".
  */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
@@ -243,7 +246,8 @@ const untilMigrated = (access: Access, table: string, warn: Warn): Effect.Effect
 }
 
 /**
- * Runs a query. Returns the first row of its result, and the revision after the one that it saw.
+ * Runs a query. Returns the first row of its result, and `next`, the first revision that the query
+ * hasn't seen.
  */
 const ask = (
   access: Access,

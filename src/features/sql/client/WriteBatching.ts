@@ -1,10 +1,11 @@
 /**
  * Sends the small writes of one tick as one command, because a command costs the servers more than
- * a small write. Each write stays a transaction of its own. They keep their order, unless the
- * leader takes some back.
+ * a small write. Each write stays a transaction of its own. The writes keep their order, unless the
+ * leader rolls some back and they are sent again.
  *
- * A small write has at most 16 KiB and returns no rows. If the writes exceed the time limit
- * together, the client sends each again alone, behind later writes.
+ * A small write has at most 16 KiB and returns no rows. The writes of one command are a "group". If
+ * a group exceeds the time limit of statements, the client sends each of its writes again alone, so
+ * later writes may overtake them.
  */
 import type * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -106,8 +107,8 @@ export class WriteBatching {
 
   /**
    * Adds a write to the waiting group. The first write also schedules the flush, in the same
-   * synchronous step. If these were two effects, the fiber could pause between them, and leave the
-   * group waiting without a flush.
+   * synchronous step. If adding and scheduling were two effects, the fiber could pause between
+   * them, and leave the group waiting without a flush.
    */
   #join(work: Uint8Array, mayShare: boolean, context: Context.Context<never>): Answer {
     return Effect.callback((resume) => {

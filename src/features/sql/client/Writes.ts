@@ -1,4 +1,7 @@
-/** Sends statements that write, as one transaction. The leader runs them once, before the log. */
+/**
+ * Sends statements that write, as one transaction. Only the leader runs them, and it then appends
+ * their changes to the log.
+ */
 import * as Effect from "effect/Effect"
 import { encodeWork, type Outcome, type Statement, type Work } from "../model/Messages.ts"
 import { databaseReason } from "../model/ReleasedTexts.ts"
@@ -25,8 +28,9 @@ export type Write = (
 type Sent = Effect.Effect<Extract<Outcome, { readonly _tag: "Done" }>, SqlFailure>
 
 /**
- * Returns true for a write that returns no rows. Only these may share a revision with other writes,
- * because a program that gets rows may start a watch right after their revision.
+ * Returns true for a write that returns no rows. Only such writes may be batched into one command,
+ * where they share a revision. A program that gets rows may start a watch right after their
+ * revision, and would miss the later writes of that same revision.
  */
 const hasNoRows = ({ sql }: Statement): boolean => changesRows(sql) && !/\breturning\b/i.test(sql)
 

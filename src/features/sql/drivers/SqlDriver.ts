@@ -229,13 +229,13 @@ export const layer = (options: Options): Layer.Layer<SqlClient.SqlClient, Settin
 const outside = "SqlDriver.transaction needs a transaction; use it within sql.withTransaction of SqlDriver.layer"
 
 /**
- * Returns the transaction of the surrounding `withTransaction`, which also takes jobs and keys.
- * Fails outside of one.
+ * Returns Titan's transaction for the surrounding `withTransaction`, to which you can also add jobs
+ * and keys. Fails outside of `withTransaction`.
  *
  * **Details**
  *
- * It requires no service. If several clients have transactions open, the `SqlClient` in the context
- * comes first, and then the innermost transaction.
+ * It requires no service. If several clients have transactions open, it returns the transaction of
+ * the `SqlClient` in the context. If that client has none, it returns the innermost transaction.
  *
  * **Example** (Adding an order together with its job)
  *

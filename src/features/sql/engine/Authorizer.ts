@@ -33,8 +33,9 @@ export const isOwn = (name: string | null): boolean =>
 export const setOf = (names: string): ReadonlySet<string> => new Set(names.trim().split(/\s+/))
 
 /**
- * The pragmas that programs may call with an argument. It names a part of the database or is stored
- * in it, and changes no lasting setting of the shared connection.
+ * The pragmas that programs may call with an argument. The argument names a part of the database,
+ * or is stored in the database. It changes no lasting setting of the connection, which all programs
+ * share.
  */
 const pragmasOfDatabase = setOf(`
   table_info table_xinfo table_list index_list index_info index_xinfo foreign_key_list

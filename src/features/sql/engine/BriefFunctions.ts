@@ -1,6 +1,6 @@
 /**
- * The SQL functions that a brief read, whose cost must be predictable (`StatementCost.ts`), may
- * call.
+ * The SQL functions that a "brief" read may call. Such a read runs in the server's own thread, so
+ * its cost must be small and predictable (`StatementCost.ts`).
  */
 import { setOf } from "./Authorizer.ts"
 

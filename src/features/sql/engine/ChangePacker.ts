@@ -1,7 +1,10 @@
 /**
- * Compresses recorded rows by references to earlier bytes, in the format of `RecentBytes.ts`. A
- * packer refers only to parts that it has packed itself, which all servers apply in the same order.
- * So a new writer needs nothing from earlier writers.
+ * Compresses the changed rows that are recorded for watches. It replaces repetitions by references
+ * to earlier bytes, in the format of `RecentBytes.ts`.
+ *
+ * A write enters the log as one or more "parts", which hold changed pages and "pieces" of recorded
+ * rows. A packer refers only to parts that it has packed itself, which all servers apply in the
+ * same order. So the packer of a new writer (`Writer.ts`) needs nothing from earlier packers.
  */
 import { Buffer } from "node:buffer"
 import { crc32, deflateRawSync } from "node:zlib"
@@ -13,8 +16,8 @@ import { distanceMax, RecentBytes } from "../pages/RecentBytes.ts"
 const matchBytes = 12
 
 /**
- * Only every fourth position is hashed into the table. A search tries each position, so it still
- * finds a repetition.
+ * Only every fourth position is hashed into the table `#positions`. The search looks up the
+ * positions in between too, so it still finds a repetition.
  */
 const gridBytes = 4
 

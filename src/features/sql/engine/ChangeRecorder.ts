@@ -3,11 +3,13 @@
  * session extension would skip rows without a primary key, and has no limit on its memory.
  *
  * Node keeps the arguments of each call in memory until the statement ends, so the calls must stop
- * when the record is full. A number in a temporary table signals that by becoming negative. Each
- * trigger then only clears its table's bit in that number, to show which tables have lost changes.
+ * when the record is full. The triggers learn that from a number in a temporary table, which then
+ * becomes negative. From then on, a trigger records nothing. It only clears its table's bit in that
+ * number, to show that the table has lost changes.
  *
- * Some statements keep a part of their rows when they fail. For these, the number is the length of
- * the record, which SQLite rolls back together with the rows.
+ * A statement with `or fail` can keep its earlier rows when it fails. While such a statement runs,
+ * the number holds the length of the record. SQLite rolls the number back together with the rows,
+ * so after a failure it shows whether the rows were kept.
  */
 import { Output } from "../../../layers/wire/MessageBytes.ts"
 import { kinds, noRows, type Recorded, type Shape } from "../model/Changes.ts"
@@ -42,7 +44,10 @@ const argumentsMax = 2_000_000
 
 /** A function takes at most 1,000 arguments, so wide rows need further calls. */
 const valuesMax = 900
-/** The kind code of a call that carries further values of a wide row. */
+/**
+ * Marks a call that carries further values of a wide row. The first call for a row has the index of
+ * its change in `kinds` instead.
+ */
 const continued = kinds.length
 
 /**

@@ -91,10 +91,15 @@ const checkDefinition = (keyword: string, source: string): void => {
 /** SQLite's codes for a statement that the authorizer has denied. */
 const deniedCodes: ReadonlySet<number> = new Set([1, 23])
 
-/** The longest wait for a lock. Readers wait only while a log is recovered after a crash. */
+/**
+ * The longest wait for a file lock. Readers wait only while SQLite recovers its WAL after a crash.
+ */
 const busyMs = 1000
 
-/** A temporary table of the writer, whose rows set `changes()` and `last_insert_rowid()`. */
+/**
+ * A temporary table of each connection that can write. Titan writes rows to it in order to set the
+ * values of `changes()` and `last_insert_rowid()`.
+ */
 export const countersTable = `${ownPrefix}_reset`
 
 const reserved = new RegExp(recorderName, "i")
@@ -154,9 +159,9 @@ export class Connection {
   }
 
   /**
-   * Lowers the limit for a row to `answerBytesMax`. The writer needs this while some servers are at
-   * feature level 4, which can't read longer rows. A reader in the server's own thread needs it,
-   * because longer rows would block that thread.
+   * Lowers the limit for a row to `answerBytesMax`. The connection for writes needs this while some
+   * servers are at feature level 4, because they can't read longer rows. A read-only connection in
+   * the server's own thread needs it too, because longer rows would block that thread.
    */
   refuseLongRows(): void {
     this.#rowBytesMax = answerBytesMax
@@ -312,9 +317,10 @@ export class Connection {
   }
 
   /**
-   * Returns all rows, in less than half the time of an iterator. This call can't stop early, so it
-   * limits each value to its share of the largest answer. Returns `undefined` if the statement
-   * fails, for example at that limit.
+   * Returns all rows, in less than half the time of an iterator. This call can't stop when the
+   * result gets too large. So it limits each value to `answerBytesMax` divided by `cells`, the most
+   * values that the result can have. Returns `undefined` if the statement fails, for example at
+   * that limit.
    */
   #allAtOnce(compiled: StatementSync, values: ReadonlyArray<SQLInputValue>, cells: number): Array<unknown> | undefined {
     this.database.limits.length = Math.floor(answerBytesMax / cells)

@@ -28,8 +28,8 @@ const isAsSeen = (seen: Seen, sql: string, { changes, lastInsertRowid, rows }: S
   && (seen.digest === undefined || Buffer.compare(seen.digest, digestOf(sql, rows)) === 0)
 
 /**
- * Matches a statement in the `.dump` of sqlite3 that works only with a writable schema. Scripts
- * skip it.
+ * Matches the statement with which a `.dump` of sqlite3 creates `sqlite_sequence`. It works only
+ * with `pragma writable_schema`, so Titan skips it when it runs a script.
  */
 const createsSequence = /^CREATE TABLE IF NOT EXISTS sqlite_sequence\(name,seq\);/
 
@@ -116,7 +116,10 @@ export abstract class Execution {
     return noResult
   }
 
-  /** Runs a statement. Returns `undefined` if its result differs from the client's `seen`. */
+  /**
+   * Runs a statement. Returns `undefined` if the statement is a replay, and its result differs from
+   * the one that the client got earlier (`statement.seen`).
+   */
   #checked(statement: Statement, budget: Budget): StatementResult | undefined {
     const { seen, sql } = statement
     if (seen === undefined) {

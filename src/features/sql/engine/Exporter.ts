@@ -20,7 +20,7 @@ export class Exporter {
     const database = openPlain(target)
     try {
       database.exec("pragma journal_mode = memory; pragma synchronous = off; pragma secure_delete = on")
-      // Drop Titan's own tables, which a file has up to feature level 3.
+      // Drop Titan's internal tables, which exist in files written at feature level 3 or lower.
       const own = database.prepare("select type, name from sqlite_schema where name glob ? order by rowid desc")
       for (const { name, type } of own.all(`${ownPrefix}*`)) database.exec(`drop ${type} if exists "${name}"`)
     } finally {

@@ -16,7 +16,8 @@ export const missingRow = (table: unknown, parent: unknown): Refusal =>
   new Refusal("Constraint", `a row of ${table} refers to a missing row of ${parent}`)
 
 /**
- * Aborts a whole call in a test cluster, as killing its process would. See `ThreadTimeLimit.ts`.
+ * Thrown when a call to SQLite exceeds its time limit in a test cluster. It aborts the whole call,
+ * as a real server does by killing SQLite's process. See `ThreadTimeLimit.ts`.
  */
 export class TimeLimitReached extends Error {}
 

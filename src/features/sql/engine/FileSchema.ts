@@ -1,4 +1,4 @@
-/** Reads the definitions of a SQLite file. */
+/** Reads the definitions of the tables, indexes, views and triggers in a SQLite file. */
 import { messageOf } from "../../../support/Properties.ts"
 import type { DatabaseSync } from "../model/Sqlite.ts"
 import { codeOf, nameLacksPrefix, quoted, wordAfter } from "../model/SqlText.ts"
@@ -74,7 +74,7 @@ export const probeOf = (database: DatabaseSync, definition: Definition): string 
   return `update ${name} set ${columnsOf(database, table).map((column) => `${column} = null`).join()}`
 }
 
-/** Returns the message of the error that `use` throws. */
+/** Returns the message of the error that `use` throws, or `undefined` if it succeeds. */
 export const problemOf = (use: () => unknown): string | undefined => {
   try {
     use()

@@ -15,9 +15,9 @@ export interface Violation {
 
 export interface Violations {
   readonly counted: ReadonlyArray<Violation>
-  /** SQLite's errors for the tables that it can't check, by their folded names. */
+  /** SQLite's errors for the tables that it can't check, by table name in lower case. */
   readonly mismatches: ReadonlyMap<string, unknown>
-  /** The folded names of all tables. */
+  /** The names of all tables, in lower case. */
   readonly tables: ReadonlySet<string>
 }
 
@@ -64,8 +64,9 @@ export const findViolations = (
 const keyOf = ({ parent, table }: Violation): string => JSON.stringify([folded(table), folded(parent)])
 
 /**
- * Throws if a table has more violations than before. It compares counts, because rowids change. A
- * table that is new takes over the violations of one that is gone, because it may be renamed.
+ * Throws if a table has more violations than before. It compares counts and not rows, because
+ * rowids can change. A new table may have as many violations as a table that is gone, because it
+ * may be that table under a new name.
  */
 export const refuseAdded = (before: Violations, after: Violations): void => {
   const isGone = (name: string): boolean => before.tables.has(folded(name)) && !after.tables.has(folded(name))

@@ -1,7 +1,8 @@
 /**
- * Lets a connection load a schema whose functions the server's program lacks, or has changed.
- * SQLite tolerates an unknown function until a statement calls it. But it refuses the whole schema
- * if the name belongs to a function that the schema can't use, such as the built-in `total()`.
+ * Lets a connection load a schema that calls user-defined functions which the server's program no
+ * longer defines, or has changed. SQLite tolerates an unknown function until a statement calls it.
+ * But it refuses the whole schema if the name belongs to a function that the schema can't use, such
+ * as the built-in `total()`.
  */
 import { messageOf } from "../../../support/Properties.ts"
 import { type DatabaseSync, ignoreSchemaErrors } from "../model/Sqlite.ts"
@@ -55,9 +56,9 @@ export const withSchema = <A>(database: DatabaseSync, load: () => A, replaced: R
     const suspects = problem.startsWith("non-deterministic")
       ? findChanging(database, object)
       : problem.match(/\w+(?=["`\]]?\(\))/) ?? []
-    // The first replacement of a name leaves the built-in function in place for its own numbers of
-    // arguments, because other tables may use it. If that doesn't help, the second replaces it
-    // fully.
+    // A name is replaced at most twice. The first stub leaves out the numbers of arguments that the
+    // built-in function of that name takes, because other tables may call the built-in one. If the
+    // schema still doesn't load, the second stub takes all calls.
     const name = suspects.find((suspect) => replaced.filter((one) => one === suspect).length < 2)
     if (name === undefined) throw error
     const spared = replaced.includes(name) ? [] : builtInCounts(database, name)

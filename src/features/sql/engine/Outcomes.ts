@@ -1,4 +1,6 @@
-/** Turns the writer's results into the outcomes that clients get. */
+/**
+ * Turns the results of the statements that the leader has run into the outcomes that clients get.
+ */
 import { digestOf } from "../model/Digests.ts"
 import { resultBytesMax } from "../model/Limits.ts"
 import {

@@ -1,6 +1,7 @@
 /**
- * Reads the committed pages from the writer's WAL, and compares each with its previous content. The
- * differences go into the log as one or more *parts*.
+ * Reads the committed pages from the WAL of the writer, the leader's connection for writes, and
+ * compares each page with its previous content. The differences go into the Raft log as one or more
+ * *parts*.
  */
 import { Buffer } from "node:buffer"
 import { closeSync, fstatSync, ftruncateSync, openSync, readSync } from "node:fs"
@@ -100,8 +101,9 @@ export class PageDiff {
   }
 
   /**
-   * Returns the last committed frame. With `hasSeveral` false, that is the first new frame that
-   * ends a transaction. A rollback can leave frames in the WAL, but none of those ends one.
+   * Returns the last committed frame. `hasSeveral` is false if there was at most one commit since
+   * the previous call. The result is then the first new frame that ends a transaction. A rollback
+   * can leave frames in the WAL, but none of those ends a transaction.
    */
   #lastFrame(hasSeveral: boolean): number {
     this.#load(this.#frames + 1)
@@ -183,9 +185,9 @@ export class PageDiff {
   }
 
   /**
-   * Yields the parts for the commits since the previous call, and returns the last part. A part has
-   * at most one piece of `changes`. The pieces are spread evenly over the parts, because the packer
-   * compresses them by references to recent pages.
+   * Yields the parts for the commits since the previous call, and returns the last part. `changes`
+   * has the changed rows for watches, in pieces, and a part has at most one piece. The pieces are
+   * spread evenly over the parts, because the packer compresses them by references to recent pages.
    */
   *parts(changes: ReadonlyArray<Uint8Array>, end: End, hasSeveral: boolean): Generator<Uint8Array, Uint8Array> {
     const last = this.#lastFrame(hasSeveral)
@@ -205,7 +207,7 @@ export class PageDiff {
     return take(changes.slice(-1), hasPages ? { ...end, size: this.size, freePages: this.freePages } : end)
   }
 
-  /** Throws if a committed frame is damaged. Later frames need no valid checksums. */
+  /** Throws if a committed frame is damaged. Uncommitted frames may have invalid checksums. */
   check(): void {
     let intact = 0
     scanFrames(this.#files.wal, (frame) => intact = frame)

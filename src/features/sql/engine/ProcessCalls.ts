@@ -1,4 +1,7 @@
-/** The calls with which a server uses a connection, and their frames between two processes. */
+/**
+ * Defines the calls that a server makes to a SQLite connection, and their answers. The connection
+ * can be in a child process, so this file also encodes both as frames for a pipe.
+ */
 import { Buffer } from "node:buffer"
 import { deserialize, serialize } from "node:v8"
 import { propertiesOf } from "../../../support/Properties.ts"
@@ -8,8 +11,9 @@ export interface Call {
   readonly method: string
   readonly values: ReadonlyArray<unknown>
   /**
-   * If true, the process may skip this call when earlier ones have taken longer than `holdUpMs`. It
-   * then answers `isPassedOver`.
+   * If true, the child process skips this call once the `canWait` calls that it received together
+   * with it have taken longer than `holdUpMs` in total. Its answer is then a `Trouble` with
+   * `isPassedOver`.
    */
   readonly canWait?: boolean
 }
@@ -61,7 +65,8 @@ export const perform = (target: () => object, { method, values }: Call): Answer 
 
 /**
  * The kinds of frames. A call of `run` with bytes, and an answer with bytes, are sent raw. Every
- * write uses those two, and V8's serializer, which the others use, is slow.
+ * write needs these two frames, so they avoid V8's serializer, which is slow. All other messages
+ * use the serializer.
  */
 const kinds = { serialized: 0, run: 1, bytes: 2 } as const
 

@@ -44,8 +44,8 @@ export interface Options {
   readonly path: string
   readonly additions?: Additions | undefined
   /**
-   * Set for a reader in the server's own thread. There, a range query (`Cost.isRange`) whose result
-   * exceeds `briefRange` fails with the reason `Limit`.
+   * Set for a reader in the server's own thread. There, a query that scans a range of rows
+   * (`Cost.isRange`) fails with the reason `Limit` if its result exceeds `briefRange`.
    */
   readonly isInServer?: boolean
   /** Set in a test cluster. With it, `'now'` and `random()` repeat in every run. */
@@ -179,8 +179,11 @@ export class Reader {
   }
 
   /**
-   * Keeps the present state of the file for all further reads, and returns its `Head.schema`. Only
-   * a libSQL stream passes `counters`. Its savepoints and settings must then go to the writer.
+   * Keeps the present state of the file for all further reads, and returns its `Head.schema`.
+   *
+   * `counters` is passed only for a libSQL stream, which is a client's session in the libSQL
+   * protocol. This reader then doesn't accept savepoints or `pragma defer_foreign_keys`, so they
+   * must go to the leader's connection for writes.
    */
   beginSnapshot(counters: Counters | undefined): number {
     const { authorizer, database } = this.#connection

@@ -1,7 +1,8 @@
 /**
- * Lets the recorder see the rows that `replace` deletes. SQLite runs triggers for them only with
- * `pragma recursive_triggers`, which also changes when the triggers of programs run. So the pragma
- * is on only for statements whose other triggers run just as they do without it.
+ * Lets the recorder of changed rows (`ChangeRecorder.ts`) see the rows that `replace` deletes. The
+ * recorder uses triggers, and SQLite runs triggers for such rows only with
+ * `pragma recursive_triggers`. That pragma can also make a program's own triggers run more often.
+ * So it is turned on only for statements where it makes no difference to those triggers.
  */
 import { constants } from "../model/Sqlite.ts"
 import { codeOf, nameLacksPrefix } from "../model/SqlText.ts"

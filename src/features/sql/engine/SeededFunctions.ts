@@ -1,6 +1,7 @@
 /**
  * Replaces the functions of SQLite that read a clock or random numbers, so that a second run has
- * the same results. Tests, clients of level 3 and old logs need that.
+ * the same results. Tests need that. So do clients and logs of feature level 3, at which the same
+ * write runs more than once.
  */
 import { Buffer } from "node:buffer"
 import { createHash } from "node:crypto"
@@ -143,9 +144,9 @@ const clockFaultsOf = (connection: Connection, prepared: Prepared): ReadonlySet<
 
 /**
  * Refuses a statement that may have put the present time into an index. Such an index would no
- * longer match its table, which SQLite reports as damage. The replaced functions can't see their
- * caller, so the statement fails if the caller may be an index. `names` are the functions that have
- * read the clock.
+ * longer match its table, which SQLite reports as damage. The replaced functions can't tell whether
+ * SQLite calls them for an index, so the statement fails whenever that is possible. `names` are the
+ * functions that have read the clock during the statement.
  */
 export const checkClock = (connection: Connection, prepared: Prepared, names: ReadonlySet<string>): void => {
   const { compiled, keyword } = prepared

@@ -1,6 +1,6 @@
 /**
- * Lets the writes of a group share one commit of SQLite, which takes longer than a small write.
- * Each write then runs in a savepoint.
+ * Lets a group of independent writes share one SQLite commit, because a commit takes longer than a
+ * small write. Each write then runs in a savepoint.
  */
 import type { Statement, Work } from "../model/Messages.ts"
 import { keywordOf } from "../model/SqlText.ts"

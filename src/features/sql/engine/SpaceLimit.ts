@@ -1,6 +1,7 @@
 /**
- * Refuses the writer's transactions that would exceed the database's size limit, or the free disk
- * space.
+ * Refuses transactions that would exceed the database's size limit, or the free disk space. They
+ * run on the writer, the leader's connection for writes, which has a WAL of its own. A "task" is
+ * one request to the writer, and a "snapshot" is a Raft snapshot.
  */
 import { statfsSync } from "node:fs"
 import { count, flag, struct, type TypeOf } from "../../../layers/wire/Encoding.ts"
@@ -16,7 +17,11 @@ import type { PageDiff } from "./PageDiff.ts"
 export const diskFull =
   "the leader's disk has no room for this write; delete rows in smaller steps, drop tables, or free some space on every server"
 
-/** The node's `Budget` of disk space, and the sizes of the database from which it was computed. */
+/**
+ * The disk space that the node holds back, and the sizes of the database from which it was
+ * computed. Every write must leave `heldBytes` free for snapshots and the log. A write that adds
+ * data must also leave `reserveBytes`, so that deletes still work.
+ */
 export const budget = struct({
   heldBytes: count,
   reserveBytes: count,
@@ -32,8 +37,9 @@ const reserveBytesMax = 384 << 20
 
 /**
  * Returns the disk space to reserve for deletes. A delete that changes every page needs three
- * copies of the pages, and a fourth in SQLite's statement journal. For one of these, it borrows the
- * space that is held for the snapshot. Free pages lower the reserve, so that deletes make room.
+ * copies of the pages (see `copies`), and a fourth in SQLite's statement journal. The reserve
+ * covers three, because one copy can borrow the space that is held for the snapshot. Free pages in
+ * the file lower the reserve, so that deleting rows makes room for new ones.
  */
 export const reserveOf = (usedBytes: number, fileBytes: number): number =>
   Math.min(3 * usedBytes, Math.max(reserveBytesMax - (fileBytes - usedBytes), reserveBytesMax / 2))
@@ -133,7 +139,8 @@ export class SpaceLimit {
   }
 
   /**
-   * The growth of the writer's WAL at which it takes too much of the free space, and is replaced.
+   * The writer's WAL is replaced once it has grown by this many bytes, because it then takes too
+   * much of the free space.
    */
   get walBytesMax(): number {
     return Math.max(this.#roomBytes / 8, spareBytes / 2)
@@ -211,7 +218,8 @@ export class SpaceLimit {
   fitting(recorded: ReadonlyArray<Recorded>): ReadonlyArray<Recorded> {
     if (this.#leftBytes === Infinity) return recorded
     const bytes = recorded.reduce((sum, { rows }) => sum + rows.length, 0)
-    // The rows are stored three times: in the log, the file of the history and the next snapshot.
+    // The rows are stored three times: in the log, the file that keeps recent changes for watches,
+    // and the next snapshot.
     if (bytes <= slackBytes || copies * bytes <= this.#leftBytes) return recorded
     const tables = new Set(recorded.map(({ shape }) => shape.table))
     return [...tables].map((table) => ({ shape: { table, columns: [] }, rows: noRows }))

@@ -16,7 +16,10 @@ type Program = ReadonlyArray<Instruction>
 
 export interface Cost {
   readonly isWrite: boolean
-  /** The statement is a read whose time depends only on the values and rows that it names. */
+  /**
+   * The statement is a read that loops over none of the user's tables, such as a lookup by key. So
+   * it is quick enough to run in the server's own thread.
+   */
   readonly isBrief: boolean
   /** The statement may never end. */
   readonly isRecursive: boolean

@@ -1,6 +1,7 @@
 /**
- * The time limit of statements in a test cluster, which has no process to kill. It counts processor
- * time, so that a busy machine or a debugger fails no test. Outside of `within`, it does nothing.
+ * Enforces the time limit of statements in a test cluster. A real server kills SQLite's process at
+ * that limit, but a test cluster has no such process. This module counts processor time, so that a
+ * busy machine or a debugger fails no test. Outside of `within`, it does nothing.
  */
 import type { StatementSync } from "node:sqlite"
 import type { DatabaseSync } from "../model/Sqlite.ts"
@@ -61,7 +62,7 @@ const columnsOf = (compiled: StatementSync): string => JSON.stringify(compiled.c
 
 /**
  * Returns a copy of a recursive statement whose steps check the time, because Node can't interrupt
- * SQLite. Returns the original if a program could tell the two apart.
+ * SQLite. Returns the original if the copy doesn't compile, or has other result columns.
  */
 export const interruptible = (database: DatabaseSync, original: StatementSync, keyword: string): StatementSync => {
   if (running === undefined || !/^(?:with|select|values|insert|replace|update|delete)$/.test(keyword)) return original

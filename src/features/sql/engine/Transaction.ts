@@ -1,4 +1,10 @@
-/** One transaction of the leader's writer, from its first statement to its commit. */
+/**
+ * One transaction of the writer, the leader's SQLite connection for writes, from its first
+ * statement to its commit.
+ *
+ * A "libSQL stream" is a client's session in the libSQL protocol, which behaves like a connection
+ * of its own. The "recorder" records changed rows for watches, with temporary triggers.
+ */
 import type { Failure, Statement, StatementResult, Work } from "../model/Messages.ts"
 import { codeOf, nameLacksPrefix, quoted } from "../model/SqlText.ts"
 import {
@@ -57,9 +63,10 @@ const checkReferringRows = (connection: Connection, table: string): void => {
 }
 
 /**
- * Returns true for the last step of `RowImport.ts`, which must also check the foreign keys of the
- * rows from earlier steps. Released clients mark that step only by a final `select 1`. Other
- * migrations end with a script, or with a statement that has `seen`.
+ * Returns true for the last transaction of an import that a client sends as rows, in several
+ * migrations (`RowImport.ts`). That transaction must also check the foreign keys of the rows from
+ * the earlier ones. Released clients mark it only by a final `select 1`. Other migrations end with
+ * a script, or with a replayed statement, which has `seen`.
  */
 const endsRowImport = (statements: Work["statements"]): boolean => {
   const last = statements.at(-1)
@@ -106,7 +113,10 @@ export class Transaction extends Execution {
   /** True if the transaction consists of one statement. */
   readonly #isSingle: boolean
   readonly #stream: Work["stream"]
-  /** True if it runs as a savepoint in a transaction that a group shares. See `SharedCommit.ts`. */
+  /**
+   * True if this transaction is a savepoint in a SQLite transaction that several writes share. See
+   * `SharedCommit.ts`.
+   */
   readonly #sharesCommit: boolean
   /** True for a migration whose commit checks the foreign keys. */
   readonly #checksKeys: boolean
@@ -121,7 +131,7 @@ export class Transaction extends Execution {
    * can go on.
    */
   undoesLargeResults = false
-  /** True if the latest statement has not run, or was taken back at a limit or a refusal. */
+  /** True if the latest statement has not run, or was undone after a size limit or a refusal. */
   isUndone = false
   /** The milliseconds that the transaction's statements have taken so far. */
   spentMs = 0
@@ -198,8 +208,8 @@ export class Transaction extends Execution {
     if (keyword === "drop" && droppedTable !== undefined && this.#stream !== undefined && !this.#isMigration) {
       checkReferringRows(this.connection, droppedTable)
     }
-    // Refuse these in a libSQL stream. In a migration, the authorizer skips them, so the stream
-    // would report a commit that never happened.
+    // Refuse `begin`, `commit` and `end` from a libSQL stream. In a migration, the authorizer skips
+    // these statements, so the stream would report a commit that never happened.
     if (this.#stream !== undefined && /^(?:begin|commit|end)$/.test(keyword)) {
       throw new Refusal("Refused", "this form of begin or commit is not possible; leave out the transaction's name")
     }
@@ -239,7 +249,7 @@ export class Transaction extends Execution {
     const { keyword, mayWrite, usesTemporary } = prepared
     const { functions } = this.#parts
     // Every change of the schema counts as a write. `drop … if exists` may find nothing now, but a
-    // late copy of the same request could drop something.
+    // delayed duplicate of the same request could drop something.
     this.mayWrite ||= mayWrite || changingSchema.has(keyword)
     this.#usesTemporary ||= usesTemporary
     // Treat a write that mentions `rank` as a change of the schema too. It may set an option of a

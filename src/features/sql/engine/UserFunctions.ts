@@ -9,8 +9,8 @@ export type Returned = { readonly value: Value } | { readonly problem: string }
 
 export interface Additions {
   /**
-   * The largest result of a statement. If it is absent, the connection has the limits with which
-   * the logs of earlier feature levels were written.
+   * The size limit of a statement's result. If it is absent, the connection uses the fixed limits
+   * of earlier feature levels, with which old logs were written.
    */
   readonly statementBytesMax?: number
   /** The absolute paths of the SQLite extensions to load. */
@@ -31,7 +31,8 @@ export const toBound = (value: Value): SQLInputValue => Number.isSafeInteger(val
 
 /**
  * Matches the built-in functions that Titan's own statements call, always without arguments. A
- * program's function with such a name must leave that form in place.
+ * program's function with such a name must not replace the built-in one for calls without
+ * arguments.
  */
 const usedByTitan = /^(?:changes|count|last_insert_rowid)$/i
 

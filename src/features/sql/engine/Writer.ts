@@ -1,7 +1,8 @@
 /**
- * Runs writes on the leader, before the log. It opens the server's main file under a second name,
- * so it has a WAL of its own, which no reader sees and no checkpoint copies. The server's own copy
- * gets the pages from the log, like all others.
+ * Runs writes on the leader, before their changed pages are appended to the Raft log. The writer
+ * opens the server's main database file under a second name. So it has a WAL of its own, which no
+ * reader sees and no checkpoint copies. The leader's database gets the pages only when the log
+ * entry is applied, as on every other server.
  */
 import { closeSync, openSync, truncateSync, writeSync } from "node:fs"
 import { dirname } from "node:path"
@@ -50,8 +51,8 @@ const task = struct({ work: bytes }, {
     commits: flag
   }),
   /**
-   * Runs the statements, rolls them back, and replies with `Rehearsed`. Clients of feature level 3
-   * ask for such a rehearsal before they send a write.
+   * Asks for a dry run: the writer runs the statements, rolls them back, and replies with
+   * `Rehearsed`. Clients of feature level 3 ask for a dry run before they send a write.
    */
   isRehearsal: flag,
   hasStorePart: flag,
@@ -69,8 +70,8 @@ const answer = union({
   Read: struct({ reply: bytes }),
   Open: struct({ reply: bytes, isHeld: flag }),
   /**
-   * The transaction has committed, and `part` has its changed pages. With `hasMore`, `next` returns
-   * further parts.
+   * The transaction has committed, and `part` has its changed pages. With `hasMore`, `Writer.next`
+   * returns further parts.
    */
   Committed: struct({ part: bytes, hasMore: flag })
 })
@@ -223,7 +224,7 @@ export class Writer {
     })
   }
 
-  /** Takes the transaction back, after a conflict or a failure. */
+  /** Rolls the transaction back, after a conflict or a failure. */
   #abandon(executed: Executed, work: Work, skip = 0): Answer {
     this.#end()
     return unchanged(toOutcome(executed, work, skip))
@@ -236,8 +237,9 @@ export class Writer {
       return this.#abandon(executed, work, skip)
     }
     const { failure } = executed
-    // Hash the rows here for a libSQL stream. Its client is a server, whose heartbeats would wait
-    // while it hashed many rows.
+    // Hash the rows here if the request comes from a libSQL client. A Titan server keeps that
+    // client's transaction, and hashing many rows in that server's thread would delay its
+    // heartbeats.
     const results = executed.results.map((one, i) => work.stream ? withDigest(one, work.statements[skip + i]) : one)
     // Keep the transaction open if only the statement has failed, because the program may catch the
     // error and go on.
@@ -281,8 +283,9 @@ export class Writer {
   }
 
   /**
-   * Commits, but keeps the transaction open if a constraint fails the commit. So the record of
-   * changed rows is ended only after the commit has succeeded.
+   * Commits, but keeps the transaction open if a constraint fails the commit. Because the
+   * transaction may go on, this ends the record of changed rows only after a successful commit,
+   * unlike `#commit`.
    */
   #tryCommit(transaction: Transaction, work: Work, open: NonNullable<Task["open"]>): Answer {
     const { connection, recorder, room } = this.#parts
@@ -316,8 +319,9 @@ export class Writer {
       if (performance.now() > endMs || (sharesCommit && !database.isTransaction)) break
       const { changes: own = [], outcome } = this.#commit(this.#begin(work, true, sharesCommit), work)
       changes.add(own)
-      // Only a violated constraint is a final failure. Others may be caused by the group, or have
-      // to wait for migrations. They get an empty reply, so the client sends the write alone.
+      // Only a violated constraint is a final failure. Another failure may be caused by the group,
+      // or by a migration that is still pending. Such a write gets an empty reply, so that the
+      // client sends it again alone.
       const isFinal = !("reason" in outcome) || outcome.reason === "Constraint"
       all.push(isFinal ? replies.encode(outcome) : new Uint8Array())
     }
@@ -415,8 +419,8 @@ export class Writer {
 }
 
 /**
- * Holds the current `Writer`, and replaces it on request. A leader's successive writers can so
- * share one process.
+ * Holds the current `Writer`, and replaces it on request. This lets a leader's successive writers
+ * use the same process.
  */
 export class Writers {
   readonly #additions: Additions | undefined
@@ -427,8 +431,9 @@ export class Writers {
   }
 
   /**
-   * Opens a new writer. If the files are not the database with this stamp, returns the difference
-   * instead.
+   * Opens a new writer. `stamp` identifies the expected state of the database by its last log entry
+   * and a checksum. If the files don't match it, this opens no writer, and returns a text that says
+   * why.
    */
   open(options: Options, stamp: Stamp): string | undefined {
     this.close()

@@ -1,7 +1,9 @@
 /**
- * Checks that a new writer starts from the database that `PageLedger` describes. SQLite silently
- * ends a WAL at its first damaged frame. The writer would then change an older database than all
- * servers have.
+ * Checks that a new writer, the leader's connection for writes, starts from the expected state of
+ * the database. A `Stamp` identifies that state by its last log entry and a checksum of all pages.
+ *
+ * SQLite silently ignores a WAL from its first damaged frame on. Without this check, the writer
+ * would then change an older state than the one that the servers have.
  */
 import { closeSync, openSync } from "node:fs"
 import { type Stamp, stampOf } from "../pages/PageLedger.ts"

@@ -1,6 +1,7 @@
 /**
- * The functions and modules that writes of old logs may use. Every supported version of Node has
- * them, and the lists never change.
+ * The SQL functions and modules that writes may use in logs up to feature level 3. Every server
+ * runs the statements of such a log, and must get the same results. Every supported version of Node
+ * has these functions and modules, and the lists never change.
  */
 
 import { setOf } from "../engine/Authorizer.ts"

@@ -19,8 +19,9 @@ export class CommandExecution extends Execution {
   readonly #isInMemory: boolean
   #hasVirtualWrites = false
   /**
-   * SQLite's message if it couldn't compile a statement for which the client had seen no error.
-   * This server's SQLite may then be too old for the command.
+   * SQLite's error message for a statement that doesn't compile here, although it didn't fail when
+   * the client ran it before sending the command. This server's SQLite may then be too old for the
+   * command.
    */
   uncompiled: string | undefined
 
@@ -79,7 +80,7 @@ export class CommandExecution extends Execution {
     return result
   }
 
-  /** After a failure or a conflict, the caller must take the statements back. */
+  /** Runs a command's statements. After a failure or a conflict, the caller must roll them back. */
   runCommand({ isMigration = false, isUnchecked = false, statements }: Work): Executed {
     const { connection } = this
     const [first] = statements

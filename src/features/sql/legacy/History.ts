@@ -1,6 +1,7 @@
 /**
- * The recent changes of rows, in a table of the database itself. So they survive restarts and
- * travel in snapshots. Servers have the same changes, but split them into different chunks.
+ * Stores the recent changes of rows, which watches read, in a table of the database itself. So they
+ * survive restarts and are part of snapshots. All servers have the same changes, but may split them
+ * into different chunks.
  */
 import { ownPrefix } from "../engine/Authorizer.ts"
 import type { Connection } from "../engine/Connection.ts"

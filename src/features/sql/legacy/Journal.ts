@@ -1,7 +1,8 @@
 /**
- * The results of recent commands, in a table of the database itself. After a restart, the file is
- * ahead of the node, which applies its log from the latest snapshot. The journal then answers the
- * commands that the file has already, so that sessions and the store get the same results again.
+ * The results of recent commands, in a table of the database itself. After a restart, the node
+ * applies its log again from the latest snapshot, but the database file already contains some of
+ * these commands. The journal supplies their results, so that client sessions and the key-value
+ * store get the same results as the first time.
  */
 import { bytes, count, flag, list, struct, type TypeOf } from "../../../layers/wire/Encoding.ts"
 import { ownPrefix } from "../engine/Authorizer.ts"
@@ -11,7 +12,10 @@ import { codecOf, orUndefined, type Work } from "../model/Messages.ts"
 import type { Position } from "../pages/PageLedger.ts"
 import { unlimited } from "./Settings.ts"
 
-/** `usedStore` is true if the command has sent its part to the store. */
+/**
+ * The result of a command. `usedStore` is true if the command also had operations for the key-value
+ * store, and has passed them to that store.
+ */
 const entry = struct({ index: count, term: count, reply: bytes, usedStore: flag })
 export type Entry = TypeOf<typeof entry>
 
@@ -21,7 +25,8 @@ const entries = codecOf(format, list(entry))
 /**
  * Returns the schema number to use after a schema change. The increment comes from the command's
  * random seed. With a plain counter, a restored or new cluster could reach the same number with a
- * different schema, and would then accept the outdated `Proof` of a running client.
+ * different schema, and would then accept a write that a running client has prepared for the old
+ * schema (see `Proof`).
  */
 export const nextSchema = (schema: number, { seed }: Work): number =>
   (schema + 1 + seed.subarray(8, 11).reduce((number, byte) => 256 * number + byte, 0)) % 2 ** 28

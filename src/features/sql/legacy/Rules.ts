@@ -54,7 +54,7 @@ export const checkRowids = (connection: Connection, { written }: Prepared): void
 
 /**
  * Refuses a statement whose bytecode reads one of Titan's own tables. The authorizer misses such a
- * read if it comes from the columns of `using`, or from copying a whole table.
+ * read if it comes from the columns of `join … using`, or from copying a whole table.
  */
 export const checkReads = (connection: Connection, prepared: Prepared): void => {
   const tables = connection.own("select rootpage from sqlite_schema where instr(tbl_name, ?) = 1").all(ownPrefix)

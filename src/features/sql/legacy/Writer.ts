@@ -1,4 +1,10 @@
-/** Applies the commands of logs up to feature level 3, whose statements every server runs. */
+/**
+ * Applies the commands of logs up to feature level 3, whose statements every server runs.
+ *
+ * A command can also have operations for the key-value store ("the store"), which take effect
+ * together with its statements. The database file has two internal tables: the journal keeps the
+ * results of recent commands, and the history keeps recent changes of rows for watches.
+ */
 import { rmSync, statfsSync, statSync } from "node:fs"
 import type { Committed } from "../../../services/StateMachine.ts"
 import { Authorizer, ownPrefix } from "../engine/Authorizer.ts"
@@ -27,7 +33,10 @@ import { checkLoss } from "./Rules.ts"
 import { listCountersLast, setInMemory } from "./Settings.ts"
 
 export interface State extends Head {
-  /** The size of the pages in use, without journal and history, which users can't make smaller. */
+  /**
+   * The size of the pages in use, not counting the journal and the history, because users can't
+   * shrink those.
+   */
   readonly bytes: number
 }
 
@@ -105,7 +114,7 @@ export class Writer {
   #size: { readonly head: Head; readonly bytes: number } | undefined
   /** True if the open transaction has run a statement that may change the schema. */
   #mayChangeSchema = false
-  /** See `Execution.uncompiled`. */
+  /** The `CommandExecution.uncompiled` of the latest command: SQLite's compile error, if any. */
   #uncompiled: string | undefined
   #isFrozen: boolean
   #isInMemory = false
@@ -262,9 +271,10 @@ export class Writer {
   }
 
   /**
-   * If a statement may have caused the error "database or disk is full", makes SQLite keep all
-   * changes in memory. Throws in all other cases. The caller then tries again. If the error returns
-   * without any use of the disk, the statement is at fault, and fails on every server.
+   * Prepares a retry after the error "database or disk is full", which a statement can also cause,
+   * for example by using up a table's rowids. If the disk has room, this makes SQLite keep all
+   * changes in memory. If the retry then gets the same error, the statement is at fault, and fails
+   * on every server. Rethrows `error` if it is another error, or if the disk is nearly full.
    */
   #suspectStatement(error: unknown): void {
     this.#checkSync(error)
@@ -283,8 +293,9 @@ export class Writer {
     this.#run(`savepoint ${savepoint}`)
     const ran = this.#execute(work)
     const executed = ran._tag === "Ran" && ran.failure !== undefined ? { _tag: "Failed" as const, ...ran.failure } : ran
-    // The rehearsal compiled the same statements with the same schema, but with a newer SQLite. So
-    // if one doesn't compile here, this server's SQLite is too old.
+    // The client's dry run of this command compiled the same statements with the same schema. If
+    // that run used a newer SQLite, and a statement doesn't compile here, this server's SQLite is
+    // too old.
     if (this.#uncompiled !== undefined && proof.sqlite > sqlite) throw tooOld(index, this.#uncompiled)
     const stored = executed._tag === "Ran" && storeCommandOf(committed.command) !== undefined ? yield index : undefined
     const outcome: Outcome = executed._tag !== "Ran"
@@ -302,8 +313,10 @@ export class Writer {
   }
 
   /**
-   * Applies the first commands in one transaction, and returns their entries. Returns none if a
-   * command has rolled back the transaction, as `or rollback` does. `failed` then has its entry.
+   * Applies as many of `commands` as can share one SQLite transaction, and returns their journal
+   * entries. Returns no entries if a command has rolled back the whole transaction, as
+   * `or rollback` does. That command's entry is then added to `failed`, so that the next call
+   * doesn't run it again.
    */
   *#group(commands: ReadonlyArray<Committed>, failed: Map<number, Entry>, trimTo: number): Applying<Array<Entry>> {
     const entries: Array<Entry> = []
@@ -390,8 +403,9 @@ export class Writer {
   }
 
   /**
-   * Begins to apply the commands that follow entry `after`. It may ask for the same reply of the
-   * store several times. The journal may forget the commands before `trimTo`.
+   * Begins to apply the commands that follow entry `after`. If the result is `Store`, the caller
+   * must pass the store's reply to `resume`. The same command's reply may be requested several
+   * times. The journal may forget the commands before `trimTo`.
    */
   apply(commands: ReadonlyArray<Committed>, after: number, trimTo: number): Progress {
     this.#applying?.return([])

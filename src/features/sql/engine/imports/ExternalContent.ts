@@ -4,7 +4,10 @@
  */
 import { contentOf, type Definition, folded, namesIn } from "../FileSchema.ts"
 
-/** Returns the indexes among `kept` that read one of the folded `names`, perhaps through views. */
+/**
+ * Returns the full-text indexes among `kept` that take their text from one of `names`, perhaps
+ * through views. `names` are in lower case (`folded`).
+ */
 export const indexesOver = (names: ReadonlySet<string>, kept: ReadonlyArray<Definition>): ReadonlyArray<Definition> => {
   const changed = new Set(names)
   const views = kept.filter(({ type }) => type === "view").map(({ name, sql }) => ({ name, used: namesIn(sql) }))

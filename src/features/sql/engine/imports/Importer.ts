@@ -1,16 +1,19 @@
 /**
- * Copies an uploaded SQLite file into the writer's open migration. So an import has the lock, the
- * limits and the commit of any other write, and the log gets only its pages.
+ * Copies an uploaded SQLite file into the database, within a migration that is open on the leader.
+ * So an import has the lock, the limits and the commit of any other write, and the log gets only
+ * the changed pages.
  *
  * It copies tables with their rowids, virtual tables, views, indexes, triggers, `autoincrement`
- * counters, statistics, `user_version` and `titan_migrations`. Other tables stay.
+ * counters, statistics, `user_version` and `titan_migrations`. Tables of the database that the file
+ * lacks are kept.
  *
- * These faults only cause a warning: a view, trigger or foreign key whose table the file lacks too,
- * an unquoted name of a missing column, and a foreign key whose parent columns are not unique
- * ("foreign key mismatch").
+ * These faults only cause a warning: a view, trigger or foreign key that refers to a table which is
+ * missing in the uploaded file too, an unquoted name of a missing column, and a foreign key whose
+ * parent columns are not unique ("foreign key mismatch").
  *
- * If `--overwrite` replaces the `content` of a full-text table that the file lacks, the import
- * rebuilds that index. The triggers that maintain it stay, unless the file has its own.
+ * A full-text index can take its text from another table, its `content`. If `--overwrite` replaces
+ * that table, and the file lacks the index, the import rebuilds the index. The triggers that
+ * maintain the index stay, unless the file has its own.
  */
 import { existsSync } from "node:fs"
 import { join } from "node:path"
@@ -84,8 +87,8 @@ const keyCheckOf = (table: string): string => `pragma main.foreign_key_check(${q
 
 /**
  * Returns true if a definition was already broken in the uploaded file. SQLite keeps a definition
- * whose table or column was dropped, so exports can have one. Only the message tells this case from
- * a function or module that the servers lack.
+ * whose table or column was dropped, so exports can have one. Only SQLite's error message,
+ * `problem`, distinguishes this case from a function or module that the servers lack.
  */
 const isOutdated = ({ sql }: Definition, problem: string): boolean => {
   if (isMismatch(problem)) return true
@@ -104,7 +107,7 @@ class Importer {
   readonly #recorder: ChangeRecorder | undefined
   readonly #source: DatabaseSync
   readonly #definitions: ReadonlyArray<Definition>
-  /** The folded names of the file's tables and views. */
+  /** The names of the uploaded file's tables and views, in lower case. */
   readonly #names: ReadonlySet<string>
   /** The number of rows of each ordinary table. */
   readonly #rows = new Map<string, number>()
@@ -199,8 +202,8 @@ class Importer {
     // would include it, and loading that dump would run it.
     const forged = tables.find(({ sql }) => /;\s*\S/.test(withoutTexts(sql)))
     if (forged !== undefined) throw unusable(`table ${forged.name}: its definition has several statements`)
-    // Create a view in place of each table, so that SQLite checks the name and gives the schema a
-    // new number. The update below turns these views into the virtual tables.
+    // Create a view in place of each table, so that SQLite checks the name and increments the
+    // schema version. The update below turns these views into the virtual tables.
     for (const one of tables) naming(one, () => this.#run(`create view ${quoted(one.name)} as select 1`))
     try {
       ignoreSchemaErrors(this.#database)
@@ -267,7 +270,10 @@ class Importer {
     }
   }
 
-  /** Rebuilds the kept full-text indexes of replaced tables. Returns the restored triggers. */
+  /**
+   * Rebuilds the full-text indexes among `kept` whose text comes from a replaced table. Restores
+   * the dropped triggers that maintained these indexes, and returns those triggers.
+   */
   #renewIndexes(present: ReadonlyArray<Definition>, kept: ReadonlyArray<Definition>): ReadonlyArray<Definition> {
     const indexes = indexesOver(this.#names, kept)
     if (indexes.length === 0) return []
@@ -339,8 +345,9 @@ class Importer {
 }
 
 /**
- * Returns a row with the numbers of tables and rows, and one for each warning. Returns no row if
- * this server lacks the upload. Call `endImport` after the end of the transaction.
+ * Imports an uploaded file. The result's first row has the numbers of imported tables and rows, and
+ * each further row has a warning. The result has no rows if this server lacks the upload. Call
+ * `endImport` after the end of the transaction.
  */
 export const importUpload = (
   connection: Connection,

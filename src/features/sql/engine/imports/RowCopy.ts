@@ -1,20 +1,21 @@
-/** Copies the rows of an uploaded file into the writer's tables, with their rowids. */
+/** Copies the rows of an uploaded file into the database's tables, with their rowids. */
 import type { SQLInputValue } from "node:sqlite"
 import type { DatabaseSync } from "../../model/Sqlite.ts"
 import { quoted } from "../../model/SqlText.ts"
 import { columnsOf } from "../FileSchema.ts"
 
-/** The name under which the writer attaches the file. */
+/** The schema name under which the uploaded file is attached. */
 export const attached = "upload"
 
 /**
- * Returns a name by which a statement can refer to the table's rowid. Returns `undefined` if the
- * table has no rowid, if its primary key is the rowid, or if columns have taken all three names.
+ * Returns `rowid`, `_rowid_` or `oid`, whichever can refer to the table's rowid. Returns
+ * `undefined` if the table has no rowid, if its primary key is the rowid, or if columns have all
+ * three names.
  */
 const hiddenRowid = (database: DatabaseSync, table: string): string | undefined => {
   const has = (sql: string): boolean => database.prepare(sql).get(table) !== undefined
   const columns = database.prepare("select name, pk from pragma_table_xinfo(?, 'main')").all(table)
-  // A primary key without an index is an alias of the rowid. All other primary keys have one.
+  // A primary key without an index is an alias of the rowid. All other primary keys have an index.
   const hasAlias = columns.some(({ pk }) => pk !== 0) &&
     !has("select 1 from pragma_index_list(?, 'main') where origin = 'pk'")
   // The second test detects a `without rowid` table. `pragma index_info` accepts the name of such a
