@@ -1,5 +1,7 @@
 /**
- * The changed rows of tables, as files keep them and as watches get them.
+ * The encoding of changed rows, for watches. A database keeps its recent changes in a *history*, as
+ * a sequence of *chunks* with increasing keys. A *revision* is the log index of the command that
+ * made a change. A *gap* marks changes that were not recorded.
  *
  * ```
  * rows = (kind u8 · the values before, unless it is an insert · those after, unless a delete)…
@@ -12,13 +14,13 @@ import { codecOf } from "./Messages.ts"
 /** The kinds of changes, by their byte. */
 export const kinds = ["insert", "update", "delete"] as const
 
-/** Empty `rows` stand for a gap: the changes of the command are not recorded. */
+/** The rows that changed at one revision. Empty `rows` stand for a gap. */
 const run = struct({ revision: count, rows: bytes })
 export type Run = TypeOf<typeof run>
 
 /**
- * Changes of one table with the same columns, in order. Several transactions can share a revision.
- * A section without runs then marks the end of one of them.
+ * Consecutive changes of one table, during which its columns stay the same. If several transactions
+ * share a revision, a section without runs marks the end of one transaction.
  */
 const section = struct({ table: text, columns: list(text), runs: list(run) })
 export type Section = TypeOf<typeof section>
@@ -47,7 +49,7 @@ export const events = codecOf(format, event)
  */
 export const keyOf = (revision: number): bigint => (BigInt(revision + 1) << 12n) - 1n
 
-/** Returns the last revision that is complete with the chunk `key`. */
+/** Returns the last revision whose changes are all in the chunks up to `key`. */
 export const reachedBy = (key: bigint): number => Number((key + 1n) >> 12n) - 1
 
 /** The name of a table, and the columns that it had when a change was recorded. */
@@ -95,8 +97,9 @@ export interface Chunk {
 const pieceBytes = 128 << 10
 
 /**
- * The size limits of one recorded change, including the names of its table and columns, and of all
- * changes of a transaction. Larger ones would not fit into the history.
+ * `sectionBytesMax` limits one recorded change, including the names of its table and columns.
+ * `totalBytesMax` limits all changes of a transaction. Larger changes would not fit into the
+ * history.
  */
 const sectionBytesMax = answerBytesMax - 2 * pieceBytes
 const totalBytesMax = 2 * historyBytesMax
@@ -122,8 +125,8 @@ const withinLimits = (recorded: ReadonlyArray<Recorded>): ReadonlyArray<Recorded
 }
 
 /**
- * Encodes the changes of a transaction in pieces, in the format `chunks`. They carry the revision
- * 0, because the real one is known only when the command is applied.
+ * Encodes the changes of a transaction in pieces, in the format `chunks`. The changes carry the
+ * revision 0, because the real one is known only when the command is applied.
  */
 export const toPieces = (recorded: ReadonlyArray<Recorded>): ReadonlyArray<Uint8Array> => {
   const pieces: Array<Array<Section>> = []

@@ -1,4 +1,7 @@
-/** Hashes the rows that a transaction has read, so that a second run can be compared with them. */
+/**
+ * Hashes the rows that a statement has returned. If its transaction runs again, the hash shows
+ * whether the statement still returns the same rows.
+ */
 import { Buffer } from "node:buffer"
 import { createHash } from "node:crypto"
 import { Output } from "../../../layers/wire/MessageBytes.ts"

@@ -1,13 +1,16 @@
 /**
- * The limits of statements. Changing those of rows, bytes and batches changes how old logs replay.
+ * The limits of SQL databases. Logs up to feature level 3 contain statements, which run again when
+ * the log is replayed. So changing a limit on rows, bytes or batches can change their results.
+ *
+ * The *writer* is the SQLite process in which the leader runs writes.
  */
 
 /** The most rows that one statement returns. */
 export const rowsMax = 100_000
 
 /**
- * The most values that one request returns. The limit on bytes isn't enough, because a number takes
- * more memory than the bytes that it counts as.
+ * The most values that one request returns. A limit on bytes isn't enough, because a number counts
+ * as only a few bytes but takes more in memory.
  */
 export const answerValuesMax = 2 << 20
 
@@ -18,18 +21,24 @@ export const answerValuesMax = 2 << 20
 export const statementBytes = { min: 1 << 20, max: 32 << 20 } as const
 
 /**
- * The longest row up to feature level 4. It is also the largest result of a command from an old
- * log, and of a read that runs in the server's own thread.
+ * The most bytes of a row up to feature level 4. It also limits the result of a command in a log of
+ * statements, and of a read that runs in the server's own thread.
  */
 export const answerBytesMax = 8 << 20
 
-/** The most bytes that a commit returns. Sessions keep them, in case the client asks again. */
+/**
+ * The most bytes of results that a commit returns. The client's session keeps the results, in case
+ * the client repeats the request.
+ */
 export const resultBytesMax = 1 << 20
 
-/** The most values of a statement, as in SQLite. Many more would overflow the stack. */
+/** The most parameters of a statement, as in SQLite. Many more would overflow the stack. */
 export const valuesMax = 32_766
 
-/** The longest `create` or `alter`, because one entry of the log must hold the name of a table. */
+/**
+ * The most bytes of a `create` or `alter` statement. This bounds the length of a table's name,
+ * which must fit into one log entry.
+ */
 export const definitionBytesMax = 4 << 20
 
 /** The most statements of a batch. */
@@ -38,7 +47,10 @@ export const batchStatementsMax = 10_000
 /** The time limit of a migration, which may rebuild large tables, in milliseconds. */
 export const migrationMsMax = 600_000
 
-/** The time limit of a call of the writer that has no statement of a user, in milliseconds. */
+/**
+ * The time limit, in milliseconds, for Titan's own calls to a SQLite process, such as closing the
+ * writer. These calls run no statement of a user.
+ */
 export const briefCallMsMax = 10_000
 
 /** A request is given up after the writer or the log has failed this many times while it ran. */
@@ -75,7 +87,10 @@ export const historyBytesMax = 64 << 20
  */
 export const commandBytesMax = 32 << 20
 
-/** The most attempts of a transaction. More would not help, and each can make others wait. */
+/**
+ * The most attempts to run a transaction. More would not help, and each attempt can make other
+ * writes wait.
+ */
 export const transactionAttemptsMax = 10
 
 /**
@@ -84,7 +99,10 @@ export const transactionAttemptsMax = 10
  */
 export const keptBytesMax = 64 << 20
 
-/** How long other writes wait for the next statement of a long transaction, in milliseconds. */
+/**
+ * The time for which other writes wait for a transaction's next statement, in milliseconds, if the
+ * transaction holds them back without asking for the write lock (`lockHoldMs`).
+ */
 export const longHoldMs = 1000
 
 /**
@@ -94,14 +112,15 @@ export const longHoldMs = 1000
 export const reconnectMs = 1000
 
 /**
- * The `holdMs` with which a request asks for the write lock. A leader at feature level 4 makes
- * other writes wait for its maximum time instead.
+ * A request's `holdMs` says how long other writes wait for the transaction's next statement. This
+ * special value asks for the write lock. A leader at feature level 4 treats it as an ordinary
+ * `holdMs`, and lowers it to its own maximum.
  */
 export const lockHoldMs = 2 ** 31 - 1
 
 /**
- * The `holdMs` with which a request asks for a write lock that expires soon, unless the client
- * opens a subscription to keep it (`LockConnection.ts`).
+ * The special `holdMs` that asks for a write lock that expires soon. To keep that lock, the client
+ * must open a subscription (`LockConnection.ts`).
  */
 export const firstLockHoldMs = reconnectMs + 1
 
@@ -130,7 +149,8 @@ export const processIdleMs = 60_000
 export const migrationWaitMs = 5000
 
 /**
- * The longest wait of a server's own program for its migrations, unless it has set a deadline. On a
- * busy machine, an election and the start of SQLite take longer than a call's default deadline.
+ * The longest time that a call from the application inside a server waits for the migrations,
+ * unless the application has set a deadline. On a busy machine, an election and the start of SQLite
+ * take longer than a call's default deadline.
  */
 export const ownMigrationWaitMs = 60_000

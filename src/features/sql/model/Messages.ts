@@ -1,5 +1,7 @@
 /**
  * The messages of a database. Each format declares a type and its encoding (`wire/Encoding.ts`).
+ * "The store" is the key-value store, and "level" means the cluster's feature level. A statement is
+ * *replayed* when a client sends it again to rebuild a transaction that the leader has rolled back.
  *
  * ```
  * command = 16 · Command | 17 · a command of the store, as bytes · Command
@@ -25,7 +27,10 @@ import {
 import { Input, malformed, Output } from "../../../layers/wire/MessageBytes.ts"
 import { value } from "./Values.ts"
 
-/** The result that a transaction's callback has seen. A replay must get the same result. */
+/**
+ * The result that the application got when a statement first ran. A replay of the statement must
+ * get the same result.
+ */
 const seen = struct({}, {
   digest: bytes,
   changes: count,
@@ -47,7 +52,10 @@ const statementOptions = {
 
 const statement = struct({ sql: text, values: list(value) }, {
   ...statementOptions,
-  /** The result gets `types`, and values beyond `names` belong to parameters without a name. */
+  /**
+   * Adds the columns' declared `types` to the result. It also allows more `values` than `names`;
+   * the extra values are bound to the parameters without a name.
+   */
   isTyped: flag,
   /**
    * The positions of the values that must stay real numbers although they are whole, such as 2.0.
@@ -71,7 +79,10 @@ const workOptions = {
   isUnchecked: flag
 }
 
-/** Statements of one transaction. Only tests and clients of level 3 use the time and the seed. */
+/**
+ * Statements of one transaction. `timeMs` and `seed` fix the results of SQL's time and random
+ * functions. Only tests and clients of level 3 use these two fields.
+ */
 const work = struct({ timeMs: count, seed: bytes, statements: list(statement) }, {
   ...workOptions,
   /**
@@ -79,13 +90,17 @@ const work = struct({ timeMs: count, seed: bytes, statements: list(statement) },
    * stream have left.
    */
   stream: struct({ changes: count, lastInsertRowid: value }),
-  /** A failure after other statements gets the outcome `Stopped`. Needs feature level 5. */
+  /**
+   * Asks for the outcome `Stopped` if a statement fails after others have run, so that the client
+   * gets their results. Needs feature level 5.
+   */
   keepsResults: flag
 })
 export type Work = TypeOf<typeof work>
 
 /**
- * The format of `Work` in logs of level 3. A command with a newer field must stay unreadable there.
+ * The format of `Work` in logs of level 3. It lacks the newer fields on purpose: servers of level 3
+ * can't read a command that has one, so newer servers must not read it either.
  */
 const workOfLevel3: Format<Work> = struct({
   timeMs: count,
@@ -94,8 +109,8 @@ const workOfLevel3: Format<Work> = struct({
 }, workOptions)
 
 /**
- * Describes the database in which a write was rehearsed (see `Rehearse`). Up to feature level 3, a
- * write conflicts unless the database still matches this description when it is applied.
+ * Describes the database in which a write had its trial run (`Rehearse`). Up to feature level 3,
+ * the write fails with `Conflict` unless the database still matches when the write is applied.
  */
 const proof = struct({
   /** A number that changes with the schema. */
@@ -104,7 +119,7 @@ const proof = struct({
   sqlite: count
 }, {
   /**
-   * Present for recursive statements, which might never end with other rows. The rehearsal shows
+   * Present for recursive statements, which might loop forever on other data. The trial run shows
    * only that they end at this revision, so the write conflicts at any other.
    */
   revision: count
@@ -181,17 +196,19 @@ export type Command = TypeOf<typeof command>
 
 const query = union({
   Read: struct({ statement }),
-  /** Runs statements and takes them back. Clients of level 3 send it before their writes. */
+  /**
+   * A trial run: runs statements and rolls them back. Clients of level 3 send it before a write.
+   */
   Rehearse: struct({ work }),
   /** Asks for the outcome of a slow query. */
   Fetch: struct({ ticket: text }),
   /** Asks for the revision, without waiting for a process. */
   Revision: struct({}),
   /**
-   * Runs reads on one state, which is `snapshot` or the latest. The first `repeated` statements
-   * have run before. `keeps` says whether the server keeps a snapshot for later reads. With
-   * `IfTaken`, it does so only if it needs one for these reads anyway. The reply is `Read` or
-   * `Again`.
+   * Runs several reads on one state of the database: the given `snapshot`, or else the latest
+   * state. The first `repeated` statements have already run in an earlier request. `keeps` says
+   * whether the server keeps a snapshot for later reads; `IfTaken` keeps one only if these reads
+   * need one anyway. The reply is `Read` or `Again`.
    */
   Reads: struct({ statements: list(statement), repeated: count, keeps: literals("Never", "IfTaken", "Always") }, {
     snapshot: text
@@ -200,17 +217,25 @@ const query = union({
 export type Query = TypeOf<typeof query>
 
 const subscription = union({
-  /** Delivers the changes of a table from revision `from`, which belongs to `clusterId`. */
+  /**
+   * Delivers a table's changes from revision `from`. `clusterId` names the cluster that issued that
+   * revision.
+   */
   Watch: struct({ table: text, from: count }, { clusterId: text }),
-  /** Delivers one of `exportHeads`, and then a SQLite file with all commands up to `revision`. */
+  /**
+   * Delivers a header (`exportHeads`), and then a SQLite file with all commands up to `revision`.
+   */
   Export: struct({ revision: count }),
-  /** Ties the write lock of the transaction with this turn to the subscriber's connection. */
+  /**
+   * Ties the write lock of the transaction with the id `turn` to the subscriber's connection. The
+   * lock expires soon after that connection closes.
+   */
   Lock: struct({ turn: version })
 })
 export type Subscription = TypeOf<typeof subscription>
 
 const result = struct({ columns: list(text), rows: list(list(value)), changes: count, lastInsertRowid: value }, {
-  /** The hash of the rows, for clients of level 3 and for streams. */
+  /** The hash of the rows, for clients of level 3 and for libSQL streams. */
   digest: bytes,
   /**
    * The positions of real numbers such as 2.0, which are encoded like integers (`wholeRealsOf`).
@@ -230,8 +255,8 @@ export const reasons = ["Statement", "Constraint", "Refused", "Limit", "TimeLimi
 const messageBytes = 400
 
 /**
- * A message that is padded or cut to a fixed length. Sessions evict results by size, so the size
- * must not depend on SQLite's wording.
+ * An error message that is padded or cut to a fixed length. Client sessions evict stored results by
+ * size, so the size must not depend on the wording of a server's SQLite version.
  */
 const fixedText: Format<string> = {
   write: (out, message) => {
@@ -242,7 +267,9 @@ const fixedText: Format<string> = {
   read: (input) => text.read(input).trimEnd()
 }
 
-/** `position` counts the statements. `code` is SQLite's extended result code, or 0. */
+/**
+ * `position` is the index of the failed statement. `code` is SQLite's extended result code, or 0.
+ */
 const failureFields = { reason: literals(...reasons), code: count, message: fixedText, position: count }
 const failure = struct(failureFields)
 export type Failure = TypeOf<typeof failure>
@@ -272,22 +299,25 @@ const outcome = union({
     isWrite: flag
   }),
   Failed: failure,
-  /** A statement has another result than the one that was seen. */
+  /** A replayed statement has a result that differs from its `seen`. */
   Conflict: struct({}),
-  /** The store has refused its command with this reply, so the statements were taken back. */
+  /** The store has refused its command with this reply, so the statements were rolled back. */
   StoreRefused: struct({ reply: bytes }),
   /** A statement that was sent as a read would write, so it has not run. */
   IsWrite: struct({}),
   /** The statement is still running. */
   Slow: struct({ ticket: text }),
-  /** The ticket is from another server, or has ended. */
+  /** The ticket in `Fetch` is from another server or has expired, so the client asks anew. */
   NoTicket: struct({}),
   /**
    * The transaction is open. With `isHeld`, other writes wait for it. After a `failure`, `skipped`
    * is the number of later statements that didn't run.
    */
   Open: struct({ turn: version, revision: count, results, isWrite: flag, isHeld: flag }, { failure, skipped: count }),
-  /** The leader has taken the statements back without a failure. The client sends all again. */
+  /**
+   * The transaction was rolled back although no statement failed. The client must send all of its
+   * statements again.
+   */
   Again: struct({}),
   /** The replies to a group. A transaction whose reply is empty or missing has had no effect. */
   Several: struct({ revision: count, replies: list(bytes) }),
@@ -296,7 +326,7 @@ const outcome = union({
    * of replayed statements, which carry `seen`.
    */
   Stopped: struct({ ...failureFields, results }),
-  /** The replies to `Reads`, up to the first new statement that has failed. */
+  /** The replies to `Reads`. They end at the first failed statement that is not `repeated`. */
   Read: struct({ revision: count, replies: list(bytes) }, {
     snapshot: text,
     /**
@@ -312,7 +342,7 @@ const plainKind = 16
 const jointKind = 17
 
 /**
- * The first byte of a reply to a request that was readable, as in
+ * The first byte of a reply if the server could decode the request. It must match
  * `services/machine/encoding/Reply.ts`.
  */
 const understood = 0
@@ -338,8 +368,9 @@ const plain = codecOf(plainKind, command)
 const joint = codecOf(jointKind, struct({ store: bytes, command }))
 
 /**
- * Tells all servers that their leader is about to hand over, so that they check their pages. It is
- * no `Command`, so it changes nothing at any feature level.
+ * Tells all servers that their leader is about to transfer the leadership, so that they verify the
+ * checksums of their pages. It doesn't decode as a `Command`, so it changes nothing at any feature
+ * level.
  */
 export const transferNotice = Uint8Array.of(254)
 

@@ -36,7 +36,7 @@ export interface DatabaseOptions {
    * minute. Other clients wait up to 5 seconds for a missing table or column.
    */
   readonly migrations?: string | URL | Readonly<Record<string, string>> | undefined
-  /** The size from which the database refuses writes that may need room. Default 10 GiB. */
+  /** The size at which the database starts to refuse writes that may grow it. Default 10 GiB. */
   readonly bytesMax?: number | string | undefined
   /** The longest time of a statement or batch, in milliseconds. Default 5,000. */
   readonly statementMsMax?: Durations.Ms | undefined
@@ -45,9 +45,10 @@ export interface DatabaseOptions {
   /**
    * The largest statement or batch, and the largest result. From 1 MiB to the default, 32 MiB.
    *
-   * Large requests wait for memory, while small ones pass. The leader admits a new write of over 1
-   * MiB only while it holds less than 64 MiB. Each server holds up to 96 MiB of request bodies that
-   * exceed 2 MiB, and refuses a further one after it has waited for 10 seconds.
+   * Servers limit the memory for large requests, so these may have to wait while small ones go
+   * ahead. The leader admits a new write of over 1 MiB only while it holds less than 64 MiB of
+   * requests. Each server holds up to 96 MiB of request bodies that exceed 2 MiB, and refuses a
+   * further one after it has waited for 10 seconds.
    *
    * A client's requests share one connection. So give large statements their own client, and a
    * longer `deadlineMs` on a slow network. A value near 32 MiB can block the server's thread for

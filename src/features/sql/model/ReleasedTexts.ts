@@ -1,4 +1,7 @@
-/** Recognizes the reasons of database errors that released servers send only as text. */
+/**
+ * Recognizes the reason for a database error by its message, because servers of released versions
+ * send no code for these reasons.
+ */
 import { phrases as ofEngine } from "../../../services/errors/ReleasedTexts.ts"
 
 /** Parts of error messages. Never change one, because released clients search for them. */
@@ -19,7 +22,7 @@ interface Received {
 
 export type Reason = "NoDatabase" | "UnusableFile" | "OverLimit" | "NeedsWriter" | "ReadOnly" | "LargeCommit"
 
-/** Decodes the reason of an error or outcome with which a server has answered for a database. */
+/** Returns the reason for an error or outcome that a server has sent, if it is a `Reason`. */
 export const databaseReason = ({ _tag, message = "", reason }: Received): Reason | undefined => {
   switch (_tag) {
     case "Malformed":

@@ -1,4 +1,4 @@
-/** The rows of results. Programs without Effect load this module. */
+/** Helpers for the rows of results. Programs that don't use Effect load this module too. */
 import type { Value } from "./Values.ts"
 
 /** Returns a row with its values by column. */

@@ -19,7 +19,10 @@ export const keywordOf = (sql: string): string => /^[a-z]*/i.exec(fromStatement(
 /** Returns true if a statement begins with a word that changes rows. */
 export const changesRows = (sql: string): boolean => /^(?:insert|update|delete|replace)$/.test(keywordOf(sql))
 
-/** Returns true if a statement begins with a word that usually reads. SQLite tells if it writes. */
+/**
+ * Returns true if a statement begins with a keyword that usually means a read. Only SQLite can tell
+ * for sure, because `with` and `pragma` can also write.
+ */
 export const mayRead = (sql: string): boolean => /^(?:select|with|values|explain|pragma)$/.test(keywordOf(sql))
 
 /**
@@ -28,7 +31,7 @@ export const mayRead = (sql: string): boolean => /^(?:select|with|values|explain
  */
 export const codeOf = (sql: string): string => sql.replace(quotedOrComment, " ")
 
-/** Returns a beginning of the text that contains all of its first statement. */
+/** Returns a prefix of `sql` that contains the whole first statement, and possibly more. */
 export const firstOf = (sql: string): string => {
   semicolon.lastIndex = 0
   for (let found; (found = semicolon.exec(sql)) !== null;) {
@@ -86,7 +89,7 @@ export const withStepCondition = (sql: string, condition: string): string => {
 export interface Placeholders {
   /** The number of values for `?` and `?1`. */
   readonly count: number
-  /** Names such as `:id`, with their first character. */
+  /** Names such as `:id`, including the prefix `:`, `@` or `$`. */
   readonly names: ReadonlyArray<string>
 }
 
@@ -102,7 +105,7 @@ export const placeholdersOf = (sql: string): Placeholders => {
   return { count, names: [...names] }
 }
 
-/** Returns a name as SQL writes it. */
+/** Quotes a name as a SQL identifier. */
 export const quoted = (name: string): string => `"${name.replaceAll("\"", "\"\"")}"`
 
 /**

@@ -15,8 +15,8 @@ export const ignoreSchemaErrors = (database: DatabaseSync): void => {
 }
 
 /**
- * Opens a connection that runs no statement of a program. It lacks the program's functions and
- * extensions, so it must not depend on the schema.
+ * Opens a connection for Titan's own use. It lacks the application's functions and extensions,
+ * which the schema may refer to, so it ignores errors in the schema.
  */
 export const openPlain = (path: string, options: { readOnly?: boolean; timeout?: number } = {}): DatabaseSync => {
   const database = new DatabaseSync(path, options)

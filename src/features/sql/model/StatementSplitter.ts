@@ -28,7 +28,7 @@ const trigger = /^(?:explain (?:query plan )?)?create (?:temp |temporary )?trigg
 /** The most words that the pattern `trigger` needs: `explain query plan create temp trigger`. */
 const headWords = 6
 
-/** Finds each statement when it is needed, because a long text would hold up the event loop. */
+/** Yields the statements lazily, because splitting a long text at once blocks the event loop. */
 export function* piecesOf(text: string): Generator<Piece> {
   let line = 1
   let lineBreak = text.indexOf("\n")
@@ -53,7 +53,7 @@ export function* piecesOf(text: string): Generator<Piece> {
     at = index + token.length
     if (token.startsWith("--") || (token.startsWith("/*") && !isOpenComment(token))) continue
     if (words === 0) from = index
-    // The statements of a trigger have semicolons, and only `; end ;` ends it.
+    // A trigger's body contains semicolons, so only `; end ;` ends a `create trigger`.
     if (token === ";" && (!trigger.test(head) || (beforeLast === ";" && last.toLowerCase() === "end"))) {
       yield* end(index, true)
     } else if (words++ < headWords) head += `${token} `

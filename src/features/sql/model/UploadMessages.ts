@@ -29,5 +29,8 @@ export const isUpload = (encoded: Uint8Array): boolean => encoded[0] === kind
 export const uploadCommands = codecOf(kind, command)
 export const uploadReplies = codecOf(0, reply)
 
-/** Returns the folder with the uploads of a database, given its own or its writer's path. */
+/**
+ * Returns the folder with the uploads of a database. `path` is the database's file, with or without
+ * the suffix `-writer` under which the leader opens it for writes.
+ */
 export const uploadFolder = (path: string): string => `${path.replace(/-writer$/, "")}.uploads`

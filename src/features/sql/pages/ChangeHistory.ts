@@ -1,7 +1,10 @@
 /**
- * The recent changes of rows, for watches. They are in blocks, which a file keeps as a ring. Each
- * start writes the file anew from the snapshot and the log, so it needs no sync. From feature level
- * 6 on, most blocks are compressed with Brotli.
+ * Keeps the recently changed rows of a database, for watches. The changes of a revision arrive in
+ * one or more pieces, and each piece is stored as a *chunk* with an increasing key. Chunks are
+ * packed into blocks, and a file holds the blocks as a ring buffer.
+ *
+ * The file needs no sync, because the server rewrites it from the snapshot and the log at each
+ * start. From feature level 6 on, most blocks are compressed with Brotli.
  *
  * ```
  * block = (revision number · later pieces of that revision number · piece bytes)…
@@ -24,12 +27,15 @@ const blockBytes = 32 << 10
 const ringBytes = historyBytesMax + (16 << 20)
 
 /**
- * The bytes that are added to the size of each chunk when a read is limited, because a chunk takes
- * time to read, however small it is.
+ * `chunksAfter` counts each chunk as this many bytes larger than it is, because even a tiny chunk
+ * takes time to read.
  */
 const chunkCost = 256
 
-/** A larger transaction's changes aren't compressed, because that could delay a heartbeat. */
+/**
+ * The changes of a transaction are compressed only up to this size, because compressing more could
+ * delay a heartbeat.
+ */
 const compressibleBytesMax = 1 << 20
 
 const fastCompression = { params: { [constants.BROTLI_PARAM_QUALITY]: 1 } }
@@ -134,7 +140,10 @@ export class ChangeHistory {
     return this.#bytes
   }
 
-  /** Returns the bytes that `shorten` would free, or 0 if it would have to copy more than that. */
+  /**
+   * Returns the bytes that `shorten` would free, or 0 if it would copy at least as many as it
+   * frees.
+   */
   excessOver(bytesMax: number): number {
     const bytes = Math.max(this.#fileBytes, this.#bytes)
     return bytes > 2 * bytesMax ? bytes - bytesMax : 0
@@ -157,7 +166,7 @@ export class ChangeHistory {
     this.#blocks = this.#blocks.map((block, i) => contents[i] === undefined ? block : this.#store(block, contents[i]))
   }
 
-  /** Adds a block of a snapshot. */
+  /** Adds a finished block, and drops the oldest ones if the history becomes too large. */
   addBlock(span: Span, bytes: Uint8Array): void {
     const block = this.#store(span, bytes)
     this.#blocks.push(block)
@@ -200,7 +209,10 @@ export class ChangeHistory {
     return [...closed, inMemory({ key: this.last, previous: this.#beforeOpen }, this.#open[0] as Uint8Array)]
   }
 
-  /** Returns the chunks after `key`, until they have `bytesMin` bytes, and their size. */
+  /**
+   * Returns the chunks after the key `after`, and their total size. It stops once that size reaches
+   * `bytesMin`.
+   */
   chunksAfter(after: bigint, bytesMin: number): readonly [Array<Chunk>, number] {
     const found: Array<Chunk> = []
     let size = 0

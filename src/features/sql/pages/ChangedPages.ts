@@ -5,8 +5,8 @@
  * pages = (number u32 · checksum u32 · isNew u8 · (length u16 · offset u16 · bytes)… · 0 u16)…
  * ```
  *
- * Numbers are little-endian. The ranges of a new page apply to zeros, and all others to the page's
- * previous content. `checksum` is the one of the changed page.
+ * Numbers are little-endian. Each range of bytes overwrites a part of the page's previous content,
+ * or of a page of zeros if the page is new. `checksum` is the page's checksum after the change.
  */
 import { Buffer } from "node:buffer"
 import { crc32 } from "node:zlib"
@@ -23,8 +23,9 @@ const end = struct({ reply: bytes }, { size: count, freePages: count, isUnrecord
 export type End = TypeOf<typeof end>
 
 /**
- * `before` is the XOR of the previous checksums of the pages that are not new. With `isPacked`,
- * `pages` is added to `RecentBytes`, and `changes` is compressed in the format of that module.
+ * One log entry's share of a transaction. `changes` has the changed rows, for watches. `before` is
+ * the XOR of the checksums that the pages had before, leaving out new pages. With `isPacked`,
+ * `changes` is compressed by references to earlier bytes, including `pages` (`RecentBytes.ts`).
  */
 const part = struct({ pages: bytes, before: count, changes: list(bytes) }, { end, isPacked: flag })
 export type Part = TypeOf<typeof part>
@@ -34,7 +35,8 @@ export const parts = codecOf(1, part)
 export const emptyPart: Part = { pages: new Uint8Array(), before: 0, changes: [] }
 
 /**
- * SQLite leaves these bytes of the first page unused. Each server keeps the file's `Stamp` there.
+ * SQLite leaves these bytes of the first page unused. Each server keeps its file's *stamp* there:
+ * the log position of the last command that changed the file, and a checksum of all pages.
  */
 export const stampAt = 72
 export const stampBytes = 20

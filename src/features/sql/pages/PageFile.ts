@@ -4,7 +4,10 @@
  *
  * The first page has the file's `Stamp`, which names the last command that changed it. SQLite
  * recovers whole transactions after a power loss, so the stamp always tells where in the log the
- * file is.
+ * file is. The *ledger* (`PageLedger`) has the checksum that each page must have.
+ *
+ * A large transaction arrives in several log entries (*parts*). Until its last part, it is
+ * *unfinished*, and its pages are *staged*: stored, but hidden from readers.
  */
 import { Buffer } from "node:buffer"
 import { closeSync, fstatSync, openSync, statSync } from "node:fs"
@@ -55,26 +58,30 @@ export interface View {
    * does nothing, because the main file has it.
    */
   readonly readRecent: (number: number, target: Buffer) => void
-  /** Fills `target` with the pages of the unfinished transaction, from this position on. */
+  /** Fills `target` with staged pages. `position` counts them in the order of their staging. */
   readonly readStaged: (position: number, target: Buffer) => void
   readonly close: () => void
 }
 
 export class PageFile {
   /**
-   * Closing any descriptor of a file drops SQLite's locks on it in this process. So they stay open
-   * as long as the connections.
+   * These stay open as long as SQLite's connections, because closing any descriptor of a file drops
+   * all locks that this process holds on the file.
    */
   readonly descriptors: { readonly main: number; readonly wal: number; readonly index: number }
   readonly #path: string
   /**
-   * An open connection keeps SQLite from rebuilding the WAL's index. It also takes the write lock.
+   * A connection that stays open, so that SQLite doesn't rebuild the WAL's index. `#write` also
+   * uses it to take SQLite's write lock.
    */
   readonly #anchor: DatabaseSync
   readonly #wal: Wal
   /** Maps a page's number to its latest committed frame in the WAL, or to 0 if it has none. */
   #frameOf = new Uint32List()
-  /** The pages that checkpoints have moved into the main file, and that no check has read since. */
+  /**
+   * The pages that checkpoints have moved into the main file, and whose checksums have not been
+   * verified since.
+   */
   readonly moved = new Uint32List()
   readonly #clean = new Map<number, Buffer>()
   readonly #dirty = new Map<number, Buffer>()
@@ -160,7 +167,7 @@ export class PageFile {
     return this.#wal.frames === this.#wal.published
   }
 
-  /** True if one of the files was deleted or replaced, so that new connections miss it. */
+  /** True if one of the files was deleted or replaced, so that its path no longer leads to it. */
   get isDeleted(): boolean {
     return Object.values(this.descriptors).some((file, i) =>
       statSync(this.#path + ends[i], { throwIfNoEntry: false })?.ino !== fstatSync(file).ino
@@ -175,7 +182,7 @@ export class PageFile {
     return this.#dirty.get(number) ?? readPage(this.descriptors, number, this.#frameOf.get(number))
   }
 
-  /** Reads a page from the disk. Throws `Damaged` if it is not the one of the ledger. */
+  /** Reads a page from the disk. Throws `Damaged` if its checksum differs from the ledger's. */
   read(number: number, { checksums }: PageLedger): Buffer {
     const page = this.readUnverified(number)
     if (checksumOf(page) === checksums.get(number)) return page
@@ -226,7 +233,7 @@ export class PageFile {
     if (this.#staged.size > 0) this.#staged.clear()
   }
 
-  /** Ends the transaction, which `ledger` has applied. */
+  /** Commits the staged pages. The caller must already have applied the transaction to `ledger`. */
   commit(ledger: PageLedger): void {
     const isLarge = this.#stagedFrames > 0
     if (isLarge) {
@@ -236,7 +243,7 @@ export class PageFile {
     for (const [number, page] of this.#staged) this.#dirty.set(number, page)
     this.#staged.clear()
     this.#stagedFrames = 0
-    // The first page ends each transaction of the WAL, because it has the stamp.
+    // Write the first page in every transaction, because its stamp must be updated.
     if (!this.#dirty.has(1)) this.#dirty.set(1, this.#clean.get(1) ?? this.read(1, ledger))
     if (ledger.size < this.size) {
       for (const number of this.#dirty.keys()) if (number > ledger.size) this.#dirty.delete(number)

@@ -1,7 +1,7 @@
 /**
  * The replicated state of a database besides its pages: its version, and a checksum of each page.
- * Only the log decides it, so applying a command never depends on a file. The checksums tell a
- * server whether its own file is right.
+ * This state follows from the log alone, so applying a command never depends on a file. The
+ * checksums tell a server whether its own file is right.
  */
 import type { Buffer } from "node:buffer"
 import { isSame, type Version } from "../model/Messages.ts"
@@ -10,7 +10,7 @@ import { PageVersions } from "./PageVersions.ts"
 import { RecentBytes } from "./RecentBytes.ts"
 import { Uint32List } from "./Uint32List.ts"
 
-/** A command of the log. Both numbers are 0 before the first one. */
+/** The position of a command in the log. Both numbers are 0 before the first command. */
 export interface Position {
   readonly index: number
   readonly term: number
@@ -30,7 +30,7 @@ export const stampOf = (first: Buffer): Stamp => ({
   sum: first.readUInt32BE(stampAt + 16)
 })
 
-/** The parts of a transaction that has not ended yet. */
+/** A large transaction that arrives in several log entries (*parts*), before its last part. */
 export interface Staged {
   /** The version and the index of the latest part. */
   version: Version

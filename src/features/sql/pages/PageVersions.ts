@@ -3,7 +3,8 @@
  * those (`SharedPages.ts`).
  *
  * Consecutive pages form a slice. A slice's "name" is an object whose identity stays the same while
- * none of its pages changes. A "capture" takes the names of all slices when a snapshot begins.
+ * none of its pages changes. A "capture" takes the names of all slices when a snapshot begins. A
+ * page is "replaced" if it existed at the last capture and has changed since.
  */
 import { Uint32List } from "./Uint32List.ts"
 
@@ -31,7 +32,7 @@ export interface SliceName {
 export interface Captured {
   readonly committed: (slice: number) => SliceName | undefined
   readonly staged: (slice: number) => SliceName | undefined
-  /** Call it when the storage has got all pages. */
+  /** Call it once the snapshot's storage has received all pages of this database. */
   readonly onSaved: () => void
 }
 
@@ -47,7 +48,7 @@ export class PageVersions {
   /** The number of pages at the last capture, and in the latest snapshot. */
   #capturedSize = 0
   #savedSize = 0
-  /** The number of pages of the last capture that have changed since. */
+  /** The number of pages that existed at the last capture and have changed since. */
   #replaced = 0
   /** The sum of `#replaced` for earlier captures that have not become a snapshot. */
   #replacedEarlier = 0
@@ -82,7 +83,8 @@ export class PageVersions {
   }
 
   /**
-   * Records that the latest snapshot has `size` pages, although no capture has named its slices.
+   * Sets the size of the latest snapshot in pages, when the database opens or is restored. That
+   * snapshot's slices have no names, because this object hasn't captured them.
    */
   beginWith(size: number): void {
     this.#capturedSize = this.#savedSize = size

@@ -1,8 +1,10 @@
 /**
- * The latest bytes of a database's pages and recorded rows, from feature level 5 on. Most bytes of
- * a recorded row are among them: in the changed pages, in the row before its update, or in its
- * previous update. So the log refers to them, as LZ77 does. zlib's own window is too small for
- * that.
+ * The window of an LZ77-style compression for the changed rows that the log records for watches,
+ * from feature level 5 on. The window holds the latest bytes of changed pages and recorded rows.
+ *
+ * Most bytes of a recorded row are already in the window: in the changed pages, in the row before
+ * its update, or in its previous update. So the log stores references to those bytes. zlib's own
+ * window is too small for that.
  *
  * ```
  * packed = isDeflated u8 · length number · checksum number · steps

@@ -1,7 +1,9 @@
-/** A list of 32-bit numbers that grows by itself. It has one for each of millions of pages. */
+/** A growable list of 32-bit numbers, compact enough to hold one for each of millions of pages. */
 export class Uint32List {
   #all: Uint32Array
-  /** The number of positions up to the highest that was set. Lowering it leaves their values. */
+  /**
+   * The highest position that was set, plus one. Lowering it doesn't erase the values beyond it.
+   */
   length: number
 
   constructor(all = new Uint32Array()) {

@@ -27,7 +27,10 @@ export const readStampedPage = (files: Descriptors, number: number, frame: numbe
   return page
 }
 
-/** Reads a page and removes the file's stamp from it, so that it is the same on all servers. */
+/**
+ * Reads a page and zeroes Titan's stamp in it (the file's log position, kept in page 1), so that
+ * the page is the same on all servers.
+ */
 export const readPage = (files: Descriptors, number: number, frame: number, page = newPage()): Buffer => {
   unstamp(number, readStampedPage(files, number, frame, page))
   return page

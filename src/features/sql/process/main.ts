@@ -34,8 +34,8 @@ new Worker(
   { eval: true, execArgv: [] }
 ).unref()
 
-// Turn every exit into a kill. At a normal exit, the writer's connection would copy uncommitted
-// pages into the main file.
+// Turn every exit into a kill. At a normal exit, SQLite would checkpoint the connection that runs
+// the leader's writes, and so copy pages that the Raft log hasn't committed into the main file.
 process.on("exit", () => process.kill(process.pid, "SIGKILL"))
 
 // Write the cache of `NODE_COMPILE_CACHE` now. Node would write it only at a normal exit, which
@@ -84,7 +84,7 @@ for (;;) {
       const answer = message.canWait === true && spentMs > holdUpMs ? passedOver : timed(message)
       if (message.canWait === true) spentMs += answer.ms ?? 0
       send(output, answerToFrame(answer))
-      // Frees the rows that a large statement has passed to the recorder.
+      // Collect garbage after a slow call, to free the rows that it has recorded for watches.
       if ((answer.ms ?? 0) > 500) globalThis.gc?.()
     }
   }

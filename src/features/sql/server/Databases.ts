@@ -35,7 +35,10 @@ export interface Databases {
   readonly inThread: (directory: string) => Machines
   /** Applies the migrations. `local` is a client that asks only this server. */
   readonly migrate: (cluster: Client, local: Client) => Effect.Effect<void>
-  /** Returns, by name, what the program inside this server uses to reach the databases directly. */
+  /**
+   * Returns, for each database by name, the functions with which the application inside this server
+   * waits for the migrations and reads the local file.
+   */
   readonly own: (url: string, deadlineMs?: number) => ReadonlyMap<string, OwnDatabase>
 }
 

@@ -39,8 +39,8 @@ const phaseOf = ({ pages: { copy, ledger } }: Replica): Phase =>
 
 /**
  * Returns the hooks with which the node manages a database's disk space. `demandOf` claims no space
- * for a command in advance. Instead the writer checks the free space for each write, because only
- * the writer knows how many pages change.
+ * for a command in advance. Instead the leader's SQLite process checks the free space for each
+ * write, because only that process knows how many pages change.
  */
 export const diskUseOf = (replica: Replica, writes: Writes): DiskUse => ({
   demandOf: () => "None",

@@ -1,6 +1,6 @@
 /**
- * Reads, writes and removes the files of a database. Up to feature level 3, a snapshot has them as
- * they are:
+ * Reads, writes and removes the files of a database. Up to feature level 3, a snapshot contains
+ * these files byte for byte:
  *
  * ```
  * content = format u8 · index f64 · term f64 · main size f64 · main file · write-ahead log
@@ -22,7 +22,7 @@ const pieceBytes = 256 << 10
 
 /**
  * A restore syncs after this many bytes, because one long sync at its end would delay the syncs of
- * the log.
+ * the Raft log.
  */
 const unsyncedBytesMax = 16 << 20
 
@@ -154,7 +154,7 @@ export class Files {
     return Fs.existsSync(this.path)
   }
 
-  /** Deletes the database. The main file goes first, because SQLite ignores a log without it. */
+  /** Deletes the database. The main file goes first, because SQLite ignores a WAL without it. */
   remove(): Effect.Effect<void> {
     return Effect.andThen(this.unlink(this.path, ["", "-wal", "-shm", retired]), this.#syncDirectory())
   }

@@ -123,7 +123,8 @@ const answering = (
         : query._tag === "Reads"
         ? transactions.answer(query)
         : writes.rehearse(query.work)
-      // Whether a read gets a ticket depends on real time, so tests with tickets would not repeat.
+      // A slow read is answered with a ticket, with which the client fetches the result later.
+      // Simulations get no tickets, because these depend on real time and would not repeat.
       return options.isInThread === true ? answer : tickets.run(answer)
     })
   }
@@ -190,8 +191,8 @@ const make = Effect.fnUntraced(function*(options: Options) {
   })
   const health = new DatabaseHealth(replica, fork)
   let attached: NodeAccess | undefined
-  // A diverged server reads nothing locally. The client then asks the node, which refuses, and so
-  // the client goes on to another server.
+  // If this server's state has diverged from the cluster's, answer no local read. The client then
+  // sends the read to the node, which refuses it, and so the client goes on to another server.
   const onLocalReads = (read: LocalReads.Read): void =>
     options.onLocalReads?.((statement, minIndex) => attached?.hasDiverged() ? undefined : read(statement, minIndex))
   const hasDiverged = (): boolean => attached?.hasDiverged() === true

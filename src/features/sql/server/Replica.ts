@@ -1,6 +1,7 @@
 /**
- * One server's database. Its log has statements up to feature level 3, and pages from then on.
- * This module chooses the kind of replica that the log needs, and holds the readers of both.
+ * One server's copy of a database. Up to feature level 3, the log contains SQL statements, which a
+ * `StatementReplica` applies. From then on it contains changed pages, which a `PageReplica`
+ * applies. This module switches between the two, and holds the readers that both share.
  */
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -29,7 +30,10 @@ import * as SnapshotContent from "./replica/SnapshotContent.ts"
 import { Watches } from "./replica/Watches.ts"
 import { inProcess, inThread } from "./SqliteProcess.ts"
 
-/** Returns true for a SQLite file in WAL mode. Opening another one could change it. */
+/**
+ * Returns true for a SQLite file in WAL mode. It reads only the header, because opening a file in
+ * another mode with SQLite could change that file.
+ */
 const hasWal = (path: string): boolean => {
   const file = openSync(path, "r")
   const head = Buffer.alloc(19)
@@ -124,7 +128,7 @@ export class Replica {
 
   /**
    * Empties the WAL if it is long. A long WAL is costly, because a starting server reads all of it,
-   * and each new writer copies it.
+   * and the leader copies it each time it opens its connection for writes.
    */
   readonly shortenWal: Effect.Effect<void> = Effect.suspend(() =>
     this.pages.copy?.isWalLong === true ? this.pages.checkpoint : Effect.void
@@ -143,8 +147,9 @@ export class Replica {
   }
 
   /**
-   * See `Readers.readAtOnce`. Also returns `undefined` after an error of the file. The read then
-   * goes to a reader process, which reports the error.
+   * Runs a read in this thread if the statement is known to be quick. Returns `undefined`
+   * otherwise, and after an error of the file. The read then goes to a reader process, which
+   * reports the error.
    */
   readAtOnce(statement: Statement): Outcome | undefined {
     const head = this.current.show()
@@ -250,7 +255,10 @@ export class Replica {
 
   readonly snapshot: ReplicaKind["snapshot"] = Effect.flatMap(this.#allowed, ({ snapshot }) => snapshot)
 
-  /** Repeats a checkpoint that a read, a check of pages or a new writer has prevented. */
+  /**
+   * Retries a checkpoint while the WAL is long. A checkpoint can be blocked by a read, by a check
+   * of the pages, or by the leader opening its connection for writes.
+   */
   readonly #retryCheckpoint: Effect.Effect<void> = Effect.gen({ self: this }, function*() {
     const { pages } = this
     if (this.#parts.isInThread) return

@@ -6,8 +6,9 @@ import * as Effect from "effect/Effect"
 import type { LogUse } from "../../../services/machine/interface/DiskUse.ts"
 
 /**
- * A committed transaction is `Settling` until a checkpoint has moved it out of the WAL. A snapshot
- * would delay that checkpoint.
+ * The phase is `Changing` while the parts of a large transaction arrive. After the commit, it is
+ * `Settling` until a checkpoint has moved the pages out of the WAL. A snapshot would delay that
+ * checkpoint.
  */
 export type Phase = "Changing" | "Settling" | "Idle"
 
@@ -35,6 +36,6 @@ const untilIdle = Effect.fnUntraced(function*(phase: () => Phase, log: () => Log
   }
 })
 
-/** See `DiskUser.delaySnapshot`. */
+/** Returns an effect that waits for a better moment for a snapshot, or `undefined` for no wait. */
 export const delaySnapshot = (phase: () => Phase, log: () => LogUse): Effect.Effect<void> | undefined =>
   phase() === "Changing" && log().bytes >= largeLogBytes ? untilIdle(phase, log) : undefined

@@ -23,7 +23,7 @@ import { processIdleMs } from "../model/Limits.ts"
 import { open, type Opened, type Opening, type Role } from "../process/ConnectionKinds.ts"
 import { source } from "./ProgramSource.ts"
 
-/** A call has failed because of the host, such as a full disk, and not because of its statement. */
+/** A call has failed because of its environment, such as a full disk, and not its statement. */
 export class HostError extends Data.TaggedError("HostError")<Trouble> {}
 
 /** The time limit of a call. `onTime` gets the time that it has taken. */
@@ -53,7 +53,10 @@ export type MakeHost = <R extends Role>(opening: () => Opening<R>) => Host<R>
 const toEffect = (answer: Answer): Effect.Effect<never, HostError> =>
   "trouble" in answer ? Effect.fail(new HostError(answer.trouble)) : Effect.succeed(answer.value as never)
 
-/** Runs calls synchronously, so simulations repeat unless a statement nears its time limit. */
+/**
+ * Runs calls synchronously in this thread, so that simulations are deterministic. The exception is
+ * a statement that takes about as long as its time limit.
+ */
 export const inThread: MakeHost = (opening) => {
   let opened: Opened<Role> | undefined
   const target = (): object => opened ??= open(opening())
@@ -116,8 +119,8 @@ class Process {
     const folder = dirname(opening.options.path)
     // The server's options, such as a debugger's port or preloaded modules, are not for SQLite.
     const env = { ...process.env, NODE_OPTIONS: "", SQLITE_TMPDIR: folder }
-    // Limit the writer's young generation. Otherwise the rows of a large statement would make V8
-    // reserve 128 MiB for it.
+    // Limit V8's young generation in the process that runs the leader's writes. Otherwise the rows
+    // of a large statement would make V8 reserve 128 MiB for that generation.
     const flags = opening.role === "Writers" ? ["--max-semi-space-size=8", "--expose-gc"] : []
     const child = spawn(process.execPath, [...flags, "--no-warnings", "--eval", loader], {
       cwd: folder,
@@ -139,8 +142,8 @@ class Process {
     child.stdin?.end(source)
     this.#write(child, toFrame(withCall(opening, undefined)))
     // Put a dummy call first, whose answer shows that the connection is open. Only then does the
-    // time limit of the first real call begin. The start has its own limit, except in the writer
-    // for old logs, which may have to recover a long WAL first.
+    // time limit of the first real call begin. The start has its own limit, except in the role
+    // `Statements` (for logs up to feature level 3), which may have to recover a long WAL first.
     const late = opening.role === "Statements" ? undefined : setTimeout(onEnd, startMs, "it did not start in time")
     this.waiting.unshift({ call: { method: "toString", values: [] }, resume: () => clearTimeout(late) })
     return child

@@ -1,7 +1,10 @@
 /**
- * The commands that a leader has appended since its writer got a new WAL. Each builds on the pages
- * of the one before. If one takes no effect, the writer has pages that the log will never have: the
- * chain is broken.
+ * The commands that a leader has appended since it last reset its *writer*, the SQLite process that
+ * runs writes ahead of the log. Each command carries changed pages, builds on the pages of the one
+ * before, and has a higher *serial* number.
+ *
+ * If a command takes no effect, the writer has pages that the log will never have. The chain is
+ * then *broken*.
  */
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"

@@ -8,9 +8,9 @@ import type { State } from "./LeaderState.ts"
 import { asksForLock, type Request } from "./WriteQueue.ts"
 
 /**
- * Commits are held back only after this many in a row had another transaction waiting for the lock.
- * With fewer callers, holding back would only add delay: all of them would soon be waiting for
- * their own commits, and none would be left to join the batch.
+ * A commit is held back only after this many consecutive commits have each had another transaction
+ * waiting for the lock. With few clients, holding back would only add delay: all of them would soon
+ * be waiting for their own commits, and none would be left to join the batch.
  */
 const streakMin = 8
 
@@ -22,8 +22,9 @@ const pauseMsMax = 4
 const isSuccessor = (request: Request | undefined): boolean => request?.run.isTentative === true && asksForLock(request)
 
 /**
- * Returns true if another transaction is waiting for the lock, and accepts tentative results. It
- * can then run before the previous commit is in the log.
+ * Returns true if another transaction is waiting for the lock, and accepts results that the log
+ * hasn't committed yet (`isTentative`). That transaction can run before the previous commit is in
+ * the log.
  */
 export const hasSuccessor = ({ running, waiting }: State): boolean =>
   isSuccessor(running.at(-1)) || isSuccessor(waiting.front[0]) || isSuccessor(waiting.latest?.request)

@@ -1,6 +1,10 @@
 /**
- * The work of a database's leader in one term. It lets the writer run each request once, and
- * appends the changed pages to the log. `LeaderStep.ts` decides which work comes next.
+ * The work of a database's leader in one term. The *writer*, a SQLite process, runs each request
+ * once, and the leader appends the changed pages to the log. `LeaderStep.ts` decides which work
+ * comes next.
+ *
+ * The writer runs ahead of the log, so each appended command builds on the one before
+ * (`CommandChain`). If one takes no effect, the chain is *broken*, and the writer must be reopened.
  */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
@@ -103,8 +107,9 @@ export class DatabaseLeader {
   add(request: Request): void {
     const { node } = this.#parts
     if (request.store === undefined) return void this.events.send({ _tag: "Arrived", request })
-    // Check the store's conditions first. If the store refused the command later, the writer would
-    // have to discard its WAL, and run the later requests again.
+    // The request also has a command for the key-value store, so check that command's conditions
+    // first. If the store refused the command later, the writer would have to discard its WAL, and
+    // run the later requests again.
     const ask = (query: Uint8Array) => Effect.orElseSucceed(node.askStore(query), () => Reply.unreadable)
     const checked = Effect.map(precheck(ask, request.store), (reply) => {
       if (reply !== undefined) request.reply = replies.encode({ _tag: "StoreRefused", reply })
@@ -179,8 +184,9 @@ export class DatabaseLeader {
     this.events.send({ _tag: "PassedOn" })
     const append = chain.end(request.append, part, store, request.old !== undefined)
     this.#commits.add(append, hasSuccessor(this.events.state))
-    // Append a commit with keys or jobs at once. If the store refuses it, all transactions that the
-    // writer has run after it are lost too, and holding it back would add to those.
+    // If the commit includes a command for the key-value store, append it at once. Should the store
+    // refuse it, the transactions that the writer has run since are lost too, and holding the
+    // commit back would let more of them run.
     if (store !== undefined) this.#commits.flush()
   }
 
@@ -190,9 +196,9 @@ export class DatabaseLeader {
   }
 
   /**
-   * Ends a request that has changed nothing. If it could have committed, it still gets a log entry.
-   * Another leader may have received a copy of the request, and the client's session then decides
-   * in the log which copy counts.
+   * Ends a request that has changed nothing. If the request asked for a commit, it still gets a log
+   * entry, because another leader may have run a duplicate of it. The first entry in the log then
+   * decides the result, through the client's session.
    */
   #endUnchanged(chain: CommandChain, request: Request, reply: Uint8Array, isCurrent: boolean): void {
     const canCommit = request.run.holdMs === undefined && request.old !== "Rehearsal"
@@ -202,7 +208,7 @@ export class DatabaseLeader {
 
   /**
    * Handles a statement that failed for a missing table while this server's migrations are pending.
-   * It runs once more after them. A second failure goes to the client.
+   * The statement runs once more after the migrations. A second failure goes to the client.
    */
   #endAtGate(chain: CommandChain, request: Request, gate: MigrationGate, reply: Uint8Array, isCurrent: boolean): void {
     if (request.hasAwaitedMigrations === true) return this.#endUnchanged(chain, request, gate.explain(reply), isCurrent)
@@ -242,8 +248,9 @@ export class DatabaseLeader {
     // Only these two values of `holdMs` keep the transaction open after a refused statement.
     // Clients of feature level 4 expect a refusal to end it.
     const outlastsRefusal = holdMs === lockHoldMs || holdMs === firstLockHoldMs
-    // If this commit fails, the failure needs no log entry to guard against a duplicate request.
-    // The request lacks the transaction's earlier statements, so a duplicate can't run it again.
+    // If the request has only the end of its transaction, a failed commit may leave the transaction
+    // open and needs no log entry. A duplicate of the request can't commit elsewhere, because it
+    // lacks the earlier statements.
     const commits = request.run.staysOpen === true && hasOnlyNewStatements(request)
     return {
       work,
@@ -259,8 +266,8 @@ export class DatabaseLeader {
 
   /**
    * Acts on the writer's answer to a request: appends its pages, retries it, or replies. `isLast`
-   * marks the last answer of a call. Only its transaction can still be open, because each new one
-   * ends the one before.
+   * marks the last answer of a batch. Only that answer's transaction can still be open, because
+   * each new transaction in the writer ends the one before.
    */
   #conclude(chain: CommandChain, request: Request, { open }: Task, answer: Answer, isLast: boolean): void {
     const { gate, replica } = this.#parts
@@ -346,15 +353,18 @@ export class DatabaseLeader {
   readonly #refuseAll: Effect.Effect<unknown> = Effect.sync(() => this.events.send({ _tag: "Stalled" }))
 
   /**
-   * Tries to hand the leadership to another server. If this one still leads, it refuses requests,
-   * unless `repaired` completes soon.
+   * Tries to transfer the leadership. If this server still leads afterwards, it refuses requests,
+   * unless `repaired` completes within `handOverMs`.
    */
   readonly #giveWay = Effect.fnUntraced(function*(this: DatabaseLeader, repaired: Effect.Effect<void>) {
     yield* this.#parts.handOver
     if ((yield* Effect.timeoutOption(repaired, handOverMs))._tag === "None") yield* this.#refuseAll
   })
 
-  /** Appends a transaction that no client has asked for, such as the conversion to pages. */
+  /**
+   * Appends a transaction that no client has asked for, such as the copy of the whole database that
+   * all servers get when the log changes from statements to pages.
+   */
   #sendOwn<E>(send: (chain: CommandChain) => Effect.Effect<void, E>): Effect.Effect<void, E> {
     return Effect.flatMap(
       this.#newChain,
@@ -425,8 +435,9 @@ export class DatabaseLeader {
   })
 
   /**
-   * Makes the writer take the time and the random numbers from each request, which needs a new
-   * writer. Clients of level 3 expect a write to get the same values as its rehearsal.
+   * Makes the writer take the time and the seed for random numbers from each request. The writer
+   * must reopen for that. Clients of feature level 3 send a trial run before a write, and expect
+   * both to get the same values.
    */
   useSeeds(): void {
     if (!this.#isSeeded) this.#writer.wear()

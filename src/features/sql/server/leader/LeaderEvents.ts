@@ -1,4 +1,8 @@
-/** Keeps the state of a database's leader, and performs the actions that need no writer. */
+/**
+ * Keeps the state of a database's leader, and passes events to its rules (`step`). It performs the
+ * resulting actions, except work for the *writer* (the SQLite process that runs writes), which it
+ * returns to the caller.
+ */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import type * as Fiber from "effect/Fiber"
@@ -88,8 +92,8 @@ export class LeaderEvents {
 
   wait(untilMs: number): Effect.Effect<void> {
     this.timer.arm(untilMs)
-    // After waking, wait for the end of the current event, so that all requests of one network
-    // message share a call of the writer.
+    // After waking, wait until the current I/O event is handled, so that all requests of one
+    // network message share a call of the writer.
     return Effect.andThen(this.#woken.await, endOfEvent)
   }
 
@@ -112,8 +116,9 @@ export class LeaderEvents {
   }
 
   /**
-   * Serves the subscription of the lock's owner. The stream sends one message, and ends when the
-   * owner no longer has the lock. If the subscriber disconnects first, its lock expires soon.
+   * Serves the subscription with which the owner of the write lock shows that it is connected. The
+   * stream sends one message, and ends when the owner no longer has the lock. If the subscriber
+   * disconnects first, its lock expires soon.
    */
   followOwner(turn: Version): Stream.Stream<Uint8Array> {
     const connected = Effect.acquireRelease(

@@ -1,4 +1,7 @@
-/** Decides which work the files of a database need before its leader can run requests. */
+/**
+ * Decides which work the files of a database need before its leader can run requests. The *writer*
+ * is the SQLite process in which the leader runs writes.
+ */
 
 /**
  * A writer is `Worn` if it must be reopened, as when its WAL is large. It still ends its open
@@ -9,9 +12,12 @@ export type WriterState = "Closed" | "Fresh" | "Worn"
 export interface Facts {
   /** False while this server's copy is missing, damaged or being rebuilt. */
   readonly hasFile: boolean
-  /** True until the log has given all servers the same pages. */
+  /**
+   * True if the servers' files may have different pages, as after a log of statements (up to
+   * feature level 3). The leader must then send its own pages to all.
+   */
   readonly needsConversion: boolean
-  /** True if the log has the first parts of a transaction, but not its end. */
+  /** True if the log has the first entries of a large transaction, but not its last one. */
   readonly hasStagedPages: boolean
   /**
    * True if this leader has an unbroken `CommandChain`, so its next command fits the log's pages.
@@ -25,8 +31,8 @@ export interface Facts {
 
 export type Phase =
   /**
-   * Stops the writer after this server's copy is lost. The writer has the file open, so its disk
-   * space wouldn't be freed.
+   * Stops the writer after this server's copy is lost. The file's disk space isn't freed while the
+   * writer has the file open.
    */
   | "ReleasingFile"
   /** Waits briefly for the file, and then tries to transfer the leadership. */
@@ -37,7 +43,7 @@ export type Phase =
    * Discards the pages of a partly appended transaction that will never end, to free their space.
    */
   | "DiscardingStaged"
-  /** Opens the writer, and probes it after a failure. */
+  /** Opens the writer. After a failure, it also runs a test statement there. */
   | "Opening"
   /**
    * Closes a worn writer without waiting for the next request. Its WAL may have filled the disk,

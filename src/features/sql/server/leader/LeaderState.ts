@@ -1,4 +1,10 @@
-/** The state, the events and the actions of a database's leader. `LeaderStep.ts` has its rules. */
+/**
+ * The state, the events and the actions of a database's leader. `LeaderStep.ts` has its rules.
+ *
+ * The *writer* is the SQLite process that runs writes ahead of the log. The leader appends the
+ * changed pages as commands, each with a higher *serial* number. A *turn* is the id of an open
+ * transaction.
+ */
 import type { Version } from "../../model/Messages.ts"
 import type { Facts, Phase } from "./LeaderPhase.ts"
 import * as WriteLock from "./WriteLock.ts"
@@ -16,8 +22,8 @@ export interface Reply {
   readonly request: Request
   readonly bytes: Uint8Array
   /**
-   * The serial of the latest command whose rows the reply may show. A final reply is held back
-   * until the log has that command.
+   * The serial of the latest command whose rows the reply may show. The reply is held back until
+   * that command is applied, unless the client accepts uncommitted rows (`isTentative`).
    */
   readonly serial: number
   /**
@@ -31,7 +37,10 @@ export interface Reply {
 
 export type Admission =
   | { readonly _tag: "Open" }
-  /** Requests for the lock wait in `postponed` until all `transfers` have ended. */
+  /**
+   * A transfer of leadership is planned. Requests for the write lock wait in `postponed` until
+   * `transfers`, the number of planned transfers, is back at 0.
+   */
   | { readonly _tag: "Draining"; readonly transfers: number; readonly postponed: ReadonlyArray<Request> }
 
 /**

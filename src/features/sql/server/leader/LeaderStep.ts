@@ -1,6 +1,8 @@
 /**
- * The rules of a database's leader, as a pure function. Each request ends once, only the owner of
- * the lock runs while it is held, and no final reply leaves before the log has the rows it shows.
+ * The rules of a database's leader, as a pure function. The *writer* is the SQLite process that
+ * runs the requests. The rules ensure three things. Each request ends once. While the write lock is
+ * held, only its owner's requests run. No reply is sent before the log has committed the rows that
+ * it shows, unless the client accepts tentative replies.
  */
 import { failuresMax, lockHoldMs } from "../../model/Limits.ts"
 import { isSame, type Version } from "../../model/Messages.ts"
@@ -67,7 +69,10 @@ const onArrived = (state: State, request: WriteQueue.Request): Step => {
   return lock._tag === "Held" && !WriteQueue.isEmpty(state.waiting) ? to(next) : to(next, wake)
 }
 
-/** Takes the requests for the lock out of the queue before a transfer. Other writes go on. */
+/**
+ * Before a transfer of leadership, takes the requests for the write lock out of the queue. Other
+ * writes go on.
+ */
 const postpone = (state: State): State => {
   const { admission } = state
   if (admission._tag === "Open") return state
@@ -101,16 +106,16 @@ const serve = (state: State, { hasChain, writer }: FileFacts): Step => {
     lock: lock._tag === "Held" ? { ...lock, turn: undefined, next: undefined, answered: undefined } : free,
     waiting: { front: all.slice(requests.length) },
     running: requests,
-    // A request that has failed too often also counts as a failure of the writer. The next step
-    // then probes the writer, because the request may not be to blame.
+    // A request that has failed too often also counts as a failure of the writer. The leader then
+    // reopens the writer and runs a test statement, because the request may not be to blame.
     failures: state.failures + Number(first.failures >= failuresMax)
   }
   return to(next, { _tag: "Run", requests, isContinued })
 }
 
 /**
- * Removes the first `count` running requests. If the lock's owner had a request running, that was
- * the first of them, so the lock is freed.
+ * Removes the first `count` running requests. If the lock's owner has a request running, that
+ * request is the first one, so removing it frees the lock.
  */
 const leave = (state: State, count: number): State => {
   const next = { ...state, running: state.running.slice(count) }
@@ -174,7 +179,7 @@ const onConfirmed = (state: State, reply: Reply, isLeader: boolean, nowMs: numbe
 
 /**
  * Called when the log will never get some of the writer's pages. Drops the unsent replies that may
- * show those rows, and queues their requests again.
+ * show rows from those pages, and queues their requests again.
  */
 const onBroken = (state: State): Step => {
   const lost = state.replies.filter(({ serial }) => serial > state.applied)

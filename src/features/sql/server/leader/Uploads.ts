@@ -76,7 +76,10 @@ export class Uploads {
     return join(uploadFolder(this.#parts.path), id)
   }
 
-  /** An upload must leave the room that the node keeps for its log, snapshots and deletes. */
+  /**
+   * Returns a refusal if `bytes` more would use up the disk space that the node reserves for its
+   * log, its snapshots and commands that delete data.
+   */
   #checkDisk(bytes: number): UploadReply | undefined {
     const { bavail, bsize } = statfsSync(dirname(this.#parts.path))
     const { heldBytes = 0, reserveBytes = 0 } = this.#parts.node.disk?.budget() ?? {}

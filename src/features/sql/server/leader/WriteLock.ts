@@ -1,6 +1,7 @@
 /**
  * The write lock of a database. A turn is an id for an open transaction. Each reply to the lock's
- * owner has a new turn, which the owner sends with its next request.
+ * owner has a new turn, which the owner sends with its next request. The writer is the SQLite
+ * process that runs the requests.
  */
 import { lockHoldMs, migrationMsMax, reconnectMs } from "../../model/Limits.ts"
 import { isSame, type Version } from "../../model/Messages.ts"
@@ -47,8 +48,8 @@ export const free: Free = { _tag: "Free" }
 
 /**
  * The range to which a request's `holdMs` is clamped. That is how long other writes wait for the
- * owner's next statement. `transaction` and clients of feature level 4 use such short holds. The
- * range doesn't apply to an owner that asks for the full lock (`lockHoldMs`).
+ * owner's next statement. The client's `transaction` method and clients of feature level 4 use such
+ * short holds. The range doesn't apply to an owner that asks for the full lock (`lockHoldMs`).
  */
 const holdMsMin = 500
 const holdMsMax = 5000

@@ -1,4 +1,7 @@
-/** The requests that wait for the writer, in the order of their arrival. A queue is immutable. */
+/**
+ * The requests that wait for the *writer*, the SQLite process in which the leader runs writes. They
+ * are in the order of their arrival. A queue is immutable.
+ */
 import type { EarlyCommand } from "../../../../services/machine/interface/EarlyWork.ts"
 import type { Run } from "../../model/Messages.ts"
 
@@ -7,7 +10,7 @@ export interface Request extends Pick<EarlyCommand, "append" | "answer" | "isAwa
   readonly store?: Uint8Array | undefined
   /** The kind of request, if a client of feature level 3 has sent it. */
   readonly old?: "Write" | "Rehearsal"
-  /** Its reply, if that is decided without the writer. */
+  /** The request's reply, if it is already decided, so that the writer needn't run the request. */
   reply?: Uint8Array
   /** The number of attempts that have failed because of the writer or the log. */
   failures: number

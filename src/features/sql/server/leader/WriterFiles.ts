@@ -1,4 +1,7 @@
-/** The leader's side of its writer: the process, and the files that it works on. */
+/**
+ * Manages the *writer*, the SQLite process in which the leader runs writes ahead of the Raft log.
+ * The writer opens the server's main file under a second name, so it has a WAL of its own.
+ */
 import * as Effect from "effect/Effect"
 import { readFileSync } from "node:fs"
 import { type FileHandle, open } from "node:fs/promises"
@@ -28,7 +31,7 @@ export class WriterFiles {
   /** The name under which the writer opens the file. */
   readonly #name: string
   readonly #now: () => number
-  /** The time of the latest check of the writer's WAL. */
+  /** The time at which the writer last verified its WAL. */
   #checkedAtMs = 0
   /**
    * The time limit for opening the writer. It grows after a timeout, because a schema can take as
@@ -78,7 +81,9 @@ export class WriterFiles {
     }
   )
 
-  /** Frees the room of the writer's WAL, and keeps the process. */
+  /**
+   * Closes the writer's connection, which frees its WAL's disk space. The process keeps running.
+   */
   readonly close: Effect.Effect<void, HostError> = Effect.suspend(() => {
     this.#forget()
     return this.#host.call("close", [], { limitMs: briefCallMsMax })
@@ -91,8 +96,9 @@ export class WriterFiles {
   }
 
   /**
-   * Syncs the WAL in small steps. The system would otherwise write gigabytes of it at once,
-   * and the log would wait for that. Returns the function that ends the syncs.
+   * Syncs the writer's WAL in small steps. The operating system would otherwise write gigabytes of
+   * it at once, and the syncs of the Raft log would wait for that. Returns the function that ends
+   * the syncs.
    */
   #syncSteadily(): () => void {
     const wal = this.#wal
@@ -146,7 +152,7 @@ export class WriterFiles {
     () => this.#host.call("next", [], { limitMs: briefCallMsMax })
   )
 
-  /** The position of the task during which `run` has failed. */
+  /** The index of the task that was running when `run` failed. The writer notes it in a file. */
   get position(): number {
     return orUndefined(() => new Uint32Array(new Uint8Array(readFileSync(`${this.#name}-task`)).buffer)[0]) ?? 0
   }

@@ -1,4 +1,8 @@
-/** Connects the leader's writer with the node, which keeps and makes room on the disk. */
+/**
+ * Manages the disk space ("room") of the *writer*, the SQLite process in which the leader runs
+ * writes. It tells the writer how much space it may use, and has the node free space when a write
+ * doesn't fit.
+ */
 import * as Effect from "effect/Effect"
 import type { NodeAccess } from "../../../../services/machine/interface/EarlyWork.ts"
 import type { Task } from "../../engine/Writer.ts"

@@ -1,4 +1,7 @@
-/** Passes the writes of clients to the `DatabaseLeader`, also those of feature level 3. */
+/**
+ * Passes the writes of clients to the `DatabaseLeader` of the current term. It also translates the
+ * writes of old clients, at feature level 3.
+ */
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -29,7 +32,8 @@ import { removeUploads, Uploads } from "./Uploads.ts"
 const voided = Uint8Array.of(255)
 
 /**
- * Clients of level 3 put this schema number into the proof of a command that must change nothing.
+ * A client of level 3 sends each write with the schema number that it expects (`proof.schema`). It
+ * sends this number if the command must change nothing.
  */
 const noSchema = Number.MAX_SAFE_INTEGER
 
@@ -44,7 +48,8 @@ export class Writes implements EarlyWork {
   #serial = 0
   /**
    * Returns an effect that waits for the open read transactions before a transfer of leadership.
-   * They can't go on afterwards, because clients reach only the leader's snapshots.
+   * Each reads from a SQLite snapshot on this server, which its client can't reach once another
+   * server leads.
    */
   drainReads: EarlyWork["drain"] = () => undefined
 
@@ -64,8 +69,8 @@ export class Writes implements EarlyWork {
   readonly resign: Effect.Effect<unknown> = Effect.suspend(() => this.#lead?.resign ?? Effect.void)
 
   /**
-   * Tells all servers to check their pages before a transfer, and waits for this server's check.
-   * The followers check at the same time, so they finish at about the same time.
+   * Before a transfer of leadership, tells all servers to verify the checksums of their pages. It
+   * waits only for this server's check, because the followers finish at about the same time.
    */
   readonly beforeTransfer = (): Effect.Effect<unknown> | undefined => {
     const { node, pages: { checks } } = this.#parts.replica

@@ -1,6 +1,7 @@
 /**
- * Gives all servers the leader's file, when the log changes from statements to pages. Their files
- * have the same rows then, but not the same pages.
+ * Sends the leader's file to all servers when the log changes from SQL statements (up to feature
+ * level 3) to changed pages. At that point, the servers' files have the same rows, but not the same
+ * pages.
  */
 import * as Effect from "effect/Effect"
 import { Buffer } from "node:buffer"
@@ -34,7 +35,7 @@ const adapt = (first: Buffer): number => {
 
 const copyOf = (path: string): string => `${path}-converted`
 
-/** Removes the copy that a leader has left by a crash. */
+/** Removes the temporary copy that `convert` leaves behind if the server crashes. */
 export const removeCopy = (path: string): void => {
   for (const end of ["", "-journal"]) rmSync(copyOf(path) + end, { force: true })
 }

@@ -1,6 +1,7 @@
 /**
- * A database whose log has statements, as up to feature level 3. The log and the snapshots are the
- * truth: the file only saves the time to rebuild it from them.
+ * A server's copy of a database whose log contains SQL statements, as up to feature level 3. Each
+ * server runs them in its own *writer*, a SQLite process. The log and the snapshots are the source
+ * of truth; keeping the file only saves the time to rebuild it from them.
  */
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -42,7 +43,10 @@ export class StatementReplica implements ReplicaKind {
   state: State = { revision: 0, schema: 0, bytes: 0 }
   /** The last command that the node has applied. */
   position = beginning
-  /** Closed while commands are applied, because a checkpoint must not run between their calls. */
+  /**
+   * Closed while commands are applied. That can take several calls to the writer, and a checkpoint
+   * must not run between those calls.
+   */
   readonly #idle = Latch.makeUnsafe(true)
   readonly #files: Files
   /** The connection that reads the history of changes for watches. It is opened on first use. */
@@ -143,8 +147,9 @@ export class StatementReplica implements ReplicaKind {
   }
 
   /**
-   * Gives the file to `pages`, which keeps it until the leader's pages have replaced all of its
-   * own. Readers and a running snapshot go on. `onSwitch` runs at the moment of the change.
+   * Hands the file over to `pages`, the replica for a log of pages. That replica uses the file
+   * until the leader has sent its own pages to replace it. Reads and a running snapshot continue.
+   * `onSwitch` runs at the moment of the handover.
    */
   convertTo(pages: PageReplica, onSwitch: () => void): Effect.Effect<void> {
     return Effect.gen({ self: this }, function*() {
@@ -215,8 +220,9 @@ export class StatementReplica implements ReplicaKind {
   }
 
   /**
-   * Prepares to restore a snapshot at `position`. Keeps the file if it has applied that command and
-   * has the results of all later ones. Otherwise removes the file, and returns true.
+   * Prepares to restore a snapshot at `position`. Keeps the file and returns false if the file has
+   * applied the command at `position`, and has stored the results of all commands that it applied
+   * later. Otherwise removes the file, and returns true.
    */
   #makeRoom(position: Position): Effect.Effect<boolean> {
     return Effect.gen({ self: this }, function*() {
@@ -290,8 +296,8 @@ export class StatementReplica implements ReplicaKind {
   }
 
   /**
-   * See `StateMachine.patienceMs`. It allows for a long migration while commands are applied,
-   * because another leader would need just as long.
+   * The time for which a leader may be stuck applying commands (`StateMachine.patienceMs`). It
+   * allows for a long migration, because another leader would need just as long.
    */
   get patienceMs(): number {
     return this.#idle.isOpen() || this.#problems.size > 0 ? 0 : 2 * migrationMsMax

@@ -1,7 +1,7 @@
 /**
- * Lets requests wait for the migrations of one server. Calls of the program inside that server
- * always wait. Other clients may run an earlier program, so they wait only if a table or column is
- * missing.
+ * Lets requests wait for the migrations of one server. Calls from the application inside that
+ * server always wait. Other clients may run an earlier version of the application, so they wait
+ * only if a table or column is missing.
  */
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
@@ -80,7 +80,7 @@ export class MigrationGate {
     })
   }
 
-  /** Waits for the migrations for at most `migrationWaitMs`, on behalf of any other client. */
+  /** Waits for the migrations for at most `migrationWaitMs`. Clients outside this server use it. */
   readonly settled: Effect.Effect<void> = Effect.suspend(() =>
     this.#ended.isOpen() ? Effect.void : Effect.asVoid(Effect.timeoutOption(this.#ended.await, migrationWaitMs))
   )

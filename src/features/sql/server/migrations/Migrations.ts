@@ -1,6 +1,7 @@
 /**
- * Applies the missing migrations of a database, as a client. Each is one command together with its
- * row in `titan_migrations`, so the primary key lets only one of all servers' attempts succeed.
+ * Applies the missing migrations of a database through an ordinary client. Each migration and the
+ * insert of its row into `titan_migrations` form one command. So if several servers try the same
+ * migration, the table's primary key lets only one succeed.
  */
 import * as Clock from "effect/Clock"
 import * as Data from "effect/Data"
@@ -11,7 +12,7 @@ import type { Database } from "../../client/Service.ts"
 import { fromStatement } from "../../model/SqlText.ts"
 import { isBefore, type Migration } from "./MigrationFiles.ts"
 
-/** Trying again would not help. The message names the file, and says what to do. */
+/** A failure that no retry can fix. The message names the file, and says what to do. */
 export class MigrationFailed extends Data.TaggedError("MigrationFailed")<{ readonly message: string }> {}
 
 export interface Parts {
@@ -23,7 +24,7 @@ export interface Parts {
   readonly onDelay?: (reason: string) => void
 }
 
-/** The checksums by name. */
+/** The checksums of the applied migrations, by name. */
 type Applied = ReadonlyMap<string, string>
 
 const createTable = `create table if not exists titan_migrations (

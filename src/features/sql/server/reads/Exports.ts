@@ -90,7 +90,10 @@ export class Exports {
     return Stream.concat(Stream.succeed(exportHeads.encode({ revision, bytes: size })), pieces(file))
   })
 
-  /** Returns a message of `exportHeads`, and then a file with at least this revision. */
+  /**
+   * Streams a header with the revision and the size, and then a SQLite file that has at least
+   * `minRevision`.
+   */
   send(minRevision: number): Stream.Stream<Uint8Array, SubscriptionFailed> {
     return Stream.unwrap(Effect.andThen(this.#turn, () => this.#copy(minRevision)))
   }

@@ -7,7 +7,10 @@ import type { Lent } from "../replica/ReadSnapshots.ts"
 import type { SizeLimit } from "../SizeLimit.ts"
 
 export interface LocalDatabase {
-  /** Takes a snapshot with at least `revision`. The caller must have checked the right to read. */
+  /**
+   * Opens a read transaction that sees at least `revision`. The caller must have checked that its
+   * client may read. With `isExtra`, the limit on the number of such snapshots doesn't apply.
+   */
   readonly snapshot: (revision: number, counters?: Counters, isExtra?: boolean) => Effect.Effect<Lent>
   /** Returns true if the feature level ensures that any leader understands `Work.keepsResults`. */
   readonly keepsResults: () => boolean
@@ -23,7 +26,7 @@ interface Parts {
   readonly hasDiverged: () => boolean
 }
 
-/** The longest wait until this server's file has a revision, in milliseconds. */
+/** The longest wait for this server's file to reach the requested revision, in milliseconds. */
 const catchUpMs = 2000
 const pollMs = 2
 

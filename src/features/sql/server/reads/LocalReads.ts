@@ -1,4 +1,7 @@
-/** Answers the stale reads of a server's own program from its file, without the node. */
+/**
+ * Answers stale reads from the application inside a server. They go straight to the server's file,
+ * and bypass the Raft node.
+ */
 import * as Effect from "effect/Effect"
 import type { Outcome, Statement } from "../../model/Messages.ts"
 import type { Replica } from "../Replica.ts"

@@ -1,6 +1,7 @@
 /**
  * Answers reads that must all see one state of the database, as in a batch or a transaction. They
- * take no lock. A snapshot needs a process, so a few reads first try without one.
+ * take no lock. A *snapshot* here is an open SQLite read transaction. It needs a separate process,
+ * so a request with few reads is first tried without one.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -38,8 +39,9 @@ interface Kept {
   readonly snapshot: Snapshot
   readonly expiry: Fiber.Fiber<unknown>
   /**
-   * True if its transaction has reached a write. A transfer doesn't wait for such a transaction,
-   * because the leader grants no lock before a transfer.
+   * True if the snapshot's transaction has come to a write, and so needs the write lock. A transfer
+   * of leadership doesn't wait for that transaction, because the leader grants no lock while it
+   * prepares the transfer.
    */
   readonly needsLock: boolean
 }
@@ -63,7 +65,10 @@ export class ReadTransactions {
   readonly #kept = new Map<string, Kept>()
   /** The number of running requests whose transactions keep their snapshot. */
   #running = 0
-  /** Limits the snapshots beyond `snapshotLimits.count`. Each lasts for one request. */
+  /**
+   * Limits the extra snapshots that are opened once `snapshotLimits.count` is reached. Each lasts
+   * for one request.
+   */
   readonly #extras = Semaphore.makeUnsafe(slowReadsMax)
 
   constructor(parts: Parts) {
@@ -85,8 +90,8 @@ export class ReadTransactions {
     let bytes = 0
     for (const [i, statement] of statements.entries()) {
       const nowMs = yield* Clock.currentTimeMillis
-      // Start the shared time limit only after the first new statement. That one has its own limit,
-      // and may have spent time waiting for a process.
+      // The statements after the first new one share one time limit, which starts here. The first
+      // new one has its own limit, and may have spent time waiting for a process.
       if (i === repeated + 1) endMs = nowMs + statementMsMax
       const reply = nowMs > endMs ? timeLimit(statementMsMax) : yield* read(statement, i < repeated)
       bytes += reply?.length ?? 0
@@ -148,8 +153,8 @@ export class ReadTransactions {
     const { keeps, snapshot: known } = query
     const lent = known === undefined ? yield* local.snapshot(revision) : this.#take(known)
     if (lent !== "TooMany") return yield* this.#answerFrom(lent, query, keeps !== "Never")
-    // There are too many snapshots, so lend one for this request only. The client then repeats its
-    // reads in each request, which delays no write.
+    // There are too many snapshots, so lend one for this request only. The client must then repeat
+    // its earlier reads in each request, but no write has to wait.
     return yield* this.#extras.withPermit(
       Effect.flatMap(local.snapshot(revision, undefined, true), (extra) => this.#answerFrom(extra, query, false))
     )

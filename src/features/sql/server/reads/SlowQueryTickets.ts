@@ -19,7 +19,7 @@ const keptMs = 15_000
 
 const ticketsMax = 10_000
 
-/** The memory for answers that their clients have not fetched yet. */
+/** The most bytes of answers that are kept until their clients fetch them. */
 const unfetchedBytesMax = 128 << 20
 
 const noRoom = failed("Limit", "too many large results are waiting on this server; try again, and send fewer at once")

@@ -1,7 +1,8 @@
 /**
- * Limits SQLite's write-ahead log. SQLite begins that log anew only after a checkpoint during which
- * no read has an older state, and a steady stream of slow reads never leaves such a moment. So when
- * the log is long, new reads in processes wait for the running ones and for a checkpoint.
+ * Limits the size of SQLite's write-ahead log (WAL). A checkpoint can empty the WAL only if no
+ * running read uses an older state, and a steady stream of slow reads never leaves such a moment.
+ * So when the WAL is long, new reads in the reader processes *pause* until the running reads have
+ * ended and a checkpoint has run.
  */
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
@@ -12,7 +13,10 @@ import * as Latch from "effect/Latch"
  */
 export const pauseBytes = 64 << 20
 
-/** The longest wait for the writer, which may be running a migration. */
+/**
+ * The longest time that paused reads wait for the checkpoint. The checkpoint can be stuck behind a
+ * long migration.
+ */
 const checkpointMsMax = 2000
 
 export class Checkpoints {

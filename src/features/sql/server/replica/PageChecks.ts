@@ -3,9 +3,11 @@
  * it reads, so a leader with a damaged page could compute a wrong write, and all servers would
  * store it.
  *
- * A server verifies a page when it changes it, copies it into a snapshot, or has moved it by a
- * checkpoint. The writer verifies its WAL when it opens, and at a write 10 minutes after its last
- * check. Before a planned transfer, the leader waits up to 3 seconds for its own check.
+ * The *ledger* holds the checksums. A server verifies a page when it changes the page or copies it
+ * into a snapshot, and after a checkpoint has moved it. The *writer*, the SQLite process that runs
+ * the leader's writes, verifies its WAL when it opens, and before a write if its last check is over
+ * 10 minutes old. Before a planned transfer of leadership, the leader waits up to 3 seconds for its
+ * own check.
  */
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -19,8 +21,9 @@ export const checkMs = 600_000
 const slicePauseMs = 20
 
 /**
- * The time for which the result of a check is reused, so that repeated reports of damage, or a
- * transfer of leadership after its announcement, cause no second check.
+ * The time for which the result of a check is reused. Within it, further reports of damage cause no
+ * second check. Nor does becoming the leader, if the server checked when the transfer was
+ * announced.
  */
 const trustMs = 60_000
 
@@ -129,7 +132,7 @@ export class PageChecks {
     return Effect.map(Fiber.await(checking), () => copy === undefined || copy !== present())
   })
 
-  /** Begins the check that this server needs if it succeeds the leader of `term`. */
+  /** Begins the check that this server needs if it becomes the next leader after `term`. */
   onTransferAnnounced(term: number): void {
     const { fork } = this.#parts
     const copy = this.#comparable()
