@@ -1,6 +1,7 @@
 /**
- * Splits a connection into frames (`ClientFrames.ts`). The frames that carry RPC bytes are offered
- * to RPC as a socket of their own. All other frames are handled as soon as they arrive.
+ * Splits a connection into frames (`ClientFrames.ts`). Some frames carry the bytes of Effect RPC,
+ * which reads and writes them through a virtual socket. All other frames are handled as soon as
+ * they arrive.
  */
 import * as Effect from "effect/Effect"
 import * as Socket from "effect/socket/Socket"
@@ -69,9 +70,10 @@ const broken = (cause: unknown): Socket.SocketError =>
 const toBytes = (chunk: Uint8Array | string): Uint8Array => typeof chunk === "string" ? Buffer.from(chunk) : chunk
 
 /**
- * RPC closes a connection on which it has received nothing for two seconds. RPC never sees the
- * other frames, although they show that the server is alive. So when only those have arrived for
- * this many milliseconds, RPC is handed a pong as if the server had sent one.
+ * Effect's RPC client closes a connection on which it has received nothing for its ping timeout,
+ * which is at least two seconds. It sees only `rpc` frames, although any frame shows that the
+ * server is alive. So when only other frames have arrived for this many milliseconds, the RPC
+ * client is handed a pong as if the server had sent one.
  */
 const aliveMs = 500
 
@@ -82,7 +84,8 @@ interface SocketOptions {
    */
   readonly stream?: Duplex
   /**
-   * Only for clients, which send pings: the encoded pong, and a monotonic clock in milliseconds.
+   * Set only by clients, to simulate pongs (see `aliveMs`). `pong` is the encoded message, and
+   * `now` is a monotonic clock in milliseconds.
    */
   readonly alive?: { readonly pong: Uint8Array; readonly now: () => number }
   /**
@@ -160,9 +163,9 @@ class Sorter {
 }
 
 /**
- * Returns the socket of the RPCs on a connection. `receive` gets every other frame, whose body may
- * be a small part of a larger buffer, and throws if the frame is malformed. That ends the
- * connection.
+ * Returns a socket that carries only the RPC bytes of a connection. `receive` gets all frames of
+ * other kinds. A frame's body may be a small view of a larger buffer. `receive` throws if a frame
+ * is malformed, which ends the connection.
  */
 export const rpcs = (
   { reader, writer }: Socket.Socket,

@@ -1,10 +1,12 @@
 /**
- * Gives the program that runs inside a voter all rights at the other servers, as it has at its own.
- * Otherwise its rights would depend on which server leads (`decisions/rights.md`).
+ * Gives an application that runs in a voter's process all rights at the other servers, just as it
+ * has all rights at its own server. Otherwise its rights would depend on which server leads
+ * (`decisions/rights.md`).
  *
- * The program sends a *pass*, a random id, when it opens a connection. The receiver then asks that
- * voter whether the pass is from its process, at the URL to which it would also send the log. A
- * pass is valid for one connection to one server, so a copy of it is useless.
+ * The application sends a *pass*, a random id, when it opens a connection. The receiving server
+ * then asks the application's voter whether that voter's process has issued the pass. The receiver
+ * asks at the URL to which it would also send the log. A pass is valid for one connection to one
+ * server, so a copy of it is useless.
  */
 import * as Effect from "effect/Effect"
 import * as HttpRouter from "effect/http/HttpRouter"
@@ -24,11 +26,11 @@ import type { Holder } from "../teams/GuardedNode.ts"
 
 interface Issued {
   readonly from: string
-  /** The URL that got the pass. */
+  /** The URL of the server to which the pass was sent. */
   readonly to: string
   /**
-   * The receiver's id for the connection, from its first request to confirm the pass. Later
-   * requests to confirm the pass must name the same id.
+   * The id that the receiving server has given the connection. The first request to confirm the
+   * pass sets it, and later requests must name the same id.
    */
   connection?: string
 }
@@ -72,7 +74,7 @@ export const issue = (node: Service, to: string): Effect.Effect<Record<string, s
     return headerOf(id, pass)
   })
 
-/** Tells another server whether a pass is from this one. The route needs no token. */
+/** The route that tells another server whether this server has issued a pass. It needs no token. */
 export const route = (node: Service, urlOf: UrlOf) =>
   HttpRouter.add(
     "GET",
@@ -102,8 +104,8 @@ export interface Program {
 }
 
 /**
- * Returns a function that checks the header of a connection. Until a voter has confirmed the pass,
- * the caller has the rights of its token, `grant`.
+ * Returns a function that checks the pass in a new connection's header. Until the voter that issued
+ * the pass has confirmed it, the caller has only the rights of its token, `grant`.
  */
 export const makeCheck = (
   outline: Effect.Effect<Pick<Outline, "configuration" | "id">>,
@@ -148,8 +150,8 @@ export const makeCheck = (
         isAnswered ? Effect.never : Effect.flatMap(asking, () => ofVoter ? Effect.void : Effect.never)
       )
     )
-    // End the connection once its server is no voter any more. A subscription's rights are checked
-    // only at its start, so it would otherwise keep them.
+    // End the connection once the caller's server is no longer a voter. A subscription's rights are
+    // checked only at its start, so an open subscription would otherwise keep all rights.
     const asVoter = Effect.map(
       Effect.repeat(Effect.delay(voter, watchMs), { until: (id): boolean => id === undefined }),
       () => void (ofVoter = undefined)

@@ -9,8 +9,9 @@ import { TooLarge } from "../../services/errors/RaftErrors.ts"
 export const requestBytesMax = 32 << 20
 
 /**
- * Returns an error if a query does not fit into a message. Sending it would end the connection for
- * all other calls, so this is a mistake of the program.
+ * Returns an error if a query does not fit into a message. Sending such a query would end the
+ * connection for all other calls. The error becomes a defect, because it is a bug in the calling
+ * program.
  */
 const lengthProblem = (query: Uint8Array | undefined): RangeError | undefined =>
   query !== undefined && query.length > requestBytesMax

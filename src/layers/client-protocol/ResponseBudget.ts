@@ -1,7 +1,7 @@
 /**
- * Limits the memory for answers that were computed and not sent yet, for each connection. Above
- * `unreadBytesMax`, the server computes nothing more for the connection and cuts off its answers.
- * The client asks for those again.
+ * Limits, for each connection, the memory for answers that are computed but not yet sent. At
+ * `unreadBytesMax`, new calls on the connection wait, and answers that don't fit are replaced by an
+ * error. The client then asks for those answers again.
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"

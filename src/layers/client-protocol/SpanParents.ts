@@ -1,5 +1,6 @@
 /**
- * Encodes the spans of the callers of a batch, with the fields of W3C's `traceparent`.
+ * Encodes the tracing spans of the callers whose requests are in one batch, so that the server can
+ * use them as the parents of its own spans. The fields are those of W3C's `traceparent`.
  *
  * ```
  * for each span: position of its request u16 · flags u8 · trace id, 16 bytes · span id, 8 bytes
@@ -22,7 +23,7 @@ const sampledFlag = 1
  */
 export const spansMax = 1000
 
-/** Ids are invalid if they have another length, or only zeros. */
+/** Returns true if the trace id has 32 hex digits, the span id has 16, and neither is all zeros. */
 const isValid = ({ span: { spanId, traceId } }: Parents[number]): boolean =>
   /^(?!0+-)[\da-f]{32}-(?!0+$)[\da-f]{16}$/i.test(`${traceId}-${spanId}`)
 

@@ -2,20 +2,21 @@
  * Limits the connections to a server's port, and closes those that hold on to resources. It works
  * for a server of `node:http` or `node:https`, before and after its routes exist.
  *
- * At most `clientsMax` connections belong to clients. Further ones are accepted at first, because
- * the other servers of the cluster use the same port. A connection that asks for `/raft` no longer
- * counts as a client's, and counts as a server's once that server is identified. Any other
- * connection beyond the limit is refused (503 `TooManyConnections`). Unidentified connections are
- * closed if they stay silent or if there are too many of them. So clients take no places from
- * servers, and all together have at most `clientsMax + reserve` connections. That matters because
- * each connection needs a file descriptor, and so does the log.
+ * At most `clientsMax` connections belong to clients. Further connections are accepted at first, as
+ * *surplus*, because the other servers of the cluster use the same port. A connection that asks for
+ * `/raft` counts as surplus until its caller is identified as a server. Any other connection beyond
+ * the limit is refused (503 `TooManyConnections`). Surplus connections are closed if they stay
+ * silent or if there are too many of them. So clients can't crowd out servers, and the total is at
+ * most `clientsMax + reserve` connections. That matters because each connection needs a file
+ * descriptor, and so does the log.
  *
  * After an upgrade to another protocol, Node no longer enforces time limits or ends the connection,
  * so this module does.
  *
  * Data that a client does not read waits in this process's memory. A connection whose client reads
  * nothing for `stalledMs` is closed. If more than `unreadBytesMax` wait in total, the connections
- * with the most unread data are closed, beginning with the team that has the most.
+ * with the most unread data are closed, beginning with the team that has the most. A *team* is all
+ * clients that use the same token with rights to only parts of the data.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -68,9 +69,9 @@ export const defaults: Limits = {
 }
 
 /**
- * Allows upgrades only at the paths of `RpcPaths`. On any other path, Node then handles a request
- * for another protocol as an ordinary one. Node 22 doesn't, and there `sweep` closes its
- * connection.
+ * Allows upgrades only at the paths of `RpcPaths`. On any other path, Node then handles an upgrade
+ * request as an ordinary request. Node 22 ignores this callback, so there `sweep` closes the
+ * connection of such a request.
  */
 const shouldUpgradeCallback = (request: IncomingMessage): boolean =>
   request.method === "GET" && RpcPaths.all.has(requestPath(request))
@@ -92,8 +93,8 @@ export const serverOptions = {
 } satisfies ServerOptions
 
 /**
- * Files that this process opens besides connections: the log, snapshots, and those it was started
- * with.
+ * The number of file descriptors that are set aside for other uses than connections: the log,
+ * snapshots, and the descriptors that this process has inherited.
  */
 const ownFiles = 128
 
@@ -149,8 +150,8 @@ interface Upgraded {
 const lingerMs = 2000
 
 /**
- * The time that a caller at `/raft` has to identify itself, in milliseconds.
- * `connections/UnidentifiedPeers.ts` refuses it with a reason before that.
+ * The time that a caller at `/raft` has to identify itself, in milliseconds. This limit is a
+ * fallback: `connections/UnidentifiedPeers.ts` refuses a silent caller sooner, and tells it why.
  */
 const callerMs = 10_000
 
@@ -227,9 +228,9 @@ export class Connections {
   }
 
   /**
-   * Counts a client's connection to another port of this server, or one that is forwarded to a
-   * member. Closes it if there are too many clients. This class doesn't limit the memory of such a
-   * connection.
+   * Counts a socket toward `clientsMax`: a client's connection to another port of this server, or
+   * this server's own connection to a member for forwarding requests. Closes the socket if the
+   * limit is reached. This class doesn't limit the memory of such a connection.
    */
   take(socket: Socket): void {
     if (this.#counts.client >= this.limits.clientsMax) {
@@ -341,8 +342,11 @@ export class Connections {
   }
 
   /**
-   * Decides about a request that has arrived on `stream`. Returns the reason if it is refused. If
-   * the result is `answered`, the request counts as in flight until `ended` is called.
+   * Admits or refuses a request that has arrived on `stream`. Returns the reason for a refusal, or:
+   *
+   * - `answered` for an ordinary request, which counts as in flight until `ended` is called
+   * - `probed` for a liveness probe that is served although the server is full
+   * - `upgraded` if the connection has asked for another protocol, or isn't tracked here
    */
   asked(stream: Socket, path: string, authorization?: string): Refusal | "answered" | "probed" | "upgraded" {
     const entry = this.#byStream.get(stream)

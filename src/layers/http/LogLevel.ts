@@ -51,8 +51,8 @@ export const layerLogger = (logger: Logger.Logger<unknown, unknown>, initial: Na
   return Layer.mergeAll(
     Logger.layer([gated]),
     Layer.succeed(Threshold, threshold),
-    // A fiber keeps the minimum level that it began with. So accept all lines, and filter them
-    // above, where the level can change.
+    // A fiber keeps the minimum level that it began with. So let all lines through here, and filter
+    // them in `gated`, whose level can change.
     Layer.succeed(References.MinimumLogLevel, "All")
   )
 }

@@ -1,6 +1,7 @@
 /**
- * Requests to the HTTP API of other members. They keep the path as it was sent, because a URL would
- * normalize it and so could name another key.
+ * Sends requests to the HTTP API of other members. The path is passed on unchanged, and not through
+ * `URL`. A path can contain a key of the store, and `URL` would turn a key such as `a/../b` into
+ * another key.
  */
 import * as Context from "effect/Context"
 import * as Data from "effect/Data"
@@ -24,8 +25,8 @@ export class NoAnswer extends Data.TaggedError("NoAnswer")<{
 export const passedOn = "titan-passed-on"
 
 /**
- * A callback for each new connection to a member. It may close the connection, so that forwarding
- * leaves file descriptors for the log.
+ * A callback for each new connection to a member. It may close the connection if there are too
+ * many, so that forwarded requests don't use up the file descriptors that the Raft log needs.
  */
 export const OnConnection = Context.Reference<(socket: Socket) => void>("titan/layers/MemberRequests/OnConnection", {
   defaultValue: () => () => {}
@@ -55,8 +56,8 @@ export interface MemberRequests {
 }
 
 /**
- * The CAs of the servers' certificates, if the cluster uses TLS. They are read for each connection,
- * because they are renewed.
+ * The CAs of the servers' certificates, if the cluster uses TLS. `ca` is read again for each
+ * connection, because the CAs can be replaced while the server runs.
  */
 export type Tls = { readonly ca: string } | undefined
 
@@ -142,8 +143,8 @@ const parse = (response: IncomingMessage, text: string): Effect.Effect<unknown, 
 const keptOptions = { keepAlive: true, timeout: 5000 }
 
 /**
- * Gives each token its own connections, because a member counts a connection toward the team of the
- * first token that arrives on it.
+ * Gives each token its own pool of connections. A member has connection quotas for tokens, and
+ * charges a connection to the first token that arrives on it.
  */
 const perToken = (agent: Agent): Agent => {
   const nameOf = agent.getName.bind(agent)

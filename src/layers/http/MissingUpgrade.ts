@@ -1,4 +1,4 @@
-/** Explains connections that fail because a proxy removes a header. */
+/** Explains connections that fail because a proxy removes the `Upgrade` header. */
 
 /**
  * Matches a 426 on a WebSocket. Every server accepts WebSockets, so this status proves that the

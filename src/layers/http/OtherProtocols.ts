@@ -23,8 +23,8 @@ const protocolOf = (first: Uint8Array): Protocol | undefined =>
 export type OnFound = (protocol: Protocol, address: string) => void
 
 /**
- * Calls `onFound` for each such client. It wraps `emit`, because a listener for `clientError` would
- * replace Node's own answers to invalid requests.
+ * Calls `onFound` for each client that speaks TLS or HTTP/2 to `server`. It wraps `emit`, because a
+ * listener for `clientError` would replace Node's own answers to invalid requests.
  */
 export const observe = (server: Server, onFound: OnFound): void => {
   const emit = server.emit.bind(server)
@@ -38,7 +38,7 @@ export const observe = (server: Server, onFound: OnFound): void => {
   }
 }
 
-/** Returns a function that logs such clients, each once a minute. */
+/** Returns an `OnFound` that logs `advice`. It repeats a client's warning only after a minute. */
 export const makeLog = (node: string, advice: Readonly<Partial<Record<Protocol, string>>>) =>
   Effect.map(Effect.context<never>(), (context): OnFound => {
     const isNews = makeLogGate()

@@ -1,6 +1,6 @@
 /**
- * Reads request bodies to their end, whatever the answer is. A client that is still sending reads
- * no answer, and would only see a broken connection.
+ * Reads request bodies to their end, even if the request will be refused. A client reads no answer
+ * while it is still sending, so after an early answer it would only see a broken connection.
  */
 import * as Effect from "effect/Effect"
 import type * as HttpServerRequest from "effect/http/HttpServerRequest"
@@ -111,9 +111,9 @@ const hasBody = (request: HttpServerRequest.HttpServerRequest): boolean =>
   (declaredBytes(request) ?? 0) > 0 || isChunked(request)
 
 /**
- * Reads and discards the body of a request that needs none. Returns a problem if it is too long.
- * Call it before executing the request. If the body breaks off or violates HTTP, the request is
- * answered as invalid, and so must not have had an effect.
+ * Reads and discards the body of a request that needs none. Returns a problem if the body is too
+ * long. Call this before executing the request: a body that breaks off or violates HTTP causes an
+ * error response, and a request with such a response must not have had an effect.
  */
 export const unread = (request: HttpServerRequest.HttpServerRequest): Effect.Effect<string | undefined> =>
   hasBody(request)

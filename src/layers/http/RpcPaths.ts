@@ -1,4 +1,4 @@
-/** The paths at which programs open connections instead of sending requests. */
+/** The HTTP paths at which clients and servers open long-lived connections. */
 import * as Context from "effect/Context"
 
 /** Other servers of the cluster connect here. */
@@ -8,14 +8,18 @@ export const peerPath = "/raft"
 export const clientPath = "/rpc"
 
 /**
- * Clients connect here to the member whose URL is in the header `memberHeader`. It is a path of its
- * own, so that a server that can't forward refuses, instead of answering in that member's place.
+ * Clients connect here to be forwarded to the member whose URL is in the header `memberHeader`. The
+ * path differs from `clientPath`, so that an earlier server, which can't forward, refuses the
+ * connection instead of answering in that member's place.
  */
 export const memberPath = "/rpc/member"
 
 export const memberHeader = "titan-member"
 
-/** A server asks here about the pass in the header `passHeader` (`ProgramPasses.ts`). */
+/**
+ * A server asks another server here whether that server has issued the pass in the header
+ * `passHeader`. A pass proves that a client runs in a server's process (`ProgramPasses.ts`).
+ */
 export const passPath = "/rpc/pass"
 
 export const passHeader = "titan-pass"

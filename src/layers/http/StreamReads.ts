@@ -10,9 +10,9 @@ import { asEvent } from "../../services/scheduling/Handoffs.ts"
 const events = ["readable", "end", "close"]
 
 /**
- * Takes the chunks of a socket before they enter its buffer, from which each would need two more
- * ticks. Returns the function that ends this. The stream's `data` event would be nearly as fast,
- * but Effect's socket prevents it by listening for `readable`.
+ * Passes the chunks of a socket to `take` before they enter the socket's buffer, which saves two
+ * ticks for each chunk. Returns the function that stops intercepting. The `data` event would be
+ * nearly as fast, but Effect's socket disables flowing mode by listening for `readable`.
  */
 const intercept = (stream: Duplex, take: (chunk: Uint8Array) => void): () => void => {
   // Intercept only sockets. Other streams would stall, because they deliver their next chunk only
@@ -28,10 +28,10 @@ const intercept = (stream: Duplex, take: (chunk: Uint8Array) => void): () => voi
 }
 
 /**
- * Calls `handle` for each chunk of `stream`, now and whenever there are more. Once `handle` returns
- * an effect, runs that. At the end of the stream, runs `ended`. While `isUrgent` returns true, the
- * Raft node acts on each chunk at once. Otherwise it handles the chunk's requests in one batch with
- * those of other connections.
+ * Calls `handle` for each chunk of `stream`, until `handle` returns an effect, and then runs that
+ * effect. If the stream ends first, runs `ended`. While `isUrgent` returns true, the Raft node acts
+ * on each chunk at once. Otherwise the node batches the chunk's requests with those of other
+ * connections.
  */
 export const forEachChunk = <A, E>(
   stream: Duplex,

@@ -7,9 +7,10 @@
  * they have tokens (`Tokens.ts`). They require that the server's certificate matches the host of
  * its URL, as every HTTPS client does.
  *
- * Sessions are never resumed: a resumed session presents no certificate, and would count as its
- * first caller, under the CA of that time. Renegotiation (TLS 1.2) is off, because Node checks only
- * the first certificate and reports the last.
+ * TLS sessions are never resumed. A resumed session presents no certificate, so the caller would
+ * keep the identity from its first handshake, even if the CA has changed since. Renegotiation (TLS
+ * 1.2) is off, because Node verifies only the first certificate of a connection, but reports the
+ * latest.
  */
 import * as Redacted from "effect/Redacted"
 import { constants, X509Certificate } from "node:crypto"
@@ -72,8 +73,9 @@ export const callingOptions = (
 })
 
 /**
- * Options for a server that calls the API of member `id`. The certificate there names that id, and
- * may lack the host of the member's URL.
+ * Returns the TLS options for a server that calls the HTTP API of member `id`. They accept a
+ * certificate that names either `id` or the host of the member's URL, because a member's
+ * certificate may lack that host.
  */
 export const memberOptions = (id: NodeId | undefined): object =>
   id === undefined ? {} : {

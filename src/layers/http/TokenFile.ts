@@ -48,8 +48,9 @@ export const looksLikeToken = (text: string): boolean => /^titan_[\w-]{43}$/.tes
 const isRole = (text: string): text is Role => roles.some((role) => role === text)
 
 /**
- * Parses a right, which in the file must begin with its role. Otherwise the words of a comment at
- * the end of the line would be read as key prefixes that the token may use.
+ * Parses a right, such as `write:shop/`. In the file, a right must begin with its role. Otherwise
+ * the words of a comment at the end of the line would be read as key prefixes that the token may
+ * use.
  */
 const parseRight: typeof Rights.parse = (text, highest) =>
   roles.some((role) => text.startsWith(`${role}:`))

@@ -21,8 +21,8 @@ const caProblem = (pem: string): string | undefined => {
 }
 
 /**
- * Returns PEM text as it is, and otherwise the content of the file with this path. JavaScript
- * programs also pass the bytes of a file.
+ * Returns the CAs as PEM text. `given` is PEM text or the path of a PEM file. It may also be the
+ * bytes of such a file, which JavaScript programs pass although the option's type is `string`.
  */
 export const read = (given: string | Uint8Array): { readonly pem: string } | { readonly problem: string } => {
   if (typeof given !== "string" && !(given instanceof Uint8Array)) {

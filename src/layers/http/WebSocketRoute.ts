@@ -1,6 +1,7 @@
 /**
- * Serves Effect RPC over WebSockets at one path of an HTTP server, for programs only. The same path
- * can serve a second protocol over the bare connection.
+ * Serves Effect RPC over WebSockets at one path of an HTTP server, for programs and not for web
+ * pages. The same path can serve a second protocol over the *bare* connection, which means after an
+ * HTTP upgrade but without WebSocket framing.
  *
  * A web page may open a WebSocket to any address that its reader's machine can reach, including
  * loopback, because browsers do not restrict WebSockets as they restrict other requests. But
@@ -71,9 +72,10 @@ const gathering = (stream: Duplex): () => void => {
 }
 
 /**
- * Adds back-pressure to a request: while too much waits to be sent, its WebSocket reads nothing and
- * its writes wait. Answers from the same moment leave together. The headers are left out, because
- * RPC would copy them for every call, and no handler reads them.
+ * Returns a copy of an upgrade request whose socket has back-pressure: while too much waits to be
+ * sent, the socket reads nothing and its writes wait. Writes from the same turn of the event loop
+ * are sent together. The copy has no headers, because RPC would copy them for every call, and no
+ * handler reads them.
  */
 const withBackPressure = (
   request: HttpServerRequest.HttpServerRequest,
@@ -128,14 +130,15 @@ const serveBare = <C>(request: HttpServerRequest.HttpServerRequest, { serve }: B
   )
 
 /**
- * Returns whether a defect only means that the connection broke. That also ends a request with a
- * defect, but it is an ordinary event, and the caller reports it.
+ * Returns true if a defect only means that the connection broke. Effect ends a request with a
+ * defect in that case, but a broken connection is no bug, and the remote side reports it.
  */
 export const isBroken = (defect: unknown): boolean =>
   Socket.isSocketError(defect) || HttpServerError.isHttpServerError(defect)
 
 /**
- * Returns the effect that handles a notification, or `undefined` if the RPC handler should do it.
+ * Intercepts notifications, which are RPC requests that get no answer. The inner function returns
+ * the effect that handles a notification, or `undefined` to leave it to the normal RPC handler.
  */
 export type Notified = (
   codecFor: RpcSerialization.CodecFor
@@ -245,8 +248,9 @@ interface Options<C> {
    */
   readonly onSent?: (clientId: number, requestId: RequestId) => void
   /**
-   * Called when the connection of a client has closed. RPC waits for it, and then interrupts all
-   * requests of the client that are left, in one turn of the event loop.
+   * Called when the connection of a client has closed. The RPC server waits until the returned
+   * effect has ended. It then interrupts all remaining requests of the client, in one turn of the
+   * event loop.
    */
   readonly onClosed?: (clientId: number) => Effect.Effect<void>
   readonly notified?: Notified
@@ -378,10 +382,11 @@ export const protocol = <C = never>(options: Options<C>) =>
 export const frameBytesMax = 64 << 20
 
 /**
- * Uses Node's `ws`, which can pause reading and can leave the mask zero. A zero mask spares both
- * sides a pass over each byte. Masks protect proxies from scripts in browsers, which choose what
- * they send, and this connection is for programs only. `options` sets TLS and the headers of the
- * request.
+ * Returns a WebSocket constructor for clients. `options` sets TLS and the headers of the request.
+ *
+ * It uses the package `ws`, which can pause reading and lets us set the frames' masking key to
+ * zero. A zero key spares both sides a pass over each byte. Masking only protects proxies from
+ * scripts in browsers, and browsers don't use this connection.
  */
 export const constructor =
   (options: () => NodeWS.ClientOptions = () => ({})): Socket.WebSocketConstructor["Service"] => (url) =>
@@ -393,9 +398,9 @@ export const constructor =
     })
 
 export interface Address {
-  /** For a WebSocket. */
+  /** The `ws:` or `wss:` URL, for a WebSocket. */
   readonly url: string
-  /** For any other request. */
+  /** The same URL with `http:` or `https:`, for any other request. */
   readonly httpUrl: string
 }
 

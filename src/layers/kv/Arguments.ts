@@ -89,7 +89,7 @@ export const options = (given: unknown): string | undefined =>
 
 /**
  * Refuses only `null` as options, and lets other non-objects pass. Use it for functions that may
- * get such a value by accident, such as the index when they are passed to `map`.
+ * get a non-object by accident. For example, `keys.map(f)` passes the index as `f`'s options.
  */
 export const optionsNotNull = (given: unknown): string | undefined => given === null ? options(given) : undefined
 

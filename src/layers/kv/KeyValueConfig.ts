@@ -27,8 +27,8 @@ import * as LiveKeys from "./client/LiveKeys.ts"
 import { KeyValueClient, type RangeError } from "./KeyValueClient.ts"
 
 /**
- * Returns the names of the parts below each path: for "db/host", "db" is below "", and "host" below
- * "db".
+ * Splits the keys at `/`, and returns the names of the children of each path. For the key
+ * "db/host", the path "" has the child "db", and the path "db" has the child "host".
  */
 const listChildren = (prefix: string, keys: Iterable<string>): ReadonlyMap<string, ReadonlySet<string>> => {
   const children = new Map<string, Set<string>>()
@@ -101,8 +101,8 @@ export const make = Effect.fnUntraced(function*(
 })
 
 /**
- * Lets `Config` read the keys that start with `prefix`. For names that have no key, the provider
- * that was installed before answers, such as the environment.
+ * Lets `Config` read the keys that start with `prefix`. A name that has no key falls back to the
+ * previous `ConfigProvider`, such as the environment variables.
  *
  * End the prefix with `/`. Programs see all changes of one transaction together.
  *

@@ -26,7 +26,7 @@ export type Area =
 /** Escapes `/`, so that the lock `a/b` is not part of the lock `a`. */
 export const escape = (part: string): string => part.replace(/[%/]/g, (found) => found === "%" ? "%25" : "%2F")
 
-/** Returns the key of a named object, such as `_titan/locks/report/`, with all keys below it. */
+/** Returns the prefix of all keys of a named object, such as `_titan/locks/report/`. */
 export const prefixOf = (area: Area, ...names: ReadonlyArray<string>): string =>
   ["_titan", area, ...names.map(escape), ""].join("/")
 
@@ -47,5 +47,5 @@ export const allSuspects = prefixOf("suspects")
 
 export const unescape = (part: string): string => part.replace(/%(25|2F)/g, (_, code) => code === "25" ? "%" : "/")
 
-/** Returns the last part of a key below `prefixOf`, as it was before it was escaped. */
+/** Returns the unescaped rest of `key` after `prefix`, without a final `/`. */
 export const nameIn = (prefix: string, key: string): string => unescape(key.slice(prefix.length).replace(/\/$/, ""))

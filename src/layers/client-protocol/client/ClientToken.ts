@@ -3,9 +3,9 @@ import * as Redacted from "effect/Redacted"
 import * as TextFile from "../../wire/TextFile.ts"
 
 /**
- * A `Redacted` can only be read by the copy of Effect that created it, and `titan-raft/promise`
- * bundles its own copy. The first function returns Titan's copy, and the second loads the
- * program's.
+ * The copies of Effect with which to try reading a `Redacted` token: first Titan's, then the
+ * application's. A `Redacted` can only be read by the copy that created it, and
+ * `titan-raft/promise` bundles a copy of its own.
  */
 const copies: ReadonlyArray<() => Pick<typeof Redacted, "value">> = [
   () => ({ value: Redacted.value }),

@@ -4,8 +4,8 @@
  * (`ForwardedConnections.ts`). The rest of the client sees the same `Connection` either way, so it
  * routes and retries as always.
  *
- * Outside of the servers' network, a member's URL may lead anywhere (`OwnCluster.ts`). Without TLS,
- * such a client therefore takes the gateway first.
+ * For a client outside of the servers' network, a member's URL may lead to an unrelated server
+ * (`OwnCluster.ts`). If that URL has no TLS, such a client therefore tries the gateway first.
  */
 import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
@@ -20,8 +20,9 @@ import type { OwnCluster } from "./OwnCluster.ts"
 import { explainDetour, type Target } from "./ServerConnection.ts"
 
 /**
- * Overrides the gateways, which are normally the client's endpoints. A command that has looked up
- * the members, and uses their URLs as its endpoints, passes the user's endpoints here.
+ * Overrides the gateways, which are normally the client's endpoints. Some CLI commands look up the
+ * members and then use the members' URLs as endpoints. They pass the endpoints that the user has
+ * given here.
  */
 export const Gateways = Context.Reference<ReadonlyArray<string> | undefined>("titan/layers/Gateways", {
   defaultValue: () => undefined
@@ -106,17 +107,19 @@ const firstOf = (
   Effect.raceFirst(Effect.catch(Fiber.join(straight), () => Effect.never), detour)
 
 /**
- * Returns true if the direct connection may be tried before a detour. It is also true for a URL
- * without TLS that would expose the token. That is safe, because `direct` refuses such a URL, and
- * its error tells the user why.
+ * Returns true if the direct connection may be tried before a detour. That includes a URL without
+ * TLS when all gateways use TLS. The token isn't exposed in that case, because `direct` refuses
+ * such a URL, with an error that tells the user why.
  */
 const mayGoStraight = ({ cluster, gateways }: Options, url: string): boolean =>
   cluster.isInside || cluster.isGiven(url) || (usesTls(url) && cluster.hasIdentity) || exposesToken(gateways, url)
 
 /**
  * Connects from outside of the servers' network, where a member's URL may lead to an unrelated
- * server. Takes the detour, and tries the URL itself only if no gateway can forward, or if an
- * unrelated server would gain nothing from the attempt.
+ * server. Takes the detour first. If the detour fails or hangs, also tries the URL directly,
+ * provided that this is harmless: the client has no token to leak and can recognize its cluster, or
+ * it turns out to be inside the network after all. The URL is also tried if the gateway doesn't
+ * support forwarding.
  */
 const fromOutside = (
   { attemptMs, cluster, direct, hasToken }: Options,

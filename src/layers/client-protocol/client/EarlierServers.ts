@@ -1,7 +1,8 @@
 /**
- * Adapts requests to servers before version 0.4.0, which run version 1 of every machine. It removes
- * the envelope: the bytes before a request that name the version that the client expects. A request
- * that expects another version keeps its envelope, and so is refused.
+ * Adapts requests to servers before Titan 0.4.0. A request can begin with an *envelope*: bytes that
+ * name the version of the state machine that the client expects. Those servers don't understand
+ * envelopes, and run version 1 of every state machine. So this module removes the envelope from a
+ * request that expects version 1. Any other request keeps its envelope, and the server refuses it.
  */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"

@@ -34,8 +34,9 @@ export interface Options {
 }
 
 /**
- * The time that a server has to answer once it is connected, in milliseconds, beyond twice the time
- * that connecting took. Some proxies never answer a request for a protocol that they don't know.
+ * The time that a server has to answer the upgrade request, in milliseconds. Twice the time that
+ * connecting took is added to it. The limit is needed because some proxies never answer a request
+ * for a protocol that they don't know.
  */
 const answerMsMax = 1000
 
@@ -108,7 +109,8 @@ const upgrade = (options: Options): Effect.Effect<Duplex | Refused, Socket.Socke
         }))
       request.on("upgrade", (_, stream, head) => {
         opened = stream
-        // Node crashes the process for an error without a listener. The reader reports the end.
+        // Ignore errors here, because an error without a listener would crash the process. The
+        // socket's reader reports that the connection has ended.
         stream.on("error", () => {})
         stream.setNoDelay(true)
         if (head.length > 0) stream.unshift(head)
@@ -173,7 +175,10 @@ class Calls {
 }
 
 export interface FrameConnection extends Pick<ConnectionWith<Socket.SocketError>, "propose" | "read"> {
-  /** The socket of the RPCs. The connection works while its reader is in use. */
+  /**
+   * The socket for Effect RPC. `propose` and `read` also depend on it: their answers arrive only
+   * while this socket is being read.
+   */
   readonly socket: Socket.Socket
 }
 

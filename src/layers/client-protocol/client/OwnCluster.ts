@@ -1,7 +1,10 @@
 /**
- * Makes sure that a client only uses servers of the cluster that its endpoints belong to. That
- * cluster names its members by URLs of their own network. Behind a tunnel or a proxy, the same URLs
- * may lead to another cluster.
+ * Makes sure that a client only uses servers of the cluster that its endpoints belong to. A cluster
+ * reports its members' URLs as they are valid inside the servers' network. For a client behind a
+ * tunnel or a proxy, the same URLs may lead to another cluster.
+ *
+ * Besides its id, a cluster is recognized by its *timeline*, an id that changes when the cluster is
+ * restored or recovered.
  */
 import * as Effect from "effect/Effect"
 import { explainFailure } from "../../../services/client/ClientRoute.ts"
@@ -13,7 +16,10 @@ const originOf = (url: string): string => URL.parse(url.replace(/^ws/, "http"))?
 
 const placeOf = (url: string): string => originOf(url).replace(/\/\/localhost(?=:|$)/, "//127.0.0.1")
 
-/** Returns true if a server has answered at the URL that its cluster has for it. */
+/**
+ * Returns true if `url`, at which a server has answered, is also that server's URL in the cluster's
+ * list of members.
+ */
 export const isAtOwnUrl = (url: string, { id, members }: ServerStatus): boolean =>
   members.some((member) => member.id === id && member.url !== null && placeOf(member.url) === placeOf(url))
 
@@ -74,9 +80,9 @@ export class OwnCluster {
   }
 
   /**
-   * Returns true if `titan recover` has made the given server's cluster from a member of the
-   * client's cluster. `titan recover` begins the new cluster's id with the last eight characters of
-   * the survivor's former disk id.
+   * Returns true if the given server's cluster was created by running `titan recover` on a member
+   * of the client's cluster. The id of such a cluster begins with the last eight characters of that
+   * member's former disk id.
    */
   #isRecovered({ clusterId }: ServerStatus): boolean {
     return this.#status?.diskMarks?.some((mark) => clusterId?.slice(0, 8) === mark.slice(-8)) === true

@@ -1,5 +1,7 @@
 /**
- * Opens the connection of a client to one server, and turns its calls into those of `Connection`.
+ * Opens a client's connection to one server, and implements `Connection` on top of it. Commands and
+ * queries travel as binary frames (`ClientFrames.ts`) if the server accepts them, and as RPCs over
+ * a WebSocket otherwise.
  */
 import * as Cause from "effect/Cause"
 import * as Context from "effect/Context"
@@ -30,7 +32,7 @@ import * as EarlierServers from "./EarlierServers.ts"
 import * as FrameClient from "./FrameClient.ts"
 import * as SubscriptionCalls from "./SubscriptionCalls.ts"
 
-/** The interval between probes of an idle connection, in milliseconds. */
+/** The interval between pings on an idle connection, in milliseconds. */
 const pingIntervalMs = 1000
 
 /** The shortest silence after which a server counts as dead, in milliseconds. */
@@ -89,8 +91,9 @@ const unreachable = (cause: Cause.Cause<unknown>, url: string): Unreachable => {
 }
 
 /**
- * Adds the gateway to the error of a forwarded connection, and recognizes a gateway that can't
- * forward at all. Servers before version 0.4.0 don't know that path, and a proxy may block it.
+ * Rewrites the error of a connection that the server `gateway` was to forward, so that it names
+ * that server. Sets the obstacle `Proxy` if the gateway can't forward at all: servers before
+ * version 0.4.0 lack the route for forwarding, and a proxy may block that route.
  */
 export const explainDetour = (gateway: string, error: Unreachable): Unreachable =>
   error.obstacle === "Proxy" || /Unexpected server response: 4(?:00|03|04|05)/.test(error.reason)
@@ -182,7 +185,7 @@ const losses = (broken: Effect.Effect<void>) => {
 /** Shared by all connections of one client. */
 export interface Shared {
   readonly request: Pick<FrameClient.Options, "ca" | "headers">
-  /** Returns the member at a URL, if the client runs in a server. */
+  /** Returns the id of the member at a URL. Set only if the client runs in a server. */
   readonly idAt?: ((url: string) => Effect.Effect<string | undefined>) | undefined
   /** Returns the headers that prove that the client runs inside a server (`ProgramPasses.ts`). */
   readonly passFor?: ((url: string) => Effect.Effect<Record<string, string>, never, Scope.Scope>) | undefined
@@ -191,7 +194,10 @@ export interface Shared {
   readonly silences: Map<string, number>
 }
 
-/** Opens a WebSocket before RPC uses it, because RPC would count connecting as silence. */
+/**
+ * Opens a WebSocket completely before the RPC client gets it. Otherwise the time for connecting
+ * would count toward the RPC client's ping timeout.
+ */
 const openWebSocket = Effect.fnUntraced(function*({ ca, headers, id, timeoutMs, url }: FrameClient.Options) {
   const options = {
     ...(ca === undefined ? {} : { ca }),
@@ -209,8 +215,9 @@ const openWebSocket = Effect.fnUntraced(function*({ ca, headers, id, timeoutMs, 
 const attemptsAtMs = [0, 1500, 3000, 6000, 10_000, 15_000, 21_000, 28_000]
 
 /**
- * Starts further attempts while `opening` is silent, because a load balancer may have chosen a
- * server that hangs. Earlier attempts go on, because the link may only be slow.
+ * Runs `opening`, and starts it again at each of `attemptsAtMs` until one attempt succeeds or
+ * fails, because a load balancer may have chosen a server that hangs. Earlier attempts go on,
+ * because the link may only be slow.
  */
 const hedged = <A, E>(opening: Effect.Effect<A, E, Scope.Scope>, scope: Scope.Scope): Effect.Effect<A, E> => {
   const attempt = Effect.flatMap(
@@ -221,9 +228,9 @@ const hedged = <A, E>(opening: Effect.Effect<A, E, Scope.Scope>, scope: Scope.Sc
 }
 
 /**
- * Returns the options for probes of a connection that took `openingMs` to open, which is at least a
- * round trip. The timeout doubles after a connection has fallen silent, because a probe may wait
- * behind a large request on a narrow link.
+ * Returns the ping options for a connection. The ping timeout grows with `openingMs`, the time that
+ * opening took, which is at least a round trip. The timeout doubles if the previous connection to
+ * `url` ended with a ping timeout, because on a slow link a ping may wait behind a large request.
  */
 const probes = ({ silences }: Shared, url: string, openingMs: number, timeoutMs: number) => {
   const wantedMs = Math.max(pingIntervalMs + 2 * openingMs, 2 * (silences.get(url) ?? 0))

@@ -20,8 +20,8 @@ const batchesMax = 2
 
 /**
  * The most subscriptions that are being opened at a time on one connection. Thousands at once would
- * delay the answers to probes for so long that the client would take the server for dead, and open
- * all of them again.
+ * delay the server's answers to pings. The client would then take the server for dead, reconnect,
+ * and open all subscriptions again.
  */
 const openingsMax = 128
 
@@ -78,7 +78,7 @@ export const make = <E>(
   }
   return (request: Uint8Array): Stream.Stream<Uint8Array, Failure> => {
     return inTurn(openings, call(request, { streamBufferSize: batchesMax })).pipe(
-      // Each message has memory of its own, so that keeping one does not keep the others.
+      // Copy each message, so that keeping one doesn't keep the whole batch in memory.
       Stream.map((batch) => ByteLists.decode(batch, Infinity).map((message) => new Uint8Array(message))),
       Stream.flattenIterable,
       Stream.catchCause(failed)

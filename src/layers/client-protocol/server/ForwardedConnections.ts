@@ -41,8 +41,9 @@ const join = (client: Socket, accepted: Message): Effect.Effect<void> =>
     const end = (): void => resume(Effect.void)
     pipeline(client, member, end)
     pipeline(member, client, end)
-    // Count all received bytes as complete for `ConnectionLimits.ts`. An incomplete message waits
-    // in the member's memory, and not in this server's.
+    // `ConnectionLimits.ts` limits the memory for partly received messages. Report that this
+    // connection has none, because such a message waits in the member's memory, and not in this
+    // server's.
     client.on("data", () => completedBytes.set(client, client.bytesRead))
   }).pipe(Effect.ensuring(Effect.sync(() => client.destroy())))
 
@@ -66,7 +67,7 @@ const forwardTo = (
 
 /**
  * Returns the function that forwards a connection. The URL in the request's header only selects a
- * member: this server connects to the URL that it has itself for that member.
+ * member. This server then connects to the URL that `urlOf` returns for that member.
  */
 export const make = (node: Service, urlOf: UrlOf, members: MemberRequests): Forward =>
   Effect.fnUntraced(function*(request) {

@@ -1,6 +1,7 @@
 /**
- * Answers the commands and queries that arrive as frames (`ClientFrames.ts`) on one connection.
- * Frames have the same kinds of limits as RPCs, but are counted separately.
+ * Answers the commands and queries that arrive as frames (`ClientFrames.ts`) on one connection. The
+ * limits on calls in flight and on unsent answers are the same as for RPCs, but calls in frames are
+ * counted separately.
  */
 import * as Cause from "effect/Cause"
 import type * as Context from "effect/Context"
@@ -84,7 +85,7 @@ class Calls {
       answer(all)
       return defect === undefined ? Effect.void : ErrorReporter.report(defect)
     })
-    // Catch all defects. This fiber may be resumed from inside the node's own loop, when that ends
+    // Catch all defects. The Raft node's main loop may resume this fiber directly when it completes
     // the call, and an exception must not reach that loop.
     const fiber = this.#run(Effect.catchCause(answered, (cause) => {
       if (Cause.hasInterrupts(cause)) return Effect.void
@@ -113,9 +114,9 @@ class Calls {
 let latest: symbol | undefined
 
 /**
- * Returns a function that says, for each chunk of a connection, whether the previous one came from
- * it too. The requests of a lone client are then handled at once, while those of many clients are
- * still handled together.
+ * Returns a function to call for each chunk of one connection. That function returns true if the
+ * previous chunk that this process received came from the same connection. The requests of a lone
+ * client are then handled at once, while those of many clients are still batched.
  */
 const makeIsAlone = (): () => boolean => {
   const own = Symbol()

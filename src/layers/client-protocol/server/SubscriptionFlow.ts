@@ -23,7 +23,7 @@ export const subscriptionsMax = 10_000
  */
 const batchBytesMax = 256 << 10
 
-/** The longest message of a subscription, in bytes. A frame has room for it. */
+/** The longest message of a subscription, in bytes. A message of this size fits into one frame. */
 export const messageBytesMax = 32 << 20
 
 /** Approximate limit for the batches of one connection that are being sent, in bytes. */
@@ -55,8 +55,8 @@ const batchLength = (messages: ReadonlyArray<Uint8Array>, from: number): number 
 }
 
 /**
- * The most subscriptions that begin in one turn of the event loop. When a server is lost, thousands
- * begin at the others in the same moment.
+ * The most subscriptions that begin in one turn of the event loop. When a server fails, its clients
+ * reopen thousands of subscriptions at the remaining servers at the same moment.
  */
 const begunMax = 64
 

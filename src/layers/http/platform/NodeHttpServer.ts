@@ -1,9 +1,10 @@
 /**
  * Effect's HTTP server for Node.
  *
- * Only this folder imports `@effect/platform-node` and `@effect/platform-node-shared`, because npm
- * installs `effect` and a Redis client with them. `bundle.ts` copies the code that these modules
- * use into `dist`. Their exports have explicit types, so that no declaration names the packages.
+ * Only this folder imports `@effect/platform-node` and `@effect/platform-node-shared`. Users of
+ * Titan should not have to install those packages, because npm would install `effect` and a Redis
+ * client with them. So `bundle.ts` copies the code that this folder uses into `dist`. The folder's
+ * exports have explicit types, so that no declaration file refers to the packages.
  */
 import * as NodeHttpServer from "@effect/platform-node/NodeHttpServer"
 import type * as Duration from "effect/Duration"

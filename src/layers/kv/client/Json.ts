@@ -1,4 +1,4 @@
-/** Values of programs without a schema, as JSON text. */
+/** Converts an application's values to JSON text, where the application has given no schema. */
 import * as Result from "effect/Result"
 import { isPlain, NoJson, noJson } from "../../../services/machine/json/JsonDraft.ts"
 
@@ -58,7 +58,8 @@ const write = (value: unknown, isChecked: boolean): Result.Result<string, string
 export const toText = (value: unknown): Result.Result<string, string> => write(value, true)
 
 /**
- * Returns the JSON of the result of finished work. Unlike `toText`, it accepts a value whose parts
- * lose their content, because the work has already been done.
+ * Returns the JSON of a value that finished work has returned. Unlike `toText`, it accepts parts
+ * that JSON can't represent, such as a promise, because an error would come too late to undo the
+ * work.
  */
 export const resultToText = (value: unknown): Result.Result<string, string> => write(value, false)

@@ -1,4 +1,4 @@
-/** Puts, gets, deletes and lists of text keys. */
+/** Implements the client's `put`, `get`, `delete` and `list`, whose keys are text. */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as KnownOptions from "../../../services/options/KnownOptions.ts"

@@ -1,8 +1,9 @@
 /**
  * Leases that a program keeps alive while it needs them.
  *
- * The client's own deadline counts from the time before it sent the request, and allows for the
- * difference between clocks. It therefore always passes before the cluster ends the lease.
+ * The client computes its own deadline for each lease, and stops relying on the lease then. The
+ * deadline counts from just before the renewal was sent, and allows for clock drift. It therefore
+ * passes before the lease expires in the cluster.
  */
 import * as Clock from "effect/Clock"
 import * as Deferred from "effect/Deferred"
@@ -93,7 +94,10 @@ export interface Lease {
   readonly whileHeld: <A, E, R>(work: Effect.Effect<A, E, R>) => Effect.Effect<A, E | LeaseLost, R>
   /** Returns the time for which this client can rely on the lease without another renewal. */
   readonly remainingMs: Effect.Effect<number>
-  /** Returns whether the lease can't be renewed, because no server accepts this client any more. */
+  /**
+   * Returns true if the latest attempt to renew the lease has failed with `Unauthorized`, for
+   * example because this client's token was revoked.
+   */
   readonly isRefused: Effect.Effect<boolean>
   /**
    * Returns the time by the leader's wall clock, in milliseconds since 1970, for comparison with
@@ -113,7 +117,8 @@ export type LeaseRef = number | { readonly id: number }
 const toLeaseId = (lease: LeaseRef): number => typeof lease === "number" ? lease : lease.id
 
 /**
- * Grants, renews and ends leases one request at a time. `KeyValueClient.lease` does all of it.
+ * Grants, renews and ends leases by hand, with one request for each call. `KeyValueClient.lease`
+ * does all three automatically.
  *
  * @category models
  * @since 0.2.0
@@ -122,7 +127,7 @@ export interface Leases {
   readonly grant: (options: LeaseOptions) => Effect.Effect<LeaseStatus, ProposeError | StoreError | Malformed>
   /** Starts the time to live again. Fails with `LeaseNotFound` if the lease has ended. */
   readonly keepAlive: (lease: LeaseRef) => Effect.Effect<LeaseStatus, ReadError | StoreError | Malformed>
-  /** Ends the lease and deletes its keys. Returns their number. */
+  /** Ends the lease and deletes its keys. `deleted` is the number of those keys. */
   readonly revoke: (
     lease: LeaseRef
   ) => Effect.Effect<{ readonly revision: number; readonly deleted: number }, ProposeError | StoreError | Malformed>
@@ -243,7 +248,10 @@ const revoke = (store: StoreAccess, { grantRevision, lease }: Granted) =>
     schedule: Schedule.spaced("1 second")
   })
 
-/** Grants a lease, and ends it when the scope closes, or when the caller is interrupted before. */
+/**
+ * Grants a lease, and revokes it when the scope closes. If the caller is interrupted while the
+ * grant is in flight, the lease is revoked as soon as it has been granted.
+ */
 const acquire = (store: StoreAccess, client: Client, options: LeaseOptions) =>
   Effect.uninterruptibleMask(Effect.fnUntraced(function*(restore) {
     const granting = Fiber.join(yield* Effect.forkDetach(grant(store, options), { startImmediately: true }))
@@ -258,9 +266,9 @@ const acquire = (store: StoreAccess, client: Client, options: LeaseOptions) =>
   }))
 
 /**
- * Returns a function that grants a lease, renews it while the scope is open, and ends it when the
- * scope closes. If that fails, the lease ends by itself after its time to live. All leases of the
- * function are renewed together.
+ * Returns a function that grants a lease, renews it while the scope is open, and revokes it when
+ * the scope closes. If revoking fails, the lease expires after its time to live. All leases that
+ * the returned function has granted are renewed together.
  */
 export const scoped = (store: StoreAccess, hooks: TestHooks.TestHooks = TestHooks.none) => {
   const renewals = new LeaseRenewals(store, hooks)

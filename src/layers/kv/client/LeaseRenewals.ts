@@ -2,8 +2,8 @@
  * Renews all leases of one client. A single request renews every lease that is due, so that
  * thousands of leases cost the client and the leader little.
  *
- * Each lease has a deadline of its own, until which the client may rely on it. It counts from the
- * time before the request that renewed the lease was sent.
+ * Each lease has a deadline of its own, until which the client may rely on the lease. The deadline
+ * counts from just before the client sent the latest successful renewal.
  */
 import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
@@ -36,8 +36,9 @@ const lookMs = 1000
 const leasesMax = 4096
 
 /**
- * A point in time on the boot clock and on the wall clock, in milliseconds. The time to live of a
- * lease is measured with `bootMs`.
+ * A point in time on two clocks, in milliseconds. `bootMs` is monotonic and also counts the time in
+ * which the machine was suspended, so it measures the time to live of a lease. `wallMs` is the wall
+ * clock.
  */
 interface Instant {
   readonly bootMs: number
@@ -81,7 +82,7 @@ export class KeptLease {
   isBeingRenewed = false
   /** True while nobody needs the lease. It is not renewed then, and ends after its time to live. */
   isResting = false
-  /** True if no server has accepted this client at the latest attempt to renew the lease. */
+  /** True if the latest attempt to renew the lease has failed with `Unauthorized`. */
   isRefused = false
   readonly #hooks: TestHooks.TestHooks
   /**
@@ -142,9 +143,9 @@ export class LeaseRenewals {
   readonly #leases = new Set<KeptLease>()
   /** Opened when the next renewal may be due earlier than before. */
   readonly #changed = Latch.makeUnsafe()
-  /** Runs while there are leases. */
+  /** The fiber that renews the leases. It runs while there are any. */
   #loop: Fiber.Fiber<never> | undefined
-  /** The clock of that loop. */
+  /** The clock that `#loop` uses. */
   #clock: Clock.Clock | undefined
 
   constructor(store: StoreAccess, hooks: TestHooks.TestHooks) {
@@ -230,7 +231,8 @@ export class LeaseRenewals {
   }
 
   /**
-   * Sends the request until a leader has answered, or until the client has lost all these leases.
+   * Renews `leases` with one request. Retries until a leader has answered, or until none of these
+   * leases needs the renewal any more.
    */
   readonly #renew = Effect.fnUntraced(
     { self: this },

@@ -28,9 +28,10 @@ export interface LeaseTimelines<E1, E2> {
 }
 
 /**
- * Returns true if a request failed because the servers don't support timelines. This can happen
- * even to a client that has seen a timeline: its cluster may have been replaced by one with an
- * earlier version, or by a new one that still waits for its last server.
+ * Returns true if the servers have refused a request as too new for them, as servers without
+ * timelines do. This can happen even to a client that has seen a timeline. Its cluster may have
+ * been replaced by a cluster of an earlier version, or by a new cluster that hasn't enabled
+ * timelines yet because one of its servers hasn't started.
  */
 export const isTooNew = (error: { readonly _tag: string; readonly reason?: unknown }): boolean =>
   error._tag === "Malformed" && (error.reason === "TooNew" || error.reason === "Unreadable")

@@ -1,7 +1,10 @@
 /**
- * A database whose log has pages. Applying a command changes the `PageLedger` and the history of
- * changes, which can't fail. The file is updated too, and is rebuilt in the background if it is
- * missing or damaged.
+ * One server's replica of a SQL database, for a log whose commands carry changed SQLite pages.
+ *
+ * Applying a command updates the *ledger* (`PageLedger`: the database's version and a checksum of
+ * each page) and the history of changed rows that watches read. Those updates can't fail. The
+ * command is also written to the SQLite file, which is rebuilt in the background if it is missing
+ * or damaged. The file's *stamp* names the last command that has changed the file.
  */
 import * as Cause from "effect/Cause"
 import * as Deferred from "effect/Deferred"
@@ -39,7 +42,7 @@ export interface Observer {
 
 export const again = replies.encode({ _tag: "Again" })
 
-/** The reply that makes a client of level 3 send its write again. */
+/** The reply that makes a client of feature level 3 send its write again. */
 const conflict = replies.encode({ _tag: "Conflict" })
 
 const received = Reply.success(new Uint8Array())
@@ -62,7 +65,10 @@ export class PageReplica implements ReplicaKind {
   readonly history: ChangeHistory
   readonly checks: PageChecks
   ledger = new PageLedger()
-  /** Absent while the file is rebuilt. After a restart, it can be ahead of the ledger. */
+  /**
+   * The open SQLite file, or `undefined` during a rebuild. After a restart, the file can be ahead
+   * of the ledger.
+   */
   copy: ReplicaFile | undefined
   /**
    * The error that has caused or is delaying the rebuild of the file. A routine rebuild has none.
@@ -103,7 +109,8 @@ export class PageReplica implements ReplicaKind {
   show(): Head | undefined {
     const { copy, ledger: { revision } } = this
     if (!this.#parts.present.isOpen() || copy?.file.flush() !== true) return undefined
-    // The schema number is negative, so that it never equals one of a `StatementReplica`.
+    // Make the schema number negative, so that it never equals a `StatementReplica`'s schema
+    // number.
     return { revision, schema: -1 - copy.file.schema }
   }
 
@@ -177,8 +184,8 @@ export class PageReplica implements ReplicaKind {
     const dropped = fork(this.drop)
     const text =
       "the file of a database is damaged, and this server rebuilds it from its snapshot and its log: check the disk"
-    // Yield, so that the command that has met the damage ends before the new file is compared with
-    // the ledger.
+    // The damage may have been found in the middle of applying a command. Yield, so that this
+    // command finishes before the new file is compared with the ledger.
     const reported = problem === undefined ? Effect.void : Effect.andThen(log(text, problem), Effect.yieldNow)
     const rebuilding = fork(
       reported.pipe(Effect.andThen(Fiber.await(dropped)), Effect.andThen(first), Effect.andThen(attempt(0)))
@@ -208,8 +215,9 @@ export class PageReplica implements ReplicaKind {
   }
 
   /**
-   * Rebuilds the file if one of its parts was deleted. Call it after a new connection was used,
-   * because that connection may have seen old rows if a part was missing.
+   * Rebuilds the database if one of its files on disk was deleted. Call it after using a new SQLite
+   * connection, because a connection that was opened while a file was missing may have returned old
+   * rows.
    */
   rebuildIfDeleted(): void {
     if (this.copy?.file.isDeleted === true) this.rebuild(deletion)
@@ -254,8 +262,8 @@ export class PageReplica implements ReplicaKind {
     fork(Effect.gen({ self: this }, function*() {
       do {
         if (!isInThread) yield* Effect.sleep(flushMs)
-        // Sync a large transaction while it arrives. Otherwise one long sync at its end would write
-        // all its frames.
+        // Sync the WAL while the parts of a large transaction arrive. Otherwise one long sync at
+        // the end of the transaction would have to write all of them.
         if (this.ledger.staged !== undefined) yield* this.#syncing((copy) => copy.sync("wal"))
         yield* this.checkpointIfDue
       } while (!this.#parts.isInThread && !this.#flush())
@@ -290,8 +298,8 @@ export class PageReplica implements ReplicaKind {
   }
 
   /**
-   * Requests a snapshot after many bytes of recorded rows. They are compressed in the log, so the
-   * log's size doesn't limit how much a start has to unpack.
+   * Counts the uncompressed bytes of changed rows, and requests a snapshot once there are many. The
+   * log stores these rows compressed, so even a short log could take long to replay at startup.
    */
   #countUnpacked(changes: ReadonlyArray<Uint8Array>): void {
     for (const { length } of changes) this.#unpackedBytes += length
@@ -304,8 +312,9 @@ export class PageReplica implements ReplicaKind {
     const { at: { index, term }, command: { serial }, part: { end } } = step
     const wasShared = this.ledger.isShared
     const changes = applyStep(step, this.ledger, (change) => this.#withFile(index, change))
-    // Take a snapshot once the conversion from statements to pages is complete. Otherwise each
-    // start would run the old statements, and convert their file again.
+    // `isShared` turns true when an older database, whose log had SQL statements, has been
+    // converted to pages. Take a snapshot then. Otherwise each start would replay the old
+    // statements and repeat the conversion.
     if (this.ledger.isShared && !wasShared) this.#requestSnapshot()
     this.#applied.push(index)
     this.observer?.onApplied({ term, serial })
@@ -351,7 +360,10 @@ export class PageReplica implements ReplicaKind {
 
   readonly endSnapshot: Effect.Effect<void> = Effect.sync(() => this.#release?.())
 
-  /** See `StateMachine.snapshot`. It verifies each page that it reads, so no damage gets in. */
+  /**
+   * See `StateMachine.snapshot`. Verifies each page that it reads from the file, so that a damaged
+   * page doesn't get into the snapshot.
+   */
   readonly snapshot: Effect.Effect<Stream.Stream<Uint8Array>> = Effect.gen({ self: this }, function*() {
     yield* this.endSnapshot
     this.ledger.versions.onSnapshotBegun()
@@ -412,7 +424,10 @@ export class PageReplica implements ReplicaKind {
     })
   }
 
-  /** Returns true if the file has the state of `ledger`, or a later one that the log leads to. */
+  /**
+   * Returns true if the file can be kept: it has the same state as `ledger`, or a later state that
+   * `ledger` will reach by replaying the log.
+   */
   #fits(ledger: PageLedger): boolean {
     const own = this.copy?.file.stamp
     const isAhead = own !== undefined && this.#isInLog && own.index > (ledger.staged?.index ?? ledger.revision)
@@ -428,8 +443,8 @@ export class PageReplica implements ReplicaKind {
     this.ledger = ledger
     ledger.versions.beginWith(ledger.size)
     this.#applied = []
-    // The file may have been deleted to make room for the transfer of a snapshot. A crash may have
-    // left gaps between the stored pages, so free that space before the rebuild.
+    // The file may have been deleted to make room for receiving a snapshot. Before the rebuild,
+    // free any disk space that a crash has left unused between the pages in the snapshot storage.
     if (copy === undefined && ledger.size > 1) return this.rebuild(undefined, this.#shrinkPages())
     if (copy === undefined || !this.#fits(ledger)) return this.rebuild()
     const { index } = copy.file.stamp

@@ -1,10 +1,12 @@
 /**
- * Assigns reads to processes, so that slow reads hold up no quick ones.
+ * Assigns SQL reads to child processes, so that slow reads don't delay quick ones.
  *
- * - Texts that were quick the last time share one process, in batches.
+ * - Reads whose SQL text ran quickly the last time share one process, in batches.
  * - Other reads take turns in the processes for slow reads, in the order of their arrival.
- * - A read that has to wait there gets a short trial in a further process, the smallest one first.
- *   Reads of a quick text share a trial, because a round trip costs more than each of them.
+ * - A read that has to wait for such a process meanwhile gets a *trial*: a run with a short time
+ *   limit in one more process. The read with the fewest estimated rows goes first. Reads with the
+ *   same quick SQL text share a trial, because a round trip to the process costs more than each
+ *   read.
  *
  * Node can stop a statement only by ending its process, so a trial that times out is costly. The
  * order of the trials therefore decides how long a small lookup waits.
@@ -45,7 +47,7 @@ export interface Read<H, A> {
   readonly sql: string
   readonly limitMs: number
   readonly run: Use<H, A>
-  /** See `Reader.estimate`. */
+  /** Guesses how many rows the read visits, without running it (`Reader.estimate`). */
   readonly estimate: Use<H, number>
 }
 
@@ -61,7 +63,7 @@ interface Waiter<H> {
 }
 
 export class ReadQueue<H> {
-  /** Each process starts when it is needed. */
+  /** All processes of this queue. Each one starts only when it is needed. */
   readonly hosts: ReadonlyArray<H>
   readonly #shared: H
   readonly #trial: H
@@ -194,7 +196,7 @@ export class ReadQueue<H> {
     )
   }
 
-  /** Runs a read, and again if its process ends. */
+  /** Runs a read, and retries it if its process ends, for at most `attemptsMax` attempts. */
   run<A>(read: Read<H, A>, attempt = 1): Effect.Effect<A, HostError> {
     // Later attempts run alone, so that a statement that ends its process fails no other one.
     const mayShare = attempt === 1

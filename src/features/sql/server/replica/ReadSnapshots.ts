@@ -1,7 +1,11 @@
 /**
- * Lends snapshots of this server's file, which has only committed pages. They take no lock, and
- * outlast a change of the leader. They keep the WAL from being emptied, so their age and number are
- * limited. They have their own processes, because a time limit ends all snapshots of a process.
+ * Provides read snapshots of this server's SQLite file: consistent views of the committed data, for
+ * several reads in a row. They are not Raft snapshots.
+ *
+ * A snapshot takes no lock, and stays valid when the leader changes. Open snapshots keep the WAL
+ * from being emptied, so their age and number are limited. Snapshots run in separate child
+ * processes, because a read that exceeds its time limit ends its process, with all snapshots in
+ * that process.
  */
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
@@ -16,7 +20,7 @@ export interface Snapshot {
   readonly revision: number
   /** Returns the reply, or `undefined` if the snapshot has ended. */
   readonly read: (statement: Statement) => Effect.Effect<Uint8Array | undefined>
-  /** Returns true if no statement has looked at the file. */
+  /** Returns true if no statement of this snapshot has read from the database file yet. */
   readonly isUnused: Effect.Effect<boolean>
   readonly close: Effect.Effect<void>
 }
@@ -77,8 +81,9 @@ export class ReadSnapshots {
   }
 
   /**
-   * Takes a snapshot of the file, which must show `revision`. `limitMs` applies to each read. With
-   * `isExtra`, the limit on the number of snapshots is skipped, and the caller enforces its own.
+   * Takes a snapshot of the file. Readers of the file must already see `revision`. `limitMs` is the
+   * time limit of each read. With `isExtra`, the limit on the number of snapshots doesn't apply,
+   * and the caller enforces a limit of its own.
    */
   open(revision: number, counters: Counters | undefined, limitMs: number, isExtra = false): Effect.Effect<Lent> {
     const { fork } = this.#parts

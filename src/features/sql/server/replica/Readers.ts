@@ -1,7 +1,8 @@
 /**
- * Answers reads. A statement is *brief* if it can't take long, such as a lookup by key. It runs in
- * the server's own thread, once a first run in a process has shown that it is brief. All other
- * statements run in processes, under the time limit.
+ * Runs the SQL reads of one database. A statement is *brief* if it can't take long, such as a
+ * lookup by key. Once a first run in a child process has shown that a statement is brief, later
+ * runs use the server's own thread. All other statements run in child processes, under a time
+ * limit.
  */
 import * as Effect from "effect/Effect"
 import type * as Latch from "effect/Latch"
@@ -31,7 +32,10 @@ export class Readers {
     this.#queue = new ReadQueue(() => makeHost(() => ({ role: "Reader", options: this.#options })))
   }
 
-  /** Returns the outcome, if the statement is known to be brief. See `Reader.run`. */
+  /**
+   * Runs a statement in this thread if it is known to be brief. Returns `undefined` if the caller
+   * must use `read` instead. See `Reader.run` for the arguments.
+   */
   readAtOnce(statement: Statement, head: Head, isCurrent: boolean): Outcome | undefined {
     if (head.schema !== this.#schema) this.#brief.clear()
     this.#schema = head.schema

@@ -1,9 +1,9 @@
 /**
- * Makes the file of a database anew, from the server's latest snapshot and its log. The node goes
- * on applying commands meanwhile.
+ * Rebuilds the SQLite file of a database from the server's latest snapshot and its log. The node
+ * goes on applying commands meanwhile.
  *
- * The old file stays until the new one has the snapshot's pages. On a disk without room for both,
- * it stays until the snapshot has proved intact.
+ * The old file is kept until the snapshot's pages have been written to the new file. If the disk
+ * lacks room for both files, the old file is deleted earlier, once the snapshot has proved intact.
  */
 import * as Effect from "effect/Effect"
 import * as Scope from "effect/Scope"
@@ -35,7 +35,11 @@ export const toStep = (at: Position, bytes: Uint8Array): Step | undefined => {
   return { at, command, part, patches: patchesOf(part.pages) }
 }
 
-/** Applies a step to the ledger, even if writing the file fails. Returns the recorded changes. */
+/**
+ * Applies a step to the ledger (the database's version and page checksums), and through `withFile`
+ * to the file. The ledger is updated even if `withFile` skips the write or catches its error.
+ * Returns the changed rows that are recorded for watches.
+ */
 export const applyStep = (
   { at, command, part, patches }: Step,
   ledger: PageLedger,
@@ -62,8 +66,8 @@ export interface Parts {
 }
 
 /**
- * Reads the pages of the latest snapshot. It skips a snapshot from before the change from
- * statements to pages, because the log then has all pages.
+ * Reads the pages of the latest snapshot. Skips a snapshot in the older format, from when the log
+ * carried SQL statements instead of pages, because the log after such a snapshot has all pages.
  */
 const readPages = (
   node: NodeAccess,
@@ -79,14 +83,15 @@ const readPages = (
   )
 
 /**
- * Marks the old file as unusable. If the snapshot is damaged, that file has the last copy of the
- * rows. So it is deleted early only if the disk lacks room for both files, and only after the
- * snapshot has proved intact.
+ * Marks the old file as unusable, but keeps it if possible, because it has this server's last copy
+ * of the rows if the snapshot is damaged. If the disk lacks room for both files, verifies the
+ * snapshot and then deletes the old file.
  */
 const retire = Effect.fnUntraced(function*({ files, hasRoom, node }: Parts) {
   if (!files.exists()) return yield* files.remove()
   if (hasRoom) return yield* files.retire()
-  // `retire` records its decision in an empty file, and a full disk may refuse even that.
+  // `files.retire` marks the old file by creating an empty file, and a full disk may refuse even
+  // that.
   yield* Effect.catchDefect(files.retire(), () => Effect.void)
   yield* readPages(node, new PageLedger(), () => Effect.void)
   yield* files.remove()

@@ -1,6 +1,10 @@
 /**
- * An open file of pages, with the work that it needs in the background: checkpoints, checks of its
- * pages, and copies for snapshots.
+ * A replica's open SQLite file, with the work that it needs in the background: checkpoints, checks
+ * of its pages, and reading its pages for snapshots.
+ *
+ * The *ledger* (`PageLedger`) has the checksum that each page must have according to the log. The
+ * file's *stamp* has the index of the last command that changed the file, and the combined checksum
+ * of all pages. After a restart, the file can be ahead of the ledger until the log is replayed.
  */
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
@@ -42,10 +46,13 @@ const pageIn = (slice: Buffer, i: number): Buffer => slice.subarray(i * pageByte
 /** Some consecutive pages. The result of `read` is valid until the next slice is read. */
 export interface Slice {
   readonly isStaged: boolean
-  /** The index of this slice. Committed slices and staged slices are each counted from 0. */
+  /**
+   * The index of this slice. The slices of committed pages are counted from 0, and so are the
+   * slices of an unfinished transaction (`isStaged`).
+   */
   readonly position: number
   readonly read: Effect.Effect<Uint8Array>
-  /** Returns a copy of the committed pages at these positions. */
+  /** Returns a copy of the pages at these positions in the slice. Absent if `isStaged`. */
   readonly readSome?: (positions: ReadonlyArray<number>) => Effect.Effect<Uint8Array>
 }
 
@@ -99,7 +106,8 @@ export class ReplicaFile {
 
   /**
    * Prevents checkpoints and keeps the descriptors open until the caller runs the returned
-   * function. It protects nothing if this copy is already closed.
+   * function. If the file is already closed, its descriptors may be closed too, so the caller must
+   * check for that.
    */
   readonly hold: Effect.Effect<() => void> = Effect.suspend(() => {
     if (this.file.isPaused) return Effect.andThen(this.unpaused.await, this.hold)
@@ -145,7 +153,10 @@ export class ReplicaFile {
     return Effect.acquireUseRelease(this.hold, synced, Effect.sync)
   }
 
-  /** Empties the WAL. Commits stay in memory meanwhile, so call it with few frames left to copy. */
+  /**
+   * Empties the WAL. New commits pile up in memory meanwhile, so call this only after most of the
+   * WAL has been copied into the main file.
+   */
   #emptyWal(): Effect.Effect<void, HostError> {
     if (this.#isClosed || this.isHeld || !this.file.isWalShown) return Effect.void
     this.file.isPaused = true
@@ -226,7 +237,7 @@ export class ReplicaFile {
     return wrong < 0 ? undefined : new Damaged(`page ${wrong + 1} has a wrong checksum`)
   }
 
-  /** Compares the pages in `file.moved` with their checksums. */
+  /** Verifies the checksums of the pages that checkpoints have moved into the main file. */
   checkMoved(ledger: () => PageLedger): Effect.Effect<void> {
     const { moved } = this.file
     return Effect.suspend(() => {
@@ -245,7 +256,7 @@ export class ReplicaFile {
    */
   slices(view: View, { checksums, isShared, size, staged }: PageLedger): Stream.Stream<Slice> {
     const room = Buffer.alloc(slicePages * pageBytes)
-    /** Brings a page of the main file up to date, and verifies it. */
+    /** Overwrites a page from the main file with its newer version, if any, and verifies it. */
     const complete = (number: number, page: Buffer): Buffer => {
       view.readRecent(number, page)
       if (!isShared || checksumOf(page) === checksums.get(number)) return page
@@ -256,7 +267,8 @@ export class ReplicaFile {
         for (let i = 0; i < count; i++) complete(first + i, pageIn(slice, i))
         return slice
       })
-    // Read the pages in between too, because each further call would wait for the event loop.
+    // Read one range from the first wanted page to the last. A separate read for each page would
+    // wait for the event loop each time.
     const readSome = (numbers: ReadonlyArray<number>): Effect.Effect<Uint8Array> => {
       const first = Math.min(...numbers)
       return Effect.map(

@@ -1,4 +1,7 @@
-/** The interface that page replicas and legacy statement replicas share. */
+/**
+ * The interface of both kinds of replica of a SQL database: `PageReplica`, whose log carries
+ * changed pages, and the legacy `StatementReplica`, whose log carries SQL statements.
+ */
 import type * as Deferred from "effect/Deferred"
 import type * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
@@ -19,7 +22,7 @@ export interface Parts {
   /** See `StateMachine.halted`. */
   readonly halted: Deferred.Deferred<never>
   readonly stopReaders: Effect.Effect<void>
-  /** Runs work until the machine closes. */
+  /** Runs work in the background, and interrupts it when the state machine closes. */
   readonly fork: (work: Effect.Effect<unknown>) => Fiber.Fiber<unknown>
 }
 
@@ -44,7 +47,10 @@ export interface ReplicaKind {
   show(): Head | undefined
   readonly checkpoint: Effect.Effect<void>
   readonly snapshot: Effect.Effect<Stream.Stream<Uint8Array>>
-  /** Ends a snapshot whose stream never runs, so that checkpoints go on. */
+  /**
+   * Releases the file after `snapshot`, in case the caller never runs the returned stream.
+   * Otherwise checkpoints would stay blocked.
+   */
   readonly endSnapshot: Effect.Effect<void>
   restore<E>(content: Stream.Stream<Uint8Array, E>): Effect.Effect<void, E>
   readonly close: Effect.Effect<void>

@@ -1,6 +1,11 @@
 /**
- * A database in a snapshot, from feature level 4 on. `Files.ts` has the earlier format. A start
- * that can keep its file reads only the state.
+ * Writes and reads a SQL database in a Raft snapshot, from feature level 4 on. `Files.ts` has the
+ * earlier format.
+ *
+ * The content is a sequence of *pieces*. It begins with the *state*: the ledger (the database's
+ * version and page checksums), and the history of changed rows that watches read. The committed
+ * pages follow, and then the *staged* pages, which belong to an unfinished transaction. A starting
+ * server that can keep its SQLite file reads only the state.
  *
  * ```
  * content = format u8 · (length u32 · Piece)…     the state, then `Pages` in order, then those that are staged
@@ -65,9 +70,12 @@ const piece = union({
   /** Ends the state. */
   LastChange: struct({ key }),
   Pages: struct({ bytes }),
-  /** The next bytes of `PageLedger.recent`. */
+  /** A part of `PageLedger.recent`, the bytes to which compressed rows in the log refer. */
   Recent: struct({ bytes }),
-  /** `padding` fills the piece up to a page, because shorter pieces aren't shared by snapshots. */
+  /**
+   * `padding` fills the piece up to the size of a page, because a later snapshot can't reuse a
+   * shorter piece.
+   */
   CompressedChanges: struct({ key, previous: key, plainLength: count, bytes, padding: bytes })
 })
 type Piece = TypeOf<typeof piece>
@@ -194,8 +202,9 @@ const lostFrame = (length: number): Uint8Array => {
 }
 
 /**
- * Returns true if the piece after `last` belongs to the history of changes, because the essential
- * state is complete. The history serves only watches, so a damaged piece there can be skipped.
+ * Returns true if the ledger's essential pieces have all been read, so that the piece after `last`
+ * can belong to the history of changes. The history serves only watches, so a damaged piece there
+ * can be skipped.
  */
 const isInHistory = (last: Piece["_tag"] | undefined, { checksums, size, staged }: PageLedger): boolean => {
   if (last === "Changes" || last === "CompressedChanges") return true

@@ -1,4 +1,7 @@
-/** Passes the jobs, keys and conditions of a SQL transaction to the key-value store. */
+/**
+ * A SQL transaction can also add jobs, write keys and check conditions in the key-value store. This
+ * module passes that *part* of the transaction to the store.
+ */
 import * as Effect from "effect/Effect"
 import { asPart } from "../../../../layers/kv/machine/DatabasePart.ts"
 import { partProblem } from "../../../../layers/kv/machine/Validation.ts"
@@ -32,7 +35,8 @@ export const applyPart = (
 }
 
 /**
- * Returns a query for the conditions. It uses `RunAsEtcd`, because `Run` allows too few of them.
+ * Returns a query that only evaluates the conditions. It uses `RunAsEtcd`, because `Run` has too
+ * low a limit on the number of conditions.
  */
 const asking = (compare: ReadonlyArray<Compare>): Uint8Array =>
   codecs.query.encode({ _tag: "RunAsEtcd", operation: { _tag: "Txn", compare, then: [], else: [] } })
@@ -51,8 +55,8 @@ export const precheck = Effect.fnUntraced(function*(
   const reply = yield* query(asking(operation.compare))
   const answer = reply[0] === Reply.understood ? decoded(codecs.answer, reply.subarray(1)) : undefined
   if (answer?._tag !== "Done" || answer.result._tag !== "Ran" || answer.result.succeeded) return undefined
-  // Report the false condition only if `applyPart` would get that far. The store refuses an invalid
-  // part, or one with a foreign lease, before it reads any key.
+  // Report the false condition only if `applyPart` would get as far as checking it. Before the
+  // store reads any key, it refuses a part that is invalid, or whose lease the token may not use.
   if (partProblem(operation) !== undefined) return undefined
   if (isScoped(part)) {
     const permitted = yield* query(scopedRequest.encode({ ...scopedRequest.decode(part), request: asking([]) }))

@@ -1,7 +1,9 @@
 /**
- * Serves the watches of tables from the history of changes. A watch holds only its position, and
- * reads a `Page` of changes when its client asks for more. Watches at the same position share that
- * page.
+ * Serves watches of SQL tables from the history of changed rows. The history is a sequence of
+ * *chunks*, each with an increasing number as its *key*.
+ *
+ * A watch holds only its position, which is such a key. When its client asks for more, the watch
+ * reads a `Page` of chunks (not a SQLite page). Watches at the same position share that page.
  */
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
@@ -12,7 +14,7 @@ import { type Chunk, events, keyOf, reachedBy, type Section } from "../../model/
 import { orUndefined, type Subscription } from "../../model/Messages.ts"
 
 export interface Source {
-  /** Returns the chunks after `key`, until they have `bytesMin` bytes, and their size. */
+  /** Returns the chunks after `key`, and their total size. Stops once they reach `bytesMin`. */
   readonly chunksAfter: (key: bigint, bytesMin: number) => readonly [ReadonlyArray<Chunk>, number]
 }
 
@@ -25,14 +27,14 @@ const cacheBytesMax = 2 << 20
 const pageOverheadBytes = 2048
 
 /**
- * Each time other tables have had this many bytes of changes, waiting watches are sent their
- * position. Otherwise a watch of a quiet table would reconnect from an outdated position.
+ * Waiting watches are told their current position each time the database has had this many bytes of
+ * changes. Otherwise a watch of a quiet table would reconnect from an outdated position.
  */
 const progressBytes = 1 << 20
 
 /** Chunks that follow each other. */
 class Page {
-  /** The keys of the chunk before the page, and of its last one. */
+  /** The key of the chunk before this page. `last` is the key of the page's last chunk. */
   readonly previous: bigint
   readonly last: bigint
   readonly bytes: number
@@ -83,7 +85,7 @@ export class Watches {
   readonly #source: () => Source
   /** Closed while a snapshot replaces the history. */
   readonly #present = Latch.makeUnsafe(true)
-  /** The pages by the key that they follow, the oldest first. */
+  /** The cached pages, oldest first. Each is stored under the position from which it was read. */
   readonly #pages = new Map<bigint, Page>()
   #cacheBytes = 0
   readonly #waiting = new Map<string, Set<Wake>>()
@@ -123,7 +125,7 @@ export class Watches {
     }
   }
 
-  /** Called after commands. Wakes the watches whose tables they have changed. */
+  /** Wakes the watches whose tables have changed. Call it after applying commands. */
   notify(): void {
     while (this.#waiting.size > 0) {
       const before = this.#tail
@@ -145,8 +147,8 @@ export class Watches {
    * effect that removes the registration.
    */
   #wait(table: string, key: bigint, wake: Wake): Effect.Effect<void> {
-    // `#tail` must be the lowest key of all waiting watches. The others may have a higher one,
-    // because a watch can start at a future revision.
+    // Keep `#tail` at the lowest key of all waiting watches. The watches that already wait may have
+    // a higher key than this one, because a watch can start at a future revision.
     if (this.#waiting.size === 0 || key < this.#tail) this.#tail = key
     const waiting = this.#waiting.get(table) ?? new Set()
     this.#waiting.set(table, waiting.add(wake))
