@@ -1,4 +1,4 @@
-/** A copy of some keys in memory that follows the store. */
+/** Keeps an in-memory copy of some keys, and updates it from a watch of the store. */
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
 import type * as Scope from "effect/Scope"
@@ -21,7 +21,7 @@ const pauses = Schedule.jittered(Backoff.growing({ firstMs: 100, longestMs: 10_0
 
 /**
  * Reads the keys, and then follows their changes until the scope closes. Fails only if the first
- * read does. Later the copy can be behind the store, and it catches up when a server answers.
+ * read fails. Afterwards the copy can lag behind the store, and catches up when a server answers.
  */
 export const make = Effect.fnUntraced(function*(
   store: Service,

@@ -1,4 +1,4 @@
-/** Ranges, transactions and compaction. */
+/** Implements the key-value client's operations on ranges of keys, transactions and compaction. */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Result from "effect/Result"
@@ -49,9 +49,10 @@ const nextPage = (options: Scan, revision: number, last: Entry): Scan => ({
 })
 
 /**
- * Returns the store from which to read the pages after the first one. Those reads name the
- * timeline, because after a restore the same revision may mean another state. Stale reads don't
- * name it, because the server that answers may not know the timeline yet.
+ * Returns the store from which to read the pages after the first one. Those reads carry the id of
+ * the cluster's timeline, which changes with each restore, so that they fail after a restore: the
+ * same revision may then mean another state. Stale reads don't carry the id, because the server
+ * that answers may not know it yet.
  */
 const forLaterPages = (store: StoreAccess, { consistency }: Scan) =>
   consistency === "stale"
@@ -95,8 +96,8 @@ const txnProblem = (given: unknown): string | undefined =>
     : "a transaction needs operations, such as Txn.if(Txn.isMissing(\"a\")).then(Txn.put(\"a\", \"1\")), or Txn.all(…) without conditions"
 
 /**
- * The deepest nesting of transactions that the client sends. A deeper one has more operations than
- * servers allow, and they could not even decode a much deeper one.
+ * The deepest nesting of transactions that the client sends. A deeper transaction has more
+ * operations than servers allow. If it is much deeper, servers can't even decode it.
  */
 const nestingMax = operationsMax
 

@@ -89,20 +89,22 @@ export interface Description {
 }
 
 /**
- * A stretch of the life of a cluster: from its creation, restore or recovery up to the next one.
+ * A period in the life of a cluster, from its creation, a restore or a recovery until the next
+ * restore or recovery.
  *
  * **Details**
  *
  * Revisions and ids can repeat in another timeline. Store the id beside numbers that your program
  * keeps for long, and compare it before you use them again.
  *
- * A watch position (`REVISION@TIMELINE`) or a range's next page from another timeline gets
- * `Compacted`. So does a revision without a timeline, if a restore or recovery has lost it, or if
- * it is more than 1,000,000 above the latest. A lease of an earlier timeline can't be renewed or
- * get keys. Its keys are deleted after one full time to live.
+ * A request fails with `Compacted` if it uses a watch position (`REVISION@TIMELINE`) or asks for a
+ * range's next page from another timeline. It also fails that way for a revision without a
+ * timeline, if a restore or recovery has lost that revision, or if the revision is more than
+ * 1,000,000 above the latest. A lease of an earlier timeline can't be renewed or get keys. Its keys
+ * are deleted after one full time to live.
  *
- * Requests wait until the timeline has begun, which in a new cluster needs a connection to every
- * member. If one is missing, requests go on after three seconds, but watches wait.
+ * Requests wait until the timeline has begun. A new cluster can begin it only when every member is
+ * connected. If a member is missing, requests go on after three seconds, but watches wait.
  *
  * @category models
  * @since 0.2.0
@@ -110,11 +112,11 @@ export interface Description {
 export interface Timeline {
   readonly id: string
   /**
-   * The revision at which it began. 0 if the servers were upgraded from a version without
-   * timelines: nothing was lost then, and earlier numbers stay valid.
+   * The revision at which the timeline began. It is 0 if the servers were upgraded from a version
+   * without timelines, because an upgrade loses nothing, and earlier revisions and ids stay valid.
    */
   readonly revision: number
-  /** The leader's wall clock when it began, in milliseconds since 1970. */
+  /** The leader's wall clock when the timeline began, in milliseconds since 1970. */
   readonly timeMs: number
 }
 
@@ -228,9 +230,9 @@ export interface Service {
     reading?: Reading
   ) => Effect.Effect<Outcome<Then, Else> & { readonly revision: number }, RangeError | ProposeError>
   /**
-   * Delivers every change of the keys once and in order, such as `watch("config/")`. After a
-   * failure, the watch goes on at another server. It ends with `Compacted` if changes would be
-   * missing.
+   * Delivers every change of the keys once and in order, such as `watch("config/")`. If its server
+   * fails, the watch goes on at another server. It ends with `Compacted` if the changes that it
+   * needs next are no longer in the store's history.
    */
   readonly watch: (keys: KeyRange, options?: WatchOptions) => Stream.Stream<Change, WatchError>
   /**
@@ -249,8 +251,9 @@ export interface Service {
   /**
    * Grants a lease, renews it while the scope is open, and then ends it.
    *
-   * A renewal writes nothing to the log. A paused process can't notice the end of its lease, so use
-   * the `createRevision` of a leased key as a fencing token.
+   * A renewal writes nothing to the log. A paused process can't notice that its lease has ended,
+   * and may go on writing. To guard against that, use the `createRevision` of a leased key as a
+   * fencing token.
    */
   readonly lease: (
     options: LeaseOptions

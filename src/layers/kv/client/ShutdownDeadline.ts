@@ -1,17 +1,18 @@
 /**
- * Limits the time for which a program waits for its last requests, such as the release of a lock.
+ * Limits how long a program that shuts down waits for its last requests, such as the release of a
+ * lock.
  *
- * Finalizers run one after the other. Without a cluster, their limits would add up until a service
- * manager kills the program. So when waits of one client expire one right after the other, they
- * form a *row*, and share one limit.
+ * Finalizers run one after the other. If the cluster is unreachable, their timeouts would add up
+ * until a service manager kills the program. So the waits of one client that time out one right
+ * after the other share one time limit. Such a series of waits is called a *row*.
  */
 import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import { monotonicMs } from "../../../services/time/MonotonicClock.ts"
 
 /**
- * The time that all waits in a row share, unless one asks for a longer limit. It is long enough for
- * an election.
+ * The time that all waits in a row share, unless a wait has a longer `limitMs`. This is long enough
+ * for the cluster to elect a leader.
  */
 const totalMs = 2000
 
@@ -21,7 +22,7 @@ const totalMs = 2000
  */
 const rowMsMax = 8000
 
-/** A wait that begins within this time after another one has expired continues its row. */
+/** If a wait begins within this time after the previous one timed out, both are in one row. */
 const gapMs = 100
 
 /** The shortest time that a wait gets, so that its request is at least sent. */

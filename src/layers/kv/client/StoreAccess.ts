@@ -1,8 +1,12 @@
 /**
  * Sends commands and queries to the store, and turns its failures into errors.
  *
- * The store has two protocols, and this module chooses between them for all callers. Requests that
- * the first one (`v1`) can express use it, because it is faster and works at feature level 0.
+ * The store has two protocols, `v1` and `v2`, and this module chooses between them for all callers.
+ * It uses `v1` for the requests that `v1` can express, because `v1` is faster and works even at
+ * feature level 0.
+ *
+ * A timeline is the life of a cluster from one creation, restore or recovery to the next. Revisions
+ * can repeat in another timeline.
  */
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
@@ -45,7 +49,7 @@ export const connection = Symbol.for("titan/kv/connection")
 export const malformed = (message: string): Malformed =>
   new Malformed({ message: `not applied: ${message.trimEnd()}`, reason: "Unencodable" })
 
-/** Fails with the first problem, before anything is sent. */
+/** Fails with `Malformed` if a check of the arguments has found a problem. */
 export const refuseIf = (problem: string | undefined): Effect.Effect<void, Malformed> =>
   problem === undefined ? Effect.void : Effect.fail(malformed(problem))
 
@@ -87,9 +91,9 @@ const compactedBy = ({ timeline }: { readonly timeline?: Timeline }): Compacted 
   new Compacted({ revision: Math.max(0, (timeline?.revision ?? 0) - 1) })
 
 /**
- * Returns the answer if it has one of the expected tags, and fails with the store's failure
- * otherwise. If a query has named another timeline, the store answers with the present one, and
- * this fails with `Compacted`. Any other answer is a defect.
+ * Returns the answer if it has one of the expected tags. If the answer is a failure, fails with the
+ * matching error. An unexpected `Timeline` answer means that the request named a timeline other
+ * than the present one, so this fails with `Compacted`. Any other answer is a defect.
  */
 export const expecting = <A extends Tagged, T extends A["_tag"]>(
   answer: A,
@@ -146,9 +150,7 @@ export interface Writes<E> {
   ) => Effect.Effect<Expected<StoreResult, T>, E | StoreError | Malformed>
 }
 
-/**
- * Sends an operation as a command. Returns its result, and its revision if it changed something.
- */
+/** Sends an operation as a command. Returns its result, and the store's revision after it. */
 export const write = Effect.fnUntraced(function*<A, E>(store: Writes<E>, { operation, resultOf }: Txn.Operation<A>) {
   const given = yield* Effect.mapError(Effect.fromResult(operation), malformed)
   const { result, revision } = yield* store.write({ _tag: "Write", operation: given }, ["Done"])
@@ -156,8 +158,8 @@ export const write = Effect.fnUntraced(function*<A, E>(store: Writes<E>, { opera
 })
 
 /**
- * Returns a transaction that runs `change` if the key's revision is `ifRevision`, or if none is
- * given. Otherwise the transaction reads the key.
+ * Returns a transaction that runs `change` if the key's revision is `ifRevision`, or if
+ * `ifRevision` is undefined. Otherwise the transaction reads the key.
  */
 export const conditional = <A>(key: string, change: Txn.Operation<A>, ifRevision: number | undefined) =>
   Txn.if(...ifRevision === undefined ? [] : [Txn.revision(key).is(ifRevision)]).then(change).else(Txn.get(key))

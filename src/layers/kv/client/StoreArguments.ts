@@ -79,7 +79,7 @@ const optionProblem = (given: object, name: string, type: Option["type"]): strin
   return option === undefined ? undefined : checks[type](option, name)
 }
 
-/** The default value of an `options` parameter. Checks recognize this object and skip it. */
+/** The default for an omitted `options` argument. The checks that `checkOf` builds skip it. */
 export const noOptions: Readonly<Record<never, never>> = Object.freeze({})
 
 /**

@@ -136,12 +136,12 @@ const losses = {
  *
  * **Details**
  *
- * - A write through `store` of the lock fails with it. It was not applied, unless the lease ended
- *   before the cluster answered. Then `outcome` is "unknown".
+ * - A write through the lock's own `store` property fails with this error. The write was not
+ *   applied, unless the lease ended before the cluster answered. Then `outcome` is "unknown".
  * - A function that runs work under the lock interrupts that work, and then fails with this error.
  *   Then `outcome` is "unknown", because a part of the work may be done.
  *
- * Other writes never fail with it.
+ * Other writes never fail with this error.
  *
  * @category errors
  * @since 0.2.0

@@ -52,8 +52,8 @@ export type Results<Ops extends ReadonlyArray<Operation<unknown>>> = {
 }
 
 /**
- * The result of a transaction: `succeeded` says whether all conditions were true, and `results` has
- * those of the operations that ran.
+ * The result of a transaction. `succeeded` says whether all conditions were true. `results` has the
+ * results of the operations that ran: those of `then` or those of `else`.
  *
  * @category models
  * @since 0.2.0
@@ -103,7 +103,8 @@ export interface Condition {
 }
 
 /**
- * Compares a property of a key. For several keys, the comparison must hold for each that exists.
+ * Compares a property of a key. For a range, the comparison must hold for each key that exists in
+ * it.
  *
  * @category models
  * @since 0.2.0
@@ -281,8 +282,8 @@ export const revision = (keys: Key | KeyRange): Comparison<number> =>
   numbers(keys, (expected) => ({ _tag: "Revision", revision: expected }))
 
 /**
- * Compares the revision at which a key was created. It is 0 if the key does not exist. Compare it
- * with the token of a lock, to be sure that the lock is still held.
+ * Compares the revision at which a key was created. It is 0 if the key does not exist. To make sure
+ * that a lock is still held, compare this revision of its key with its fencing token.
  *
  * @category conditions
  * @since 0.2.0
@@ -291,7 +292,8 @@ export const createRevision = (keys: Key | KeyRange): Comparison<number> =>
   numbers(keys, (expected) => ({ _tag: "CreateRevision", revision: expected }))
 
 /**
- * Compares the number of changes since a key was created. It is 0 if the key does not exist.
+ * Compares a key's version: the number of its writes, including the one that created it. It is 0 if
+ * the key does not exist.
  *
  * @category conditions
  * @since 0.2.0
@@ -344,8 +346,8 @@ export interface RangeOptions {
   /** The most keys to return. By default, all that fit into an answer. */
   readonly limit?: number
   /**
-   * Begins with the next key after this one, in ascending or descending order, to get the next
-   * page. Only for ranges that are sorted by key.
+   * Returns only the keys that follow this key in the requested order. To get the next page, pass
+   * the last key of the previous page. Only for ranges that are sorted by key.
    */
   readonly after?: Key
   /** Returns the keys without their values. */
@@ -373,7 +375,7 @@ const rangeProblem = (keys: KeyRange, options: RangeOptions): string | undefined
       : undefined)
 
 /**
- * Keys that were found.
+ * The result of reading a range of keys.
  *
  * @category models
  * @since 0.2.0

@@ -65,12 +65,13 @@ export interface Delete {
 
 /**
  * All changes of one revision. If `changes` is empty, this only reports progress: the watch has
- * reached this revision, and none of its keys has changed since the previous element.
+ * reached this revision, and none of its keys has changed since the previous element of the stream.
  *
  * **Details**
  *
- * A revision that is too large for one message arrives in several parts. Until the last one,
- * `position` is the one before the revision, so a watch that goes on from there repeats it.
+ * A revision that is too large for one message arrives in several parts. In all parts but the last,
+ * `position` lies before the revision, so a watch that resumes from there delivers the whole
+ * revision again.
  *
  * @category models
  * @since 0.2.0
@@ -200,8 +201,8 @@ class Cursor {
   #start(revision: number, clusterId: string | undefined): Changes | undefined {
     const before = this.hasStarted ? this.#position() : undefined
     this.hasStarted = true
-    // The server has accepted the position that the watch asked for. Later positions can therefore
-    // carry the cluster id that this server reports.
+    // A position has the form `REVISION@ID`. The server has accepted the position that the watch
+    // asked for, so later positions can carry the id that this server reports.
     this.#clusterId = clusterId ?? this.#clusterId
     this.#next ??= revision + 1
     return before === this.#position() ? undefined : this.#progress(this.#next - 1)
@@ -268,9 +269,10 @@ const unpacked =
     })
 
 /**
- * Decides whether a watch that has failed to start is tried again. It is retried while the cluster
- * answers no queries either, because a program can start before its cluster. If the cluster answers
- * queries but serves no watches, it needs an upgrade, and the watch fails.
+ * Decides whether to retry a watch that has failed to start. To tell why it failed, this class
+ * sends a query. If the cluster doesn't answer that either, the watch is retried, because a program
+ * can start before its cluster. If the cluster answers queries but serves no watches, the cluster
+ * needs an upgrade, and the watch fails.
  */
 class Start {
   readonly isAnswering: Effect.Effect<boolean>
@@ -296,8 +298,8 @@ class Start {
 
   failed(error: WatchError): Effect.Effect<void> {
     return Effect.gen({ self: this }, function*() {
-      // Even if the cluster answers the query below, it may have started only after the watch
-      // failed. So give up only if it had already answered before this attempt.
+      // Even if the cluster answers the query below, the cluster may have come up only after the
+      // watch failed. So give up only if the cluster had already answered before this attempt.
       this.canWait = !this.#hasAnswered
       if (!this.canWait) return
       this.#hasAnswered = yield* this.isAnswering

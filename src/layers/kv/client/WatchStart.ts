@@ -1,6 +1,7 @@
 /**
- * Fixes the first revision of a watch before the watch has reached a server, so that a program can
- * call `watch`, write, and then iterate.
+ * Chooses the first revision of a watch before the watch has reached a server. A program can then
+ * call `watch`, write a key, and only afterwards iterate over the changes, without missing its own
+ * write.
  */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
@@ -36,9 +37,9 @@ export const orderingWrites = (client: Client, make: (client: Client) => Service
 }
 
 /**
- * Asks for the first revision of a watch. A watch from there skips all writes acknowledged so far,
- * and sees all that are later made through `store`. The returned effect waits for the revision, and
- * retries while the cluster has no leader.
+ * Asks the cluster for the revision at which a new watch must start. A watch from that revision
+ * skips all writes acknowledged so far, and sees all later writes through `store`. The inner effect
+ * waits for the revision, and retries while the cluster has no leader.
  */
 export const begin = (store: Service): Effect.Effect<Effect.Effect<number | undefined>> =>
   Effect.suspend(() => {
@@ -48,9 +49,9 @@ export const begin = (store: Service): Effect.Effect<Effect.Effect<number | unde
   })
 
 /**
- * Waits for the first revision (`start`), and then opens the stream from there. If the wait takes
- * longer than `patienceMs`, this also runs the stream without a revision and discards its elements,
- * so that invalid arguments are reported without further delay.
+ * Waits until `start` returns the first revision, and then opens the stream from there. The stream
+ * reports invalid arguments only once it runs. So if the wait takes longer than `patienceMs`, this
+ * also runs the stream without a revision, only to get such an error, and discards its elements.
  */
 export const openAt = <A, E, E2>(
   start: Effect.Effect<number | undefined, E2>,

@@ -4,23 +4,24 @@
  *
  * ## Why a client's deadline passes before the cluster ends its lease
  *
- * The client counts `TTL × (1 − drift)` from the time of its *first attempt*. If the answer is a
- * success, no leader proposes `RevokeLease` until it has counted a full TTL from some moment after
- * that attempt. There are three cases:
+ * A client that grants or renews a lease considers it valid for `TTL × (1 − drift)`, counted from
+ * its *first attempt* to send the request. `drift` is the most by which the rates of two clocks may
+ * differ. If the request succeeds, no leader proposes `RevokeLease` until that leader has counted a
+ * full TTL from some moment after the first attempt. There are three cases:
  *
  * 1. *The leader that answers* counts from the arrival of the request, or from the time at which it
  *    applies `GrantLease`. Once it has proposed `RevokeLease`, it no longer renews the lease.
  * 2. *Earlier leaders* may have proposed `RevokeLease` before. A leader answers only after it has
- *    applied an entry of its own term (rule R1). Such a command then either is applied, and the
+ *    applied an entry of its own term. By then, such a `RevokeLease` either is applied, so the
  *    answer is that the lease has ended, or can never be committed.
  * 3. *Later leaders* count the full TTL from the beginning of their leadership. The answer waits
- *    for a round of heartbeats that started after the request arrived. A majority acknowledges it,
- *    and one server of that majority votes for the later leader, and does so after the
- *    acknowledgement. So the later leadership begins after the arrival.
+ *    until a majority has acknowledged heartbeats that were sent after the request arrived. A later
+ *    leader needs the vote of a server of that majority, which can give it only after its
+ *    acknowledgement. So the later leadership begins after the request arrived.
  *
- * The clocks of a client and a server differ by the drift at most. A full TTL on the leader's clock
- * is therefore longer than the client's shorter one, which also began earlier. A retry may get the
- * stored answer to an earlier attempt, which is why the client counts from the first one.
+ * Even with the largest drift, a full TTL on the leader's clock lasts longer than the client's
+ * shortened TTL, which also began earlier. The client counts from its first attempt because a retry
+ * may get the stored answer to an earlier attempt.
  *
  * Clocks are monotonic. A leader that was paused ends leases late, never early.
  */
@@ -77,9 +78,10 @@ export const make = (
       const ttlMs = term.renew(lease, read.arrivedMs)
       return ttlMs === undefined ? [] : { lease, ttlMs }
     })
-    // A lease is missing from `renewed` if its revocation is in flight. It can't be reported as
-    // ended, because it still has its keys and another leader may keep it. So answer `NotLeading`,
-    // after which every client asks again. Waiting here would hold up the other reads of the batch.
+    // A lease is missing from `renewed` if its revocation is proposed but not yet applied. The
+    // lease can't be reported as ended, because it still has its keys, and the revocation may never
+    // commit. So answer `NotLeading`, after which every client asks again. Waiting for the
+    // revocation here would hold up the other reads of the batch.
     if (renewed.length < asked.length) return { _tag: "NotLeading" }
     // Never report a negative time, so that a wall clock set to before 1970 can't stop the server.
     const time = clock === undefined ? {} : { timeMs: Math.max(0, clock.currentTimeMillisUnsafe()) }

@@ -2,10 +2,10 @@
  * Counts down the time to live of all leases during one term of a leader. `LeaseKeeper.ts` explains
  * the rules.
  *
- * At the beginning, the time of every lease restarts. With 300,000 leases this takes half a second,
- * in which a leader must send heartbeats. So this class reads the leases a thousand at a time, and
- * yields in between. Until it has reached a lease, the deadline of that lease follows from the
- * beginning of the term.
+ * When the term begins, every lease gets its full time to live again. Computing the deadlines of
+ * 300,000 leases takes half a second, during which a leader must send heartbeats. So this class
+ * reads the leases a thousand at a time, and yields in between. A lease that it has not read yet
+ * expires one time to live after the term began.
  */
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"

@@ -1,6 +1,7 @@
 /**
- * Keeps some room for coordination, such as leases, locks and elections, so that it still works
- * when the store is too full for bulk data, such as plain keys, queues and caches.
+ * Reserves part of the store's capacity for coordination features, such as leases, locks and
+ * elections. They then still work when the store is too full for bulk data, such as plain keys,
+ * queues and caches.
  */
 import { type Area, prefixOf } from "../ReservedPrefixes.ts"
 import { areaOf } from "../store/AreaSizes.ts"
@@ -55,8 +56,8 @@ export interface Need {
 }
 
 /**
- * Returns the bytes that a coordination command needs, and whether they fit into its feature's own
- * room. Returns `undefined` if the command writes bulk data.
+ * Returns the bytes that a coordination command needs, and whether they fit into the share that its
+ * feature may always use (`ownShare`). Returns `undefined` for any other command.
  */
 export const needOf = (state: State, { changes, isLease }: Growth, bytesMax: number): Need | undefined => {
   const ownBytes = Math.max(ownBytesMin, ownShare * bytesMax)

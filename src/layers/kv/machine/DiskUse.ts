@@ -8,8 +8,8 @@ import type { LocalStore } from "../store/LocalStore.ts"
 import { codecs } from "../v2/Messages.ts"
 
 /**
- * The longest wait for a compaction. A limit is needed because the compaction is itself a command,
- * and can't commit while the log has no room.
+ * The longest wait for a compaction of the history. A limit is needed because the compaction is
+ * itself a command, which can't commit while the disk has no room for the Raft log.
  */
 const compactionMsMax = 1000
 
@@ -38,7 +38,8 @@ export class StoreOnDisk implements DiskUser {
   }
 
   footprint(historyBytes: number): Footprint {
-    // The node keeps disk room for two snapshots, so a shorter history frees its bytes twice.
+    // The node keeps disk space for two snapshots, and each contains the history. So every byte
+    // that is removed from the history frees two bytes.
     const looseBytes = 2 * this.#excessBytes(historyBytes)
     return { snapshotBytes: this.#store.state.bytes, reserveBytes: 0, looseBytes, isChanging: false }
   }

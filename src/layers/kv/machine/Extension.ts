@@ -1,6 +1,7 @@
 /**
- * The interface by which a feature adds its own commands to the store. Queues are the only
- * extension. Their commands and subscriptions begin with `extensionKind`, and need feature level 3.
+ * The interface by which a feature adds its own commands to the store. Job queues are the only
+ * extension. The first byte of their commands and subscriptions is `extensionKind`, and these need
+ * feature level 3.
  */
 import type * as Effect from "effect/Effect"
 import type * as Stream from "effect/Stream"
@@ -27,7 +28,7 @@ export interface Extension<C extends object = object> extends ExtensionRights, E
   execute(state: State, command: C, index: number): StoreResult
   /** Returns true if a command needs room in the store. */
   grows(command: C): boolean
-  /** Returns the key that says where a job waits or runs, to answer the query `FindJob`. */
+  /** Returns the key that marks a job as waiting or running, to answer the query `FindJob`. */
   readonly findJob: (state: State, queue: string, id: string) => ByteKey | undefined
   /** Removes the payload from the record of an ended job, to answer the query `JobEnd`. */
   readonly withoutPayload: (value: Uint8Array) => Uint8Array

@@ -15,9 +15,10 @@ export interface Change {
   readonly before: number
   readonly after: number
   /**
-   * Set if the key is the result of a child job in a flow. `missing` is the number of results that
-   * the parent job still lacks, including this one. `isOldest` is true if the job belongs to the
-   * oldest flow that waits in the parent's queue.
+   * Set if the key holds the result of a child job in a flow (a tree of jobs, in which a parent
+   * waits for its children). `missing` is the number of results that the parent still lacks,
+   * including this one. `isOldest` is true if the job belongs to the oldest flow that waits in the
+   * parent's queue.
    */
   readonly flow?: { readonly missing: number; readonly isOldest: boolean }
 }
@@ -93,20 +94,21 @@ const isNewMark = ({ after, before, key }: Change): boolean => after > before &&
 export interface Growth {
   readonly changes: Changes
   readonly isLease?: boolean
-  /** True if the command reports the work of a worker, such as the results of its jobs. */
+  /** True if a queue worker sent the command to report its work, such as the results of jobs. */
   readonly isWork?: boolean
-  /** The name of the limited token, if the command grants it a lease. */
+  /** If the command grants a lease to an access token with limited rights: that token's name. */
   readonly leaseOwner?: string | undefined
   /**
-   * The name of the limited token, if the command adds a mark to a lease. A mark is a key that a
-   * client writes when it stops waiting for a lock, so that its delayed request for the lock fails.
+   * The name of a token with limited rights, if that token's command adds a mark to a lease. A mark
+   * is a key that a client writes when it stops waiting for a lock, so that its request for the
+   * lock fails if that request still arrives.
    */
   readonly markOwner?: string | undefined
 }
 
 export interface ExtensionGrowth {
   readonly growthOf: (state: State, command: Uint8Array) => Growth
-  /** Returns the further changes that the put of a key will cause. */
+  /** Returns the changes of other keys that the extension will make because this key is put. */
   readonly growthOfPut: (state: State, key: ByteKey, valueBytes: number) => ReadonlyArray<Change>
 }
 

@@ -1,4 +1,4 @@
-/** Shows the commands and the keys of the store to people. */
+/** Converts the store's commands and keys into a readable form, for tools that display them. */
 import { Buffer } from "node:buffer"
 import type { Inspection } from "../../../services/StateMachine.ts"
 import { unwrap } from "../rights/Scope.ts"
@@ -66,6 +66,6 @@ export const asOperation = (request: Uint8Array, isWrite: boolean): Operation | 
   return { _tag: isWrite ? "Delete" : "Get", keys: { from: key } }
 }
 
-/** Returns true if a result of the first protocol says that a condition did not hold. */
+/** Returns true if a result of Titan 0.1.0's protocol says that a condition did not hold. */
 export const isMismatch = (result: Uint8Array): boolean =>
   decoded(Protocol.encodings.result, result)?._tag === "RevisionMismatch"

@@ -1,6 +1,7 @@
 /**
- * The work of one server beside the replicated store: watches, the time of leases, the limit of the
- * history, and the extension's own work.
+ * Runs the parts of the store that are not replicated. A server serves watches, counts down leases,
+ * keeps the history of changes within its limit, and runs the local work of the extension (job
+ * queues).
  */
 import type * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -63,10 +64,11 @@ const refuse = (reason: "Refused" | "Unavailable", message: string): Stream.Stre
   Stream.fail(new SubscriptionFailed({ reason, message }))
 
 /**
- * Returns whether a watch must wait until this server knows the timeline of its cluster. Without
- * the wait, three kinds of server would answer wrongly. One at feature level 0 has no history yet.
- * A restored one still has the backup's timeline. A lagging follower would mistake a position of
- * the present timeline for a position of another cluster.
+ * Returns true if a watch must wait until this server knows the timeline of its cluster. A new
+ * timeline begins with each creation, restore or recovery, and its id is part of a watch's
+ * position. Without the wait, a server would answer wrongly in three cases. A server at feature
+ * level 0 has no history yet. A restored server still has the backup's timeline. A lagging follower
+ * would mistake a position of the present timeline for a position of another cluster.
  */
 const needsTimeline = (replica: Replica, clusterId: string, request: WatchRequest): boolean =>
   replica.level() < firstLevel.keyHistory || replica.timeline() !== undefined

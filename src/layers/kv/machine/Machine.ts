@@ -1,6 +1,8 @@
 /**
- * The state machine of the store over bytes. It has two protocols: the one of Titan 0.1.0, and the
- * one of the coordination store, which needs feature level 1.
+ * The state machine of the key-value store, which takes commands and queries as bytes. It speaks
+ * two protocols. The protocol of Titan 0.1.0 (`v1`, here also "old" or "text") has only simple
+ * operations on text keys. The protocol of the *coordination store* (`v2`, here also "new") adds
+ * transactions, leases and watches, and needs feature level 1.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -55,7 +57,7 @@ const toOwn = (answer: Protocol.Answer): Protocol.Answer => {
   }
 }
 
-/** The machine of Titan 0.1.0. */
+/** Returns the typed state machine that serves the protocol of Titan 0.1.0 on `store`. */
 export const textMachine = (store: LocalStore) => ({
   apply: (command: Protocol.Command, { index }: Pick<Committed, "index">) =>
     TextRequests.apply(store.state, command, index),
@@ -111,15 +113,16 @@ function* applyNew(
     const command = store.state.level < firstLevel.transactions ? undefined : decoded(codecs.command, bytes)
     const inner = command?._tag === "InTimeline" ? command.command : command
     const needed = inner?._tag === "WriteAsEtcd" ? firstLevel.etcdTransactions : 0
-    // Below the level that the command needs, some servers may be unable to decode it. All servers
-    // must give the same result, so this one calls it unreadable too.
+    // Below the feature level that the command needs, some servers may be unable to decode it. All
+    // servers must give the same result, so this server reports it as unreadable too.
     if (command === undefined || store.state.level < needed) {
       results.push(Reply.unreadable)
       continue
     }
-    // Only a leader may begin a timeline. Nodes refuse `BeginTimeline` from clients
-    // (`isBeginning`), but don't recognize it when it is wrapped in a limited token's scope, so
-    // deny it here.
+    // Clients may not send `BeginTimeline`, which a leader writes after a creation, restore or
+    // recovery. The node refuses it from clients (`isBeginning`), but doesn't recognize it inside
+    // the wrapper (`scope`) that the request of a token with limited rights can have. So deny it
+    // here.
     if (scope !== undefined && (command._tag === "BeginTimeline" || scope.isDenied(store.state, command))) {
       results.push(Reply.denied)
       continue
@@ -255,7 +258,8 @@ const inHeap = (
 
 /**
  * Returns the machine of a node. `bytesMax` limits keys, values and history together. `context` is
- * the node's. `store` must count the parts of `quotas`.
+ * the node's Effect context. If `quotas` is given, `store` must have been created with
+ * `quotas.counted`, so that it counts the bytes under each quota.
  */
 export const make = (
   store: LocalStore,
@@ -315,9 +319,10 @@ export const make = (
       isBeginning: (command) => command[0] === laterKind && decoded(codecs.command, command)?._tag === "BeginTimeline",
       isUpgraded: (index) => {
         const { grants, revision, timeline } = store.state
-        // A store without a timeline was upgraded if its last write is too recent for a restore or
-        // recovery to lie in between. If no key was ever written, any lease is taken as proof
-        // instead. That case is too rare to justify checking the revision of each lease.
+        // A store without a timeline comes either from an upgrade of this cluster, or from a
+        // restore or recovery, which skips many log indices. So a last write close to `index`
+        // proves an upgrade. If no key was ever written, any lease is taken as proof instead. That
+        // case is too rare to justify checking the revision of each lease.
         return timeline === undefined && (revision === 0 ? grants.size > 0 : isRecent(revision, index))
       }
     }

@@ -1,4 +1,4 @@
-/** Builds the state machines beside the key-value store from their layers. */
+/** Builds the user's named state machines, which a server runs beside the key-value store. */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -30,7 +30,7 @@ export type Machines = Readonly<
  */
 export const storeLayers = new WeakSet<Layer.Layer<StateMachine>>()
 
-/** Returns the reason why `machines` is no valid option, if there is one. */
+/** Returns the problem with the option `machines`, or `undefined` if it is valid. */
 export const problem = (machines: Machines): string | undefined => {
   for (const [name, given] of Object.entries(machines)) {
     if (!isNodeId(name)) return `machines: ${JSON.stringify(name)} is no name; it needs ${nodeIdRule}`

@@ -1,6 +1,7 @@
 /**
- * Keeps parts of the store within their quotas. The leader reserves room for each command that it
- * accepts until the command is applied, so that concurrent commands don't get the same room.
+ * Enforces quotas, which limit the bytes of a part of the store, such as a key prefix or a queue.
+ * When the leader accepts a command, it reserves room until the command is applied, so that
+ * concurrent commands don't get the same room.
  */
 import { DiskFull, Overloaded, TooLarge } from "../../../services/errors/RaftErrors.ts"
 import { leasesQuota } from "../../../services/errors/Refusal.ts"
@@ -19,9 +20,9 @@ import { type Changes, estimate, type ExtensionGrowth, flatten, growthOf, most }
 import * as Reserves from "./Reserves.ts"
 
 /**
- * The most leases and marks that one limited token may have. (A mark is a key that a client writes
- * when it stops waiting for a lock, so that its delayed request for the lock fails.) They need this
- * limit because they fill the store, but count toward no quota.
+ * The most leases and marks that one access token with limited rights may have. (A mark is a key
+ * that a client writes when it stops waiting for a lock, so that its delayed request for the lock
+ * fails.) Leases and marks need this limit because they fill the store, but count toward no quota.
  */
 export const leasesMax = 50_000
 
@@ -88,8 +89,9 @@ export class Quotas {
   readonly #all: ReadonlyArray<Limited>
   readonly #extension: ExtensionGrowth
   /**
-   * The keys that commands in flight shrink or delete to make room for other keys, each with the
-   * number of such commands. No other command may count on that room.
+   * The keys that a command in flight shrinks or deletes while it grows other keys, each with the
+   * number of such commands. That command uses the freed room itself, so no other command may count
+   * on it.
    */
   readonly #spent = new Map<ByteKey, number>()
   /** The number of leases that commands in flight will grant, by the name of the token. */
@@ -115,8 +117,9 @@ export class Quotas {
     const touched = this.#all.filter(({ all }) => each.some(({ after, key }) => after > 0 && all.has(key)))
     if (touched.length === 0) return undefined
     const full = touched.find((quota) => !fits(state, quota, changes, false))
-    // This job result could never fit, even into an empty quota. Answer `TooLarge`, so that the
-    // worker lets the job fail. After `DiskFull`, it would hold the result and retry forever.
+    // A worker reports a job result that would not fit even into an empty quota. Answer `TooLarge`,
+    // so that the worker lets the job fail. After `DiskFull`, the worker would keep the result and
+    // retry forever.
     if (full !== undefined && isWork === true && !fitsAlone(full, changes)) {
       return new TooLarge({ sizeBytes: command.length, limitBytes: full.all.bytesMax })
     }

@@ -1,13 +1,15 @@
 /**
- * After a cluster is recovered, replaces the revisions and lease ids that come from the last
- * entries of its log (`StateMachine.renumber`).
+ * Renumbers the store after `titan recover` has rebuilt a cluster that lost servers
+ * (`StateMachine.renumber`). Revisions and lease ids are log indices. Those that come from the last
+ * entries of the log get new numbers, because the lost servers may have had other entries at those
+ * indices.
  *
  * Clients of the lost servers may hold the old numbers. After the renumbering, an old revision or
  * fencing token matches no key, and an old lease id names no lease. The order of all revisions
  * stays the same, because locks depend on it.
  *
- * History can't be kept: a read at an old revision would need the changes after it, and the lost
- * servers may have had others.
+ * If a revision is renumbered, the history of changes is deleted. A read at an old revision would
+ * need the changes after that revision, and the lost servers may have had different changes.
  */
 import type { LogIndex } from "../../../domain/Entry.ts"
 import { renumbered, type Renumbering } from "../../../domain/Numbering.ts"

@@ -1,4 +1,10 @@
-/** Executes the commands of the coordination store, and answers its queries. */
+/**
+ * Executes the commands of the store's second protocol (`v2`), which has transactions and leases,
+ * and answers its queries.
+ *
+ * A timeline is the life of a cluster from one creation, restore or recovery to the next. A `scope`
+ * holds the keys and leases that an access token with limited rights may use.
+ */
 import type { LogIndex } from "../../../domain/Entry.ts"
 import { copied, type Steps } from "../../../services/scheduling/SlicedWork.ts"
 import type { ReadContext } from "../../../services/StateMachine.ts"
@@ -58,8 +64,9 @@ const grant = (
 ): StoreResult => {
   if (ttlMs < 1 || ttlMs > ttlMsMax) return invalid(`ttlMs must be a whole number from 1 to ${ttlMsMax}`)
   if (lease !== undefined && grants.get(lease) !== undefined) return { _tag: "LeaseExists", lease }
-  // A limited token may not choose an id that the server could have assigned recently. The holder
-  // of that ended lease would mistake the new one for its own, and attach its keys to it.
+  // A token with limited rights may not choose an id that the server could have assigned recently.
+  // Another client may have had a lease with that id, and not know that it has ended. That client
+  // would mistake the new lease for its own, and attach its keys to it.
   if (owner !== undefined && lease !== undefined && lease < index && Timeline.isRecent(lease, index)) {
     return invalid("another token may have had this lease id; let the server choose one")
   }
@@ -137,8 +144,8 @@ export const growsStore = (command: StoreCommand): boolean =>
     : command._tag === "GrantLease" || ("operation" in command && mayGrow(command.operation))
 
 /**
- * Returns a view of keys from `view`. If it has many keys, the view is requested through `copied`,
- * like the state for a long query, so that the node can apply commands while the caller reads it.
+ * Calls `view` to get a point-in-time copy of some keys or leases. If the copy has many items,
+ * takes it again through `copied`, which lets the node apply commands while the caller reads it.
  */
 function* viewed<T extends { readonly count: number }>(view: () => T): Steps<T> {
   const present = view()
@@ -227,8 +234,9 @@ function* compactedDeletions(state: State, { keys, revision }: Query<"CompactedD
 }
 
 /**
- * Renews leases, but not those of an earlier timeline. Such a lease comes from a backup, and its
- * holder may have released it after the backup was taken. Leases outside of `scope` count as ended.
+ * Renews leases, except those granted in an earlier timeline. Such a lease comes from a backup, and
+ * its holder may have released it after the backup was taken. Those leases, and the leases outside
+ * of `scope`, are reported as ended.
  */
 const keepAlive = (
   { grants, timeline }: State,

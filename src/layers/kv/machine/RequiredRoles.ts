@@ -8,12 +8,13 @@ import { isScoped } from "../v2/Scoped.ts"
 
 /**
  * Returns the role that a request needs, if it is higher than usual for its kind. Renewing a lease
- * is a query, but needs `write` because it keeps keys and locks alive. A worker's subscription
- * needs `write` because it ends an earlier one with the same name.
+ * is a query, but needs `write` because it keeps keys and locks alive. The subscription of a queue
+ * worker needs `write` because it ends an earlier subscription with the same name.
  */
 export const roleFor: NonNullable<StateMachine["Service"]["roleFor"]> = (kind, request) => {
-  // A server wraps a request in a scope only after this check. So a request that is already wrapped
-  // comes from a client, and needs the highest role.
+  // A server wraps a request with the rights of its token (`v2/Scoped.ts`) only after this check.
+  // So if a request is already wrapped, the client has chosen those rights itself, which needs the
+  // highest role.
   if (isScoped(request)) return "admin"
   if (kind === "subscription" && request[0] === extensionKind) return "write"
   if (kind !== "query" || !isNew(request)) return undefined

@@ -16,8 +16,9 @@ const waiting = inQueue("waiting/|groups/waiting/")
 
 /**
  * Returns by how much a change may exceed a limit, as a fraction of that limit. The closer a change
- * brings a job to its end, the larger its share. Otherwise the first results of many flows could
- * use up the reserve, and no flow could finish.
+ * brings a job to its end, the larger its share. This matters for flows, in which a parent job
+ * waits for the results of all its children. With equal shares, the first results of many flows
+ * could use up the reserve, and no flow could finish.
  */
 const shareOf = ({ after, flow, key }: Change, { max, used }: Room): number => {
   if (!key.startsWith(allQueues) && flow === undefined) return 0
@@ -38,8 +39,8 @@ const isPromotion = (each: ReadonlyArray<Change>, growth: number): boolean =>
   && growth <= promotionBytesMax * each.filter((change) => growthOf(change) < 0 && delayed.test(change.key)).length
 
 /**
- * The room that only the keys of workers may use. It lets workers join a queue even after many
- * short results and errors have filled all other reserves.
+ * The bytes reserved for the keys that register a queue's workers (`isWorkerKey`). Workers can then
+ * join a queue even after many small job results and errors have filled all other reserves.
  */
 export const workerBytesMax = 256 << 10
 

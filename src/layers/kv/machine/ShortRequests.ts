@@ -1,7 +1,8 @@
 /**
- * Executes the most frequent requests from their bytes (`v1/Wire.ts`): puts and gets of Titan
- * 0.1.0's protocol. That takes half as long as decoding them. `TextRequests.ts` executes all other
- * requests, including any put or get that fails the quick validity checks here.
+ * Executes the most frequent requests directly from their bytes: the puts and gets of Titan 0.1.0's
+ * protocol, in their compact encoding (`v1/Wire.ts`). That takes half as long as decoding them
+ * first. `TextRequests.ts` executes the other requests of that protocol, including any put or get
+ * that fails the quick validity checks here.
  */
 import type { LogIndex } from "../../../domain/Entry.ts"
 import { readU16 } from "../../wire/Bytes.ts"

@@ -1,6 +1,6 @@
 /**
- * The commands and queries of Titan 0.1.0, whose keys are text. They treat the order and the size
- * of keys as that version did.
+ * Executes the commands and queries of Titan 0.1.0's protocol, whose keys are text. As in that
+ * version, lists order and measure keys by their UTF-16 code units, not by their bytes.
  */
 import type { LogIndex } from "../../../domain/Entry.ts"
 import { copied, finish, type Steps } from "../../../services/scheduling/SlicedWork.ts"
@@ -66,7 +66,10 @@ const toListed = ({ hasLongCharacters, hasOnlyAscii }: State, { keys, pace, revi
   hasOnlyAscii
 })
 
-/** Returns the keys that follow `after`, in the order of text. Some may not have the prefix. */
+/**
+ * Returns the keys that follow the query's `after`, ordered as text. The result can go on past the
+ * keys with the query's `prefix`, so the caller must stop there.
+ */
 const following = ({ hasLongCharacters, keys }: Listed, { after, prefix }: List): Iterable<Found> => {
   const from = ByteKeys.ofText(prefix)
   const last = after === undefined || after < prefix ? undefined : ByteKeys.ofText(after)

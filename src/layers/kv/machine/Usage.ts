@@ -14,15 +14,15 @@ import { estimate, type ExtensionGrowth, flatten } from "./Growth.ts"
 import * as Reserves from "./Reserves.ts"
 
 /**
- * A made-up worker key with the size of a lease. The reserves are checked with this key when a
- * command grants a lease. Any lease may belong to a queue worker, so it may use the room that is
- * reserved for the keys of workers.
+ * Stands in for a lease when `Reserves.fits` checks a command that grants one. Any lease may belong
+ * to a queue worker, so a lease may use the room that is reserved for the keys of workers. It
+ * therefore counts as a worker's key with the size of a lease.
  */
 const asWorkerKey = { key: `${allQueues}/workers/`, before: 0, after: grantBytes }
 
 /**
- * The share of the store's limit that the keys of queue workers may always use. In a small store,
- * they get `Reserves.workerBytesMax` instead.
+ * The share of the store's limit that the keys of queue workers may always use. They get at least
+ * `Reserves.workerBytesMax`.
  */
 const workerShare = 1 / 64
 
@@ -58,8 +58,9 @@ export class Usage {
 
   /**
    * Decides how a command is treated when the disk is full: it needs no room ("None"), may use the
-   * reserves ("Reserve"), or is ordinary growth ("Growth"). The rules are those for a store that
-   * has just reached its own limit.
+   * space reserved for finishing jobs ("Reserve"), or is ordinary growth ("Growth"). To tell the
+   * last two apart, this applies the rules of `Reserves.ts` as if the store's present size were its
+   * limit.
    */
   demandOf(command: Uint8Array, grows: (command: Uint8Array) => boolean): Demand {
     if (!grows(command)) return "None"
@@ -73,14 +74,16 @@ export class Usage {
   demandInHeap(command: Uint8Array, grows: (command: Uint8Array) => boolean, bytesMax: number): Demand {
     const need = this.#coordination(command, bytesMax)
     if (need !== undefined) {
-      // For leases, locks and other coordination data, compare the bytes that the store counts for
-      // them with their share of `bytesMax`. Don't rely on the heap's reserve: the heap is only
-      // measured from time to time, so other data may already have used that reserve up.
+      // For leases, locks and other coordination data, compare their bytes in the store with their
+      // share of `bytesMax`, and answer "None" if they fit. "Reserve" would not guarantee them
+      // room: the heap is only measured from time to time, so other data may already have used up
+      // the heap's reserve.
       const sharedBytes = CoordinationRoom.bytesIn(this.#store.state) + need.bytes
       return need.hasOwnRoom || sharedBytes <= CoordinationRoom.sharedShare * bytesMax ? "None" : "Reserve"
     }
     const demand = this.demandOf(command, grows)
-    // Workers can join a queue however full the heap is, because they have room of their own.
+    // Check the command against only the room that is reserved for the keys of queue workers (and
+    // for moving delayed jobs), so that workers can join a queue however full the heap is.
     return demand === "Reserve" && this.#fitsReserves(command, 0) ? "None" : demand
   }
 
@@ -96,7 +99,10 @@ export class Usage {
       return { name: area === "" ? "plain keys" : thingOf(prefix) ?? prefix, bytes }
     })
 
-  /** Returns true if a command changes only queues, and fits into their reserves. */
+  /**
+   * Returns true if a command grants a lease or changes only the keys of queues, and fits into the
+   * limit `max` plus the extra room that `Reserves.ts` allows it.
+   */
   #fitsReserves(command: Uint8Array, max = this.#bytesMax): boolean {
     const { state } = this.#store
     if (state.keys.count(allQueues, allQueues + ByteKeys.end) === 0) return false

@@ -155,9 +155,9 @@ export const etcdProblem = (operation: Operation): string | undefined =>
     ? `a transaction has at most ${etcdOperationsMax} conditions and operations, including nested ones`
     : shapeProblem(operation)
 
-/** Returns the reason why the store's part of a database's transaction is invalid. */
+/** Returns the reason why the key-value operations of a SQL transaction are invalid, if any. */
 export const partProblem = (operation: Operation): string | undefined =>
-  // Subtract 1 for the outer transaction, which only wraps the parts.
+  // Subtract 1 for the outer `Txn`, which only groups the operations.
   countBytes([operation]) - 1 > partOperationsMax ? tooManyParts : shapeProblem(operation)
 
 /** Returns true if a nested condition covers a key that an earlier operation may change. */
@@ -183,7 +183,8 @@ const rangesOf = (operation: Operation): ReadonlyArray<Range> => {
 
 /**
  * Returns true if a transaction from a client of etcd must run under etcd's rules, because the
- * store's own rules would refuse it, or could choose another branch.
+ * store's own rules would refuse it, or could choose another branch. In etcd, nested conditions see
+ * the state before the transaction. Under the store's own rules, they see its earlier operations.
  */
 export const needsEtcdRules = (txn: Txn): boolean =>
   isTooLong(txn) || typeof listChanges(txn) === "string" || seesChange(txn.then, []) || seesChange(txn.else, [])

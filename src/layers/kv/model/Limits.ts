@@ -1,9 +1,9 @@
-/** The limits of keys, values, lists and revisions, which hold in both protocols of the store. */
+/** The limits of keys, values, lists and revisions. They apply to both `v1` and `v2` requests. */
 import * as Schema from "effect/Schema"
 
 /**
- * A revision, from 1. 0 means that nothing was ever written. As a condition, 0 means that the key
- * must not exist.
+ * A revision: the log index of a write, from 1. 0 means that nothing was ever written. As a
+ * condition, 0 means that the key must not exist.
  *
  * @category schemas
  * @since 0.1.0
@@ -19,7 +19,7 @@ export const Revision = Schema.Int.check(Schema.isGreaterThanOrEqualTo(0))
 export const keyBytesMax = 4096
 
 /**
- * The largest value that any server accepts, in bytes, whatever its own limit.
+ * The largest value that any server accepts, in bytes, even if its own limit is set higher.
  *
  * **Details**
  *
@@ -91,8 +91,8 @@ const utf8Bytes = (text: string): number => {
 export const keyProblem = (key: string): string | undefined => {
   if (key.length === 0) return "a key must not be empty"
   if (!key.isWellFormed()) return "a key must be valid Unicode"
-  // UTF-8 needs one to three bytes for each UTF-16 code unit, so only lengths in between have to be
-  // counted.
+  // UTF-8 needs one to three bytes for each UTF-16 code unit. So the key must be encoded only if
+  // its length is between a third of the limit and the limit.
   if (key.length * 3 <= keyBytesMax || utf8Bytes(key) <= keyBytesMax) return undefined
   return `a key has at most ${keyBytesMax} bytes of UTF-8`
 }
@@ -114,7 +114,7 @@ export const keyProblem = (key: string): string | undefined => {
 export const valueProblem = (value: Uint8Array, limitBytes: number = valueBytesMax): string | undefined =>
   value.length <= limitBytes ? undefined : `a value has at most ${limitBytes} bytes, and this one has ${value.length}`
 
-/** The most conditions and operations in the store's part of a SQL transaction, from level 4 on. */
+/** The most key-value conditions and operations in one SQL transaction, from feature level 4 on. */
 export const partOperationsMax = 10_000
 
 export const tooManyParts =

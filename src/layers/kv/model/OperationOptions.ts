@@ -10,12 +10,12 @@
 
 export interface Option {
   readonly type: "number" | "flag" | "key" | "sort" | "lease"
-  /** The name as a query parameter and as a flag. */
+  /** The option's name as an HTTP query parameter and as a command-line flag. */
   readonly parameter: string
   readonly text: string
 }
 
-/** Options by their names in programs and in JSON. */
+/** Maps the name that an option has in TypeScript and in JSON to its description. */
 export type Table = Readonly<Record<string, Option>>
 
 /** The values of an option of the type `sort`. Their order is part of the encoding. */

@@ -1,9 +1,11 @@
 /**
- * Decides whether a limited token may send a request to the store. Every protocol asks here,
- * through `layers/teams/GuardedNode.ts`. A request that this module does not name is refused.
+ * Decides whether a *limited token*, an access token with rights to only a part of the data, may
+ * send a request to the store. Every protocol of the server uses this check, through
+ * `layers/teams/GuardedNode.ts`. A kind of request that has no rule here is refused.
  *
- * The decision depends only on the request and the rights. The store checks the owners of leases,
- * and leaves out the keys of a list or watch that the token may not see (`v2/Scoped.ts`).
+ * The decision depends only on the request and the rights. Checks that need the state are left to
+ * the store (`v2/Scoped.ts`): it checks who owns a lease, and removes the keys that the token may
+ * not see from lists and watches.
  */
 import { Forbidden, type Role } from "../../../services/errors/RaftErrors.ts"
 import type { RequestKind } from "../../../services/machine/interface/Requests.ts"
@@ -33,7 +35,7 @@ type KeyRole = "read" | "write"
 
 const keySets = new WeakMap<Rights.Caller["rights"], Readonly<Record<KeyRole, KeySet>>>()
 
-/** Returns the keys for which the rights give a role. */
+/** Returns the keys for which `rights` give at least the role `needed`. */
 export const keysWith = (rights: Rights.Caller["rights"], needed: KeyRole): KeySet => {
   const setOf = (one: KeyRole): KeySet =>
     new KeySet(
@@ -44,7 +46,7 @@ export const keysWith = (rights: Rights.Caller["rights"], needed: KeyRole): KeyS
   return sets[needed]
 }
 
-/** The longest key in a message, in characters. */
+/** The most characters of a key that an error message shows. */
 const shownMax = 200
 
 const describe = ({ from, to }: Range): string => {
@@ -139,7 +141,10 @@ class Check {
   }
 }
 
-/** Checks both branches of a transaction, so that a refusal says nothing about the data. */
+/**
+ * Checks an operation. For a transaction, it checks both branches, so that a refusal doesn't reveal
+ * which branch would have run.
+ */
 const checkOperation = (check: Check, operation: Operation): void => {
   switch (operation._tag) {
     case "Get":
@@ -184,8 +189,8 @@ const checkCommand = (check: Check, command: StoreCommand): void => {
       return check.lease(command.lease)
     case "InTimeline":
       return checkCommand(check, command.command)
-    // These commands affect the history and the timeline of all teams, so no limited token may send
-    // them.
+    // These commands affect the whole store, not only the token's keys, so no limited token may
+    // send them.
     case "Compact":
     case "BeginTimeline":
       return check.refuse()

@@ -1,4 +1,4 @@
-/** The keys that begin with any of some prefixes. */
+/** A set of keys that is defined by a list of prefixes. */
 import * as ByteKeys from "../store/ByteKeys.ts"
 import type { ByteKey } from "../store/ChangeLog.ts"
 import type { Range } from "../store/Reads.ts"

@@ -1,4 +1,7 @@
-/** The keys that belong to a part of the data, such as a queue. */
+/**
+ * Maps a *part* of the data to the prefixes of its keys. A part is the thing to which a token's
+ * right or a quota applies, such as a queue, a lock or a key prefix.
+ */
 import { formatPart, type NamedKind, namedKinds, type Part } from "../../../services/machine/interface/Rights.ts"
 import { escape, prefixOf, unescape } from "../ReservedPrefixes.ts"
 import * as ByteKeys from "../store/ByteKeys.ts"
@@ -17,7 +20,7 @@ const places: Readonly<Record<NamedKind, ReadonlyArray<string>>> = {
   cron: [prefixOf("cron", "jobs"), prefixOf("cron", "programs"), prefixOf("cron", "runs")],
   "rate-limit": [prefixOf("limits")],
   cache: [prefixOf("caches")],
-  // The breakers of `titan-raft/promise` are keys of the store `default`.
+  // `titan-raft/promise` keeps its circuit breakers one level deeper, under the name `default`.
   breaker: [prefixOf("breakers", "default"), prefixOf("breakers")],
   values: [prefixOf("values")],
   cluster: [prefixOf("cluster")],
@@ -32,8 +35,8 @@ const ownPrefixes = ({ isPrefix, kind, name }: Part): ReadonlyArray<string> =>
 
 /**
  * The prefixes of data that programs update atomically (`expiring-state/AtomicUpdates.ts`).
- * Programs that compete for such a key take turns, using extra keys under the prefix `turns`. So a
- * part under one of these prefixes also includes its keys under `turns`.
+ * Programs that compete for such a key take turns, using extra keys under `_titan/turns/`. So a
+ * part that covers such data must also cover the matching keys under `_titan/turns/`.
  */
 const updated = [...places["rate-limit"], ...places.breaker, ...places.values]
 
@@ -47,8 +50,9 @@ export const prefixesOf = (part: Part): ReadonlyArray<ByteKey> =>
   ownPrefixes(part).flatMap(withTurns).map(ByteKeys.ofText)
 
 /**
- * Returns the prefixes that a token for a part may write. A token for a queue may not write the
- * records of flows, because the leader changes the jobs that those records name.
+ * Returns the prefixes that a token with write access to `part` may write. A token for a queue may
+ * not write the records of flows (trees of parent and child jobs). The leader changes the jobs that
+ * those records name, so the token could use them to change jobs of other queues.
  */
 export const writablePrefixesOf = (part: Part): ReadonlyArray<ByteKey> =>
   prefixesOf(part).filter((prefix) => part.kind !== "queue" || !prefix.startsWith(prefixOf("flows")))

@@ -1,4 +1,7 @@
-/** A limit for the bytes of a part of the store, and its spelling: `PART=SIZE`. */
+/**
+ * Parses quotas. A quota limits the bytes of a part of the store, such as a key prefix or a queue,
+ * and is written as `PART=SIZE`.
+ */
 import { formatPart, parsePart, type Part, type Problem } from "../../../services/machine/interface/Rights.ts"
 import * as ByteSize from "../../../support/ByteSize.ts"
 

@@ -1,4 +1,8 @@
-/** The part of the store that a request of a limited token may use (`v2/Scoped.ts`). */
+/**
+ * A scope holds the keys and leases that an access token with limited rights may use. A server
+ * wraps the token's request with its scope (`v2/Scoped.ts`), so that the store can make the checks
+ * that depend on its state.
+ */
 import * as ByteKeys from "../store/ByteKeys.ts"
 import type { ByteKey } from "../store/ChangeLog.ts"
 import type { Grants } from "../store/Grants.ts"
@@ -20,8 +24,9 @@ export class Scope {
   }
 
   /**
-   * Returns true if the token has granted the lease, or if the lease has keys and all are in the
-   * scope. A lease without keys may get some in a moment, so only its owner may use it.
+   * Returns true if the token may use the lease: either the token has granted it, or the lease has
+   * keys and all of them are in the scope. A lease without keys may be about to get keys outside
+   * the scope, so only its owner may use it.
    */
   hasLease(grants: Grants, lease: number): boolean {
     const grant = grants.get(lease)
@@ -35,8 +40,9 @@ export class Scope {
 
   /**
    * Returns true if the request names a lease that exists and that the token may not use. A request
-   * for another timeline is never denied: its lease id refers to a different lease, and the store
-   * won't execute it anyway, but answers with the present timeline.
+   * for another timeline, such as one from before a restore, is never denied. Its lease id refers
+   * to a different lease, and the store won't execute the request anyway, but answers with the
+   * present timeline.
    */
   isDenied({ grants, timeline }: State, request?: StoreCommand | StoreQuery): boolean {
     if (request?._tag === "InTimeline" && request.timeline !== timeline?.id) return false

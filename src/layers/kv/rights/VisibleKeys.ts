@@ -1,6 +1,6 @@
 /**
- * A view of the store with only the keys that a limited token may read. Reads skip whole ranges of
- * hidden keys, so the number of hidden keys does not slow them down.
+ * A view of the store with only the keys that an access token with limited rights may read. Reads
+ * skip whole ranges of hidden keys, so the number of hidden keys does not slow them down.
  */
 import * as ByteKeys from "../store/ByteKeys.ts"
 import type { ByteKey } from "../store/ChangeLog.ts"

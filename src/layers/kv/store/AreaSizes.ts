@@ -1,11 +1,12 @@
 /**
- * Counts the bytes of each feature and each queue in the store. The counts never affect the result
- * of applying a command.
+ * Counts the bytes of each *area* of the store. An area is one queue, one other built-in feature,
+ * such as locks, or all plain keys together. The counts never affect the result of applying a
+ * command.
  */
 import { allAreas, allQueues } from "../ReservedPrefixes.ts"
 import type { ByteKey } from "./ChangeLog.ts"
 
-/** Returns the prefix of the feature or the queue that has a key, or "" for a plain key. */
+/** Returns the prefix of the feature or the queue to which `key` belongs, or "" for a plain key. */
 export const areaOf = (key: ByteKey): ByteKey =>
   key.startsWith(allAreas)
     ? key.slice(0, key.indexOf("/", key.startsWith(allQueues) ? allQueues.length : allAreas.length) + 1)

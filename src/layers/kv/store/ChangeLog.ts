@@ -8,7 +8,7 @@ import type { StoredValue } from "./StoredValue.ts"
  */
 export type ByteKey = string
 
-/** One change of one key. A command that changes several keys makes several with one revision. */
+/** One change of one key. All changes that one command makes have the same revision. */
 export interface KeyChange {
   readonly revision: LogIndex
   readonly key: ByteKey
@@ -30,13 +30,17 @@ export interface ChangeLog {
   readonly revision: LogIndex
   /** Changes up to and including this revision no longer exist. */
   readonly compactedRevision: LogIndex
-  /** The id of the timeline to which the revisions belong, if it has begun. */
+  /**
+   * The id of the timeline to which the revisions belong, once that timeline has begun. Each
+   * creation, restore or recovery of a cluster begins a new timeline.
+   */
   readonly timelineId?: string | undefined
   readonly firstPosition: number
   /**
-   * The start of what `at` can still read: its first position, and the last revision of which some
-   * changes are gone. This range can include changes that were compacted a moment ago, which only
-   * watches that are already open may read.
+   * Says how far back `at` can read. `firstPosition` is the oldest readable position, and
+   * `lostRevision` is the last revision whose changes are not all readable. The readable changes
+   * can include some that were compacted a moment ago. Only watches that are already open may read
+   * those.
    */
   readonly readable: { readonly firstPosition: number; readonly lostRevision: LogIndex }
   /**
@@ -50,10 +54,10 @@ export interface ChangeLog {
   /** Returns the position of the first readable change after `revision`, found by binary search. */
   readonly positionAfter: (revision: LogIndex) => number
   /**
-   * Calls `listener` after commands were applied, once per batch, and after a restore, which
-   * replaces everything: `firstPosition` is then the former `endPosition` or higher. Also calls it
-   * before a compaction, so that the listener can still read every change that it has not seen. It
-   * must be quick. Returns a function that removes it.
+   * Calls `listener` after each batch of commands that changed something, and before a compaction,
+   * so that the listener can still read every change that it has not seen. Also calls it after a
+   * snapshot has replaced all changes: `firstPosition` is then the former `endPosition` or higher.
+   * The listener must be quick. Returns a function that removes the listener.
    */
   readonly onChanged: (listener: (isRestored: boolean) => void) => () => void
 }

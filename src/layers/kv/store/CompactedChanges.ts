@@ -1,6 +1,6 @@
 /**
- * Changes that were compacted a moment ago. Open watches can still read them, so that a compaction
- * ends only those that lag far behind.
+ * Keeps the changes of keys that a compaction has just removed from the history. Open watches can
+ * still read them, so that a compaction ends only the watches that lag far behind.
  *
  * These changes are not replicated. Clients can neither read at their revisions nor begin a watch
  * there, because other servers may not have them.

@@ -18,21 +18,24 @@
  * timeline = revision u48 · previousRevision u48 · timeMs u48 · id (16 characters) · clusterId, UTF-8
  * ```
  *
- * In a record, the `length u32` covers everything after it. Servers write format 1 until all of
- * them can read format 2 (feature level 1), and then format 2 until all can read format 3 (level
- * 2). Format 1 orders records by the UTF-16 code units of their keys, and the others by their
- * bytes. Equal stores have equal bytes. The timeline has the length 0 if it has not begun.
+ * In a record, the `length u32` counts all remaining bytes of the record. Servers write format 1
+ * until all of them can read format 2 (feature level 1), and then format 2 until all can read
+ * format 3 (level 2). Format 1 orders records by the UTF-16 code units of their keys, and the other
+ * formats by the bytes of their keys. Equal stores produce identical snapshots. The timeline
+ * (`Timeline.ts`) has the length 0 if none has begun.
  *
- * Format 4 (level 3) adds the keys that the compacted revision has deleted. Their number is written
- * plus 1, because 0 means that they are unknown. Format 5 replaces it while a lease has an owner.
+ * Format 4 (level 3) adds the keys that were deleted at `compactedRevision`. The header has their
+ * number plus 1, because 0 means that they are unknown. Servers write format 5 instead of 4 while
+ * at least one lease has an owner.
  *
  * In a change, the previous value has the length 0 if the key did not exist before. The new value
  * is not written, because it is the previous value of the key's next change, or else is in the
  * key's record. The counts reveal truncated content. The storage layer detects changed bits.
  *
- * Writing and reading yield after about 64 KiB, which is a millisecond of work. So a server that
- * takes or installs a snapshot still answers heartbeats, even if the other end of the stream never
- * waits. `Effect.yieldNow` lets timers and sockets have their turn after a few such pieces at most.
+ * Writing and reading yield after each piece of about 64 KiB, which is a millisecond of work. So a
+ * server that takes or installs a snapshot still answers heartbeats, even if the other end of the
+ * stream never waits. With `Effect.yieldNow`, timers and sockets get their turn after a few pieces
+ * at most.
  */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
@@ -51,7 +54,7 @@ import { ValueMemory } from "./memory/ValueMemory.ts"
 import type { Grant } from "./Replica.ts"
 import * as StoredValue from "./StoredValue.ts"
 
-/** The first bytes of every content. */
+/** The first bytes of every snapshot of the store. */
 export const magic = "tkv"
 
 /** An immutable state of the store. */
@@ -63,7 +66,7 @@ export interface State {
    * array for every pair.
    */
   readonly entries: Iterable<readonly [key: ByteKey, stored: StoredValue.StoredValue]>
-  /** Absent at level 0, which has format 1. */
+  /** The state that format 1 lacks. It is absent at feature level 0, which writes format 1. */
   readonly coordination?: {
     readonly level: number
     readonly compactedRevision: LogIndex
@@ -75,8 +78,8 @@ export interface State {
 }
 
 /**
- * Writes changes from `position` on until a piece is full, and returns the next position. V8 runs
- * this much faster outside of a generator.
+ * Writes changes from position `from` on until a piece is full, and returns the next position. This
+ * loop is a function of its own because V8 runs it much faster outside of a generator.
  */
 const fillPiece = (pieces: Pieces, history: View, from: number): number => {
   let position = from
@@ -220,7 +223,7 @@ export interface Header {
   readonly compactedRevision: LogIndex
   readonly leases: number
   readonly changes: number
-  /** The number of keys that the compacted revision has deleted, if they are known. */
+  /** The number of keys that were deleted at `compactedRevision`, if they are known. */
   readonly deletions?: number
   readonly timeline: Timeline | undefined
 }
@@ -370,9 +373,9 @@ class Reader {
   }
 
   /**
-   * Finds the next record of any kind in the incoming bytes. Returns its position, its key and the
-   * bounds of the bytes after the second length, or `undefined` if it has not arrived completely.
-   * `headBytes` is the number of bytes before the length of the key.
+   * Finds the next key record or change in the incoming bytes. Returns its position, its key and
+   * the bounds of the bytes after its `length u32`, or `undefined` if it has not arrived
+   * completely. `headBytes` is the number of bytes before the length of the key.
    */
   #locate(headBytes: number) {
     const incoming = this.#incoming

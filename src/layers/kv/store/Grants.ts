@@ -20,7 +20,7 @@ type Entries = Iterable<readonly [lease: number, grant: Grant]>
 export interface GrantsView {
   readonly count: number
   readonly entries: Entries
-  /** True if at least one lease has an owner, which is the limited token that granted it. */
+  /** True if at least one lease has an owner: a token with limited rights that granted it. */
   readonly hasOwners?: boolean
 }
 
@@ -98,7 +98,7 @@ export class Grants {
     return this.#grants.get(lease)?.keys?.keys() ?? []
   }
 
-  /** Returns the first key of a lease from `from` on. */
+  /** Returns the first key of a lease that is at least `from`. */
   firstKey(lease: number, from: ByteKey): ByteKey | undefined {
     for (const key of this.#grants.get(lease)?.keys?.keys(from) ?? []) return key
     return undefined

@@ -1,6 +1,7 @@
 /**
- * The changes since the last compaction, in order. Values are the objects that the store has or
- * had, so a change costs little more than the value that it replaced.
+ * Stores the changes of keys since the last compaction, in order. A change refers to the store's
+ * own value objects instead of copying them, so it costs little more memory than keeping the
+ * replaced value. Each change has a *position*, which is its sequence number in this process.
  */
 import type { LogIndex } from "../../../domain/Entry.ts"
 import type { Pace, Steps } from "../../../services/scheduling/SlicedWork.ts"
@@ -36,8 +37,8 @@ const stringBytes = 20
 const valueObjectBytes = 48
 
 /**
- * Returns the memory of one change: its four columns, its key and the previous value. The value
- * after the change is counted with the store's keys.
+ * Returns the memory of one change: its entries in the four arrays of a `Chunk`, its key and the
+ * previous value. The value after the change is counted with the store's keys.
  */
 const changeBytes = (key: ByteKey, previous: StoredValue | undefined): number =>
   32 + stringBytes + key.length + (previous === undefined ? 0 : valueObjectBytes + previous.length)
@@ -206,9 +207,9 @@ export class History implements View {
    * change, or the present value in `keys` if there is no next change.
    */
   *link(keys: KeyTable, pace: Pace): Steps<void> {
-    // The loop below walks the changes backwards. `values` has each key's value just after the
-    // change that it has reached. It is indexed by the key's slot, so each change needs only one
-    // lookup.
+    // The loop below walks the changes backwards. `values` holds the value that each key had just
+    // after the change at which the loop stands. It is indexed by the key's slot (its number in
+    // `KeyTable`), so each change needs only one lookup.
     const values: Array<StoredValue | undefined> = []
     for (const block of keys.valuesBySlot) {
       for (const value of block) values.push(value)

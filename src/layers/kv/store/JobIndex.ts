@@ -1,6 +1,7 @@
 /**
- * An index of the keys of job queues, which each server builds for itself. Of all that it offers,
- * only `find` affects the results of commands.
+ * An index of the keys of job queues, which each server builds for itself. It also collects the
+ * changes to queues (`News`) for the server's background work. Only the method `find` affects the
+ * results of commands.
  */
 import { allQueues } from "../ReservedPrefixes.ts"
 import type { ByteKey } from "./ChangeLog.ts"
@@ -26,8 +27,8 @@ export interface News {
   /** The key prefixes (roots) of the queues in which a job may have become available. */
   readonly offering: Set<ByteKey>
   /**
-   * The keys that were put or deleted. The queue's maintenance command (`Keep`) may have to update
-   * other keys because of them.
+   * The keys whose put or deletion may require the queue's maintenance command (`Keep`) to update
+   * other keys.
    */
   readonly changed: Array<ByteKey>
   /** The keys of running jobs that were deleted by something other than their worker's command. */
@@ -84,9 +85,9 @@ export class JobIndex {
   /** The number of job logs in each queue, by the queue's key prefix. */
   readonly #logs = new Map<ByteKey, number>()
   news: News = noNews()
-  /** The size of the keys of all workers. */
+  /** The total size of the keys for which `isWorkerKey` is true, including their values. */
   workerBytes = 0
-  /** True while the command of a worker runs. */
+  /** True while a worker's `Work` command is being applied. */
   isWorking = false
 
   takeNews(): News {
@@ -131,8 +132,9 @@ export class JobIndex {
   }
 
   /**
-   * Counts the job logs of each queue. When a job or its record is deleted, reports its log as
-   * changed, because the log must be deleted with it. Queues without logs need no check.
+   * Counts the job logs of each queue. When a job, or the record of an ended job, is deleted, this
+   * adds the key of that job's log to `news.changed`, because the log must be deleted too. Queues
+   * without logs skip this.
    */
   #noteForLogs(key: ByteKey, at: number, change: number): void {
     const root = key.slice(0, at)

@@ -23,7 +23,7 @@ export interface Readable extends Pick<State, "revision" | "compactedRevision" |
   readonly visible?: { readonly has: (key: ByteKey) => boolean }
 }
 
-/** Returns the state as it is now. The copy is made lazily, on later writes (`KeyTable.ts`). */
+/** Returns a copy of the present state. It is cheap, because keys are copied on write. */
 export const copyReadable = ({ compactedRevision, history, keys, revision, timeline }: State): Readable => ({
   revision,
   compactedRevision,
@@ -51,8 +51,8 @@ export const contains = ({ from, to }: Range, key: ByteKey): boolean => key >= f
 export type Found = readonly [key: ByteKey, stored: StoredValue.StoredValue]
 
 /**
- * The keys of a range in order. An `undefined` between them tells the reader to yield, so that
- * other work can run.
+ * The keys of a range in order. An `undefined` item tells the consumer to yield, so that other work
+ * can run.
  */
 export type Items = Iterable<Found | undefined>
 
@@ -275,9 +275,9 @@ function* selectionOf(state: Readable, get: Get, limit: number, visits: Visits):
 }
 
 /**
- * Reads a range. If the items exceed the budget, a get in a transaction fails. A get outside of a
- * transaction (`alone`) returns those that fit, so that clients can read a large range page by
- * page.
+ * Reads a range. If the items exceed `budget`, the limit on the size of results, a get in a
+ * transaction fails. A get outside of a transaction (`alone`) returns the items that fit, so that
+ * clients can read a large range page by page.
  */
 export function* get(
   state: Readable,

@@ -9,9 +9,12 @@ import type { ChangeLog } from "./ChangeLog.ts"
 /** A lease as a command granted it. */
 export interface Grant {
   readonly ttlMs: number
-  /** The revision of that command. A later lease with the same id has another one. */
+  /** The log index of the command that granted it. A later lease with the same id has another. */
   readonly revision: LogIndex
-  /** The name of the limited token that has granted the lease. From feature level 3 on. */
+  /**
+   * The name of the access token that granted the lease, if that token has limited rights. It is
+   * recorded from feature level 3 on.
+   */
   readonly owner?: string | undefined
 }
 
@@ -34,7 +37,10 @@ export interface Replica {
   readonly leases: GrantTable
   /** The feature level in force. At level 0, there is no history, and no lease. */
   readonly level: () => number
-  /** The latest timeline. A restored cluster has the backup's until a new one begins. */
+  /**
+   * Returns the latest timeline. Each creation, restore or recovery of a cluster begins a new one.
+   * A restored cluster has the backup's timeline until its own begins.
+   */
   readonly timeline: () => Timeline | undefined
   /**
    * Returns the revision for a `Compact` command, if this server's limit on history is exceeded.
@@ -48,8 +54,8 @@ export interface LeaseClock {
   /** Returns the id of the cluster in which this server is or was the leader. */
   readonly clusterId: () => string | undefined
   /**
-   * Restarts the time to live of leases. `read` is the value of `CurrentRead`. It says when the
-   * request arrived, and whether a quorum has confirmed this server's leadership.
+   * Restarts the time to live of leases. `read` says when the keep-alive request arrived, and
+   * whether a quorum has confirmed this server's leadership.
    */
   readonly keepAlive: (
     leases: ReadonlyArray<number>,

@@ -56,8 +56,8 @@ export const hashing = (store: { readonly state: State }): StateHashing => ({
 })
 
 /**
- * Reads the state from a snapshot. The first change in the restored history gets `position` (see
- * `ChangeLog`).
+ * Reads the state from a snapshot. The changes in the restored history are numbered from `position`
+ * on (see `ChangeLog`).
  */
 export const restore = <E>(
   content: Stream.Stream<Uint8Array, E>,

@@ -1,15 +1,15 @@
 /**
- * A value with its revisions, version and lease, as the store keeps it. `ValueMemory.ts` has the
- * bytes:
+ * A value with its revisions, version and lease, as the store keeps it. `ValueMemory.ts` allocates
+ * the bytes, which have this layout:
  *
  * ```
  * stored = value · [lease u56] · [createRevision u48] · [version u48] · revision u48 · present u8     (big-endian)
  * ```
  *
- * `present` has one bit for each part in brackets. Most keys are written once and have none of
- * them: the version is then 1, the lease 0, and `createRevision` equals `revision`. Equal states
- * therefore have equal bytes. Keys that were written before the cluster had these features count as
- * created by their last write at that time.
+ * `present` has one bit for each part in brackets. A part is left out exactly when it has its
+ * default, so equal states have equal bytes. The defaults are those of a key that was written once:
+ * the version is 1, the lease is 0, and `createRevision` equals `revision`. At feature level 0, the
+ * store doesn't record creations, so each write sets `createRevision` to its own revision.
  */
 import { Buffer } from "node:buffer"
 import type { LogIndex } from "../../../domain/Entry.ts"

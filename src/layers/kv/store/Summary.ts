@@ -1,6 +1,4 @@
-/**
- * Summarizes a snapshot. Reads it to its end, as a server does when it starts from the snapshot.
- */
+/** Summarizes a snapshot. It reads the whole snapshot, as a server does when it starts from it. */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
@@ -21,8 +19,9 @@ export interface Summary {
 }
 
 /**
- * The error message for a snapshot that has entries from an archive which have not been replayed
- * yet. Unlike with an unknown format, another version of the program would not help.
+ * The error message for a snapshot that comes from a restore from an archive, and still contains
+ * log entries that its server must replay. It needs its own message because, unlike with an unknown
+ * format, another version of the program would not help.
  */
 export const notReplayed =
   "it is no backup yet, because it has entries from an archive that only its own server can replay. "

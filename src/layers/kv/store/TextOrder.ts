@@ -2,9 +2,9 @@
  * Visits keys in the order of their UTF-16 code units. The lists and snapshots of Titan 0.1.0 have
  * this order.
  *
- * It differs from the order of bytes only for characters beyond U+FFFF: UTF-16 begins them with
- * surrogates, which come before U+E000. In UTF-8, they begin with 0xF0 or a higher byte, and U+E000
- * to U+FFFF with 0xEE or 0xEF.
+ * This order differs from the order of UTF-8 bytes only for characters beyond U+FFFF. In UTF-16,
+ * they begin with surrogates, and so sort before U+E000 to U+FFFF. In UTF-8, they begin with 0xF0
+ * or a higher byte, and so sort after U+E000 to U+FFFF, which begin with 0xEE or 0xEF.
  */
 import * as ByteKeys from "./ByteKeys.ts"
 import type { ByteKey } from "./ChangeLog.ts"
@@ -32,8 +32,8 @@ const indexOfSpecial = (key: ByteKey, from: number): number => {
 const following = (prefix: ByteKey, byte: number): ByteKey => prefix + String.fromCharCode(byte)
 
 /**
- * A range of keys, from `from` to `to`, that is still to be visited. Only their bytes from position
- * `start` on can still affect their order.
+ * A range of keys, from `from` to `to`, that is still to be visited. Within the range, the two
+ * orders can differ only because of bytes at position `start` or later.
  */
 interface Part {
   readonly from: ByteKey
@@ -59,8 +59,8 @@ const split = (part: Part, key: ByteKey, last: ByteKey, special: number): Readon
   const end = prefix + ByteKeys.end
   const rest = { ...part, from: end }
   const shared = sharedBytes(key, last)
-  // Skip all bytes that these keys share in one step, because a client may choose keys with
-  // thousands of special bytes.
+  // Skip the common prefix of the keys from `key` to `last` in one step, because a client may
+  // choose keys with thousands of bytes of 0xEE or higher.
   if (shared > special) return [rest, { from: key, to: end, start: shared }]
   const long = following(prefix, longCharacterFrom)
   return [rest, { from: key, to: long, start: special + 1 }, { from: long, to: end, start: special + 1 }]

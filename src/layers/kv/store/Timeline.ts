@@ -1,11 +1,12 @@
 /**
- * Timelines. Each creation, restore and recovery of a cluster begins one, with a random id. Clients
- * keep the id beside everything that outlives a connection, because revisions, ids of leases and
- * the id of the cluster can repeat.
+ * A timeline is the life of a cluster from one creation, restore or recovery to the next. Each
+ * timeline has a random id. Clients store that id with every revision or lease id that outlives a
+ * connection, because revisions, lease ids and even the cluster's id can repeat in another
+ * timeline.
  *
  * The first leader that finds no timeline of its cluster in the state writes `BeginTimeline` before
- * the first command of a client (`services/node/own-entries/Timelines.ts`). An upgrade in place
- * also begins a timeline, but nothing was lost there.
+ * the first command of a client (`services/node/own-entries/Timelines.ts`). An upgrade from a
+ * version without timelines also begins one, but loses no data, so earlier revisions stay valid.
  */
 import type { LogIndex } from "../../../domain/Entry.ts"
 import { lostIndicesMax } from "../../../domain/Numbering.ts"
@@ -20,7 +21,7 @@ import type { State } from "./State.ts"
 export const isLost = (timeline: Timeline | undefined, revision: LogIndex): boolean =>
   timeline !== undefined && revision > timeline.previousRevision && revision < timeline.revision
 
-/** Returns the failure of a read of a lost revision, if `revision` is one. */
+/** Returns the failure for a read at `revision` if that revision is lost (see `isLost`). */
 export const lossAt = (
   timeline: Timeline | undefined,
   revision: LogIndex
@@ -31,7 +32,7 @@ export const lossAt = (
 
 /**
  * Returns true if `revision` is so close to `index` that no restore or recovery lies between them.
- * Those skip at least `lostIndicesMax` indices.
+ * A restore or a recovery skips at least `lostIndicesMax` log indices.
  */
 export const isRecent = (revision: LogIndex, index: LogIndex): boolean =>
   revision > 0 && index - revision < lostIndicesMax

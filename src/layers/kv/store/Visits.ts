@@ -1,6 +1,7 @@
 /**
- * Limits the keys that the conditions and gets of one request may cover. Commands are executed one
- * after the other, so a command that reads for a second holds up all writes for a second.
+ * Limits the number of keys that the conditions and gets of one request may read. Commands are
+ * executed one after the other, so a command that reads for a second holds up all writes for a
+ * second.
  */
 import { type Failure, invalid } from "./Results.ts"
 
@@ -17,7 +18,8 @@ export const commandKeysMax = 100_000
 export const shortQueryKeysMax = 10_000
 
 /**
- * A query that covers more keys than this must also wait for other such queries (`LongQueries.ts`).
+ * A query that covers more keys than this counts as long. Only a few long queries run at a time,
+ * and shorter ones don't wait for them (`LongQueries.ts`).
  */
 export const briefQueryKeysMax = 100_000
 

@@ -7,8 +7,8 @@
  * bytes ── hash ──► one of 64 tables ──► hash, slot │ hash, slot │ …       the next free place after it
  * ```
  *
- * One table that grows to a million keys stops the process for 70 ms when it is enlarged. Many
- * small ones don't.
+ * The index is split into 64 hash tables, because resizing a single table of a million keys would
+ * stop the process for 70 ms.
  */
 import type { ByteKey } from "../ChangeLog.ts"
 
@@ -23,7 +23,7 @@ const seed = crypto.getRandomValues(new Int32Array(1))[0] ?? 0
 
 const mix = (hash: number, byte: number): number => Math.imul(hash ^ byte, 0x01000193)
 
-/** Lets all bits of the hash depend on all bytes. */
+/** Mixes the bits of a hash once more, so that each bit depends on all bytes of the key. */
 const finish = (hash: number): number => {
   const half = Math.imul(hash ^ (hash >>> 15), 0x2c1b3c6d)
   return half ^ (half >>> 13)

@@ -1,7 +1,8 @@
 /**
- * The keys of the store with their values. A hash table finds single keys, and a sorted tree finds
- * ranges. With a million keys, a search in the tree takes ten times as long, because it compares
- * the key with 20 others, which are anywhere in memory.
+ * The keys of the store with their values. Each key has a *slot*: the index of its value in an
+ * array that is split into blocks. A hash table finds single keys, and a sorted tree finds ranges.
+ * With a million keys, the tree is ten times slower than the hash table for a single key, because
+ * it compares the key with 20 others that are scattered in memory.
  *
  * ```
  * key ── hash table ──► slot ──► value          a put of a known key changes nothing else

@@ -5,8 +5,9 @@
 import sortedBTree from "sorted-btree"
 
 /**
- * The package is CommonJS. Node imports its `module.exports`, as its types declare. Some bundlers
- * import the class instead, which has no `default`.
+ * `sorted-btree` is a CommonJS package. In Node, the import is its `module.exports`, whose
+ * `default` is the class, as its types declare. With some bundlers, the import is the class itself,
+ * which has no `default`.
  */
 const BTree = "default" in sortedBTree ? sortedBTree.default : sortedBTree
 

@@ -11,8 +11,8 @@
  * half used, each change of a key checks a few values, and moves those in sparse pages to the page
  * that is being filled. All references to a value see its new place.
  *
- * As strings in the heap, values took more memory and about a microsecond of each put, because the
- * garbage collector copied each of them twice.
+ * Strings in the heap would take more memory, and cost about a microsecond more for each put,
+ * because the garbage collector would copy each string twice.
  */
 import { Buffer } from "node:buffer"
 import { type Meta, type Page, sizeOf, type StoredValue, write } from "../StoredValue.ts"
@@ -32,8 +32,8 @@ const wasteBytesMax = 16 << 20
 const bytesPerLook = 256
 
 /**
- * The cost of skipping a free slot, relative to checking a value. Most slots are free after most
- * keys were deleted.
+ * The cost of skipping the empty slot of a deleted key, relative to checking a value. It is low
+ * because most slots are empty after most keys were deleted.
  */
 const freeSlotLooks = 1 / 32
 
@@ -55,7 +55,7 @@ class Placed implements StoredValue {
   }
 }
 
-/** Stands for a value that is not known yet. */
+/** A placeholder for a value that is not known yet, such as while a history is being restored. */
 export const unknown: StoredValue = new Placed(makePage(0), 0, 0)
 
 /** The values of all keys, indexed by slot (see `KeyTable`). */
@@ -68,7 +68,10 @@ export class ValueMemory {
   /** The page for the next short values, and how much of it is taken. */
   #page = makePage(0)
   #taken = 0
-  /** The size of the short values that keys have, and of the pages with at least one of them. */
+  /**
+   * `#usedBytes` is the total size of the short values that belong to a key. `#heldBytes` is the
+   * total size of the pages that contain at least one such value.
+   */
   #usedBytes = 0
   #heldBytes = 0
   /** The slot that `tidy` checked last. Its next call goes on from there. */
@@ -89,7 +92,10 @@ export class ValueMemory {
     return new Placed(this.#page, at, length)
   }
 
-  /** Copies `value`, which may be a view on a block of many entries and belongs to the caller. */
+  /**
+   * Stores a copy of `value` with its metadata. The copy is needed because `value` belongs to the
+   * caller, and may be a view on a buffer that holds many log entries.
+   */
   make(value: Uint8Array, meta: Meta): StoredValue {
     const stored = this.#place(sizeOf(value, meta))
     write(stored.page.bytes, stored.at, value, meta)
