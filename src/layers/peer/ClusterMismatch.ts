@@ -41,15 +41,15 @@ export const wrongListAdvice = (id: NodeId): string =>
 const restoreAgain =
   "To make them one cluster, stop all of its servers, and restore each of them again into an empty directory, with the same"
 
-/** A server and the id of its cluster. */
+/** One of the two servers of a connection: its own id, and the id of its cluster. */
 interface Side {
   readonly id: string
   readonly clusterId: string
 }
 
 /**
- * Returns the advice for two servers whose clusters have both begun, under different ids. This also
- * happens if the servers were restored from a backup with different times, files or flags.
+ * Returns the advice for two servers that are members of clusters with different ids. One cause is
+ * that the servers were restored from backups with different files, flags or `--restored-at` times.
  */
 export const otherId = (one: Side, other: Side): string => {
   const time = RestoredId.timeIn(one.clusterId)

@@ -22,9 +22,9 @@ interface Known {
   latestMs: ReadonlyArray<number>
   /** How far the peer's wall clock was ahead of this server's at the latest reading. */
   clockAheadMs?: number
-  /** The version that the server announced when the open connection began. */
+  /** The version of Titan that the peer announced when the open connection began. */
   version: string | undefined
-  /** The URL for clients of etcd that the server announced last. */
+  /** The URL at which the peer serves etcd clients, as it last announced it. */
   etcdUrl: string | undefined
 }
 

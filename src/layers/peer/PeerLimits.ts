@@ -5,8 +5,7 @@ import type { Settings } from "../../domain/Settings.ts"
 import type { WindowLimits } from "./messages/SendWindow.ts"
 
 /**
- * Limits of a transport for one peer: times in milliseconds, and the messages and bytes that may
- * wait for it.
+ * The timeouts and size limits that a transport applies to each peer. Times are in milliseconds.
  *
  * **Details**
  *
@@ -17,9 +16,9 @@ import type { WindowLimits } from "./messages/SendWindow.ts"
  */
 export interface PeerLimits extends WindowLimits {
   /**
-   * A ping is sent when a peer has been silent for slightly longer than both this and
-   * `answerIntervalMs`. If the peer does not answer within `pingTimeoutMs`, the connection is
-   * closed.
+   * A ping is sent when a peer has been silent for slightly longer than `pingIntervalMs` or
+   * `answerIntervalMs`, whichever is greater. If the peer does not answer within `pingTimeoutMs`,
+   * the connection is closed.
    */
   readonly pingIntervalMs: number
   readonly pingTimeoutMs: number
@@ -39,7 +38,7 @@ export interface PeerLimits extends WindowLimits {
    * backoff, because a refusal seldom goes away by itself.
    */
   readonly refusedRetryMs: number
-  /** The messages and bytes that may wait for one peer. */
+  /** The maximum number of messages, and of bytes, that may be queued for one peer. */
   readonly outboxMessagesMax: number
   readonly outboxBytesMax: number
   /** The most bytes of messages in one batch. A single larger message is sent alone. */
@@ -111,8 +110,8 @@ export const introductionMsMax = 5000
 export const silentMsMax = 30_000
 
 /**
- * The most non-members whose address or connection token this server remembers. The latest ones are
- * kept.
+ * The maximum number of *strangers* whose address or connection token this server remembers. A
+ * stranger is a server that is neither a member nor in the option `urls`. The latest ones are kept.
  */
 export const strangersMax = 16
 

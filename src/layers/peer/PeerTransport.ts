@@ -16,17 +16,17 @@
  * | `AddressChecks.ts` | finds wrong and outdated addresses |
  * | `MembershipCheck.ts` | calls again to learn of changes of members that this server has missed |
  *
- * **Who may talk to this server.** Any server of the cluster that still has the same disk
- * (identified by a disk id) as when this server first met it (`PeerDisks.ts`). A server with a new
- * disk takes part once the others have admitted it (`Admission.ts`). Until then its outgoing
- * messages wait, and incoming ones are dropped. A new server first finds out which cluster it
- * belongs to (`ClusterChoice.ts`).
+ * **Who may talk to this server.** This server accepts any server of the cluster that still reports
+ * the same disk id as on their first connection (`PeerDisks.ts`). A server with a new disk takes
+ * part once the others have admitted it (`Admission.ts`). Until then its outgoing messages wait,
+ * and incoming ones are dropped. A new server first finds out which cluster it belongs to
+ * (`ClusterChoice.ts`).
  *
  * **Messages are queued without a connection only during the first attempt to connect.** After
  * that, messages are dropped while no connection is open, and so are those that are still queued
  * when a connection ends. Raft sends again what is missing, and a new message is worth more than an
- * old one. The node learns of a loss by one `PeerLost`: when the connection ends, when the next one
- * is open, or when the outbox overflows.
+ * old one. One `PeerLost` event tells the node that messages were lost. It is delivered when the
+ * connection ends, when the next connection opens, or when the outbox overflows.
  */
 import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
@@ -69,8 +69,8 @@ export interface Options extends Partial<PeerLimits> {
   /**
    * The address of each server: `http://host:port`, or `https:`. This server reports its own
    * address to the others. If that address has changed, the leader writes it into the
-   * configuration. The map is read again at every use, so its owner may change it. `0.0.0.0` and
-   * `[::]` are addresses to listen on, not to call; the log warns of them.
+   * configuration. The map is read again at every use, so you may change it while the server runs.
+   * `0.0.0.0` and `[::]` are addresses to listen on, not to call; the log warns of them.
    */
   readonly urls: ReadonlyMap<NodeId, string>
   /**
@@ -191,8 +191,9 @@ const make = Effect.fnUntraced(function*(options: Options, connect: PeerConnecti
  *
  * **Details**
  *
- * It never succeeds. It fails only if this server's disk was new when the process began, is a
- * copy of a disk that is in use, or has forgotten entries. `message` says what to do.
+ * It never succeeds. It fails only if this server's disk was new when the process began, is a copy
+ * of a disk that is in use, or lacks log entries that the server once acknowledged. The error's
+ * `message` says what to do.
  *
  * **Example** (Running until the node has stopped or may not take part)
  *

@@ -30,8 +30,8 @@ import * as SocketConnection from "./connections/SocketConnection.ts"
 import * as UnidentifiedPeers from "./connections/UnidentifiedPeers.ts"
 
 /**
- * The largest frame that a node reads, in bytes, as the option `websocket` of
- * `NodeHttpServer.layer`.
+ * The value for the option `websocket` of `NodeHttpServer.layer`. It sets the size of the largest
+ * frame that a node reads, in bytes.
  *
  * @category constants
  * @since 0.1.0
@@ -138,9 +138,9 @@ const routes = (inbox: PeerInbox["Service"]) => {
  *
  * **Gotchas**
  *
- * Provide the node's transport, which has the `PeerInbox` that this layer needs, outside of
- * `serve`. Layers that are first built inside `serve` are private to it, so the node would listen
- * to another instance.
+ * This layer needs the `PeerInbox` of the node's transport. Provide that transport outside of
+ * `HttpRouter.serve`. A layer that is first built inside `serve` is private to it, so the route
+ * would hand its messages to a second transport, which the node does not listen to.
  *
  * **Example** (The nodes' traffic on a port of its own)
  *

@@ -1,5 +1,5 @@
 /**
- * A network in memory with faults, for tests and simulations of clusters.
+ * An in-memory network that can inject faults, for tests and simulations of clusters.
  *
  * All random numbers are drawn from the seed, in the order of the sends. Each send draws the same
  * number of random values, whatever happens to the message, so cutting a link does not change the
@@ -11,8 +11,8 @@
  * scheduler wakes sleepers of the same instant in any order. With a fixed delay every link keeps
  * its order.
  *
- * The receiver gets the sender's message object itself, once or twice, with the same bytes. So
- * neither side may change it.
+ * Messages are not copied: the receiver gets the sender's own object, and gets it twice if the
+ * message is duplicated. So neither side may change a message or its bytes.
  *
  * @since 0.1.0
  */
@@ -132,11 +132,14 @@ export interface Network {
   /** Cuts every link of `id`, in both directions. */
   readonly isolate: (id: NodeId) => void
   /**
-   * Cuts every link between different groups. Nodes that are in no group form another one. Replaces
-   * the previous partition.
+   * Cuts every link between different groups. Nodes that are not listed form one further group.
+   * Replaces the previous partition.
    */
   readonly partition: (groups: ReadonlyArray<ReadonlyArray<NodeId>>) => void
-  /** Restores every link at its usual speed. Faults stay as they are. */
+  /**
+   * Restores every link at its usual speed. The random delays, losses and duplicates (`Faults`)
+   * stay as they are.
+   */
   readonly heal: () => void
   readonly delivered: () => number
   readonly dropped: () => number
@@ -363,9 +366,9 @@ export const makeNetwork = (options: NetworkOptions): Network => {
  *
  * Messages to the node itself or to an unknown node are dropped silently. A message that arrives
  * while no receiver listens is lost, so a node that restarts misses the messages that arrived while
- * it was down. Only `Network.reconnect` reports `PeerLost`. Servers are found by name, whatever
- * addresses the configuration has. A node exchanges no messages with a peer that does not support
- * the feature level that the cluster uses.
+ * it was down. Only `Network.reconnect` reports `PeerLost`. Servers are found by their ids,
+ * whatever addresses the configuration has. A node exchanges no messages with a peer that does not
+ * support the feature level that the cluster uses.
  *
  * **Example** (The nodes of a cluster in one process)
  *

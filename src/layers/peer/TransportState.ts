@@ -1,6 +1,6 @@
 /**
- * The state that all fibers of one transport share, and how they log and report what happens to a
- * peer.
+ * The state that all fibers of one transport share, and functions that log a peer's problems and
+ * report lost messages.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -30,7 +30,8 @@ export interface TransportState extends PeerRegistry.PeerRegistry {
   readonly isNews: (key: string, text: string, nowMs: number) => boolean
   readonly deliver: (event: Inbound) => void
   /**
-   * Peers whose last call ended in a refusal. Clients must not be redirected to their addresses.
+   * Peers at whose address a call from this server ended in a refusal that rules out that server,
+   * such as another cluster id. Clients must not be redirected to those addresses.
    */
   readonly refusedBy: Set<NodeId>
   readonly contacts: ContactStatus

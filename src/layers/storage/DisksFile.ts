@@ -1,16 +1,17 @@
 /**
- * The file `disks` of a server's directory, which remembers the disks of the cluster's servers
- * (`KnownDisks`).
+ * The file `disks` of a server's directory, which stores the disk id of each other server of the
+ * cluster (`KnownDisks`). The ids reveal a server that returns without its data.
  *
  * ```
  * file = magic "TITANDSK" · version u32 = 1 · CRC u32 of the file's other bytes · length u32 · JSON, UTF-8   (integers are big-endian)
  * JSON = { "clusterId", "nodeId", "diskId", "isAdmitted": true, "disks": [["n2", "0f…"], …], "since": [["n2", 57], …] }
  * ```
  *
- * `since` is optional, and versions before 0.7.0 ignore it.
+ * `since` has the log index from which each server has had its disk. It is optional, and versions
+ * before 0.7.0 ignore it.
  *
- * The first three fields of the JSON say to which log the file belongs, like the header of a
- * segment. Magic, version and CRC are at the same place in every version, so that an unknown
+ * The first three fields of the JSON say to which log the file belongs, as the header of a log
+ * segment does. Magic, version and CRC are at the same place in every version, so that an unknown
  * version can be told from damage.
  *
  * The file is always replaced as a whole (`storage/wal/WholeFile.ts`). If a crash leaves a
@@ -123,8 +124,8 @@ export const clean = Effect.fnUntraced(function*(directory: string) {
 })
 
 /**
- * Returns once `known` is durable. After a failed sync the state on disk is uncertain, so the next
- * call writes everything again.
+ * Returns once `known` is durable. Every call writes the whole file, so it doesn't matter what a
+ * failed earlier call left on disk.
  */
 export const write = (
   directory: string,

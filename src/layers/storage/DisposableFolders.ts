@@ -57,7 +57,7 @@ const ancestry = (path: string): ReadonlyArray<string> =>
 /** Returns the deepest existing path among the absolute `path` and its parent folders. */
 export const existingPart = (path: string): string => ancestry(path).findLast((one) => existsSync(one)) ?? path
 
-/** Resolves the symbolic links in a path whose end need not exist. */
+/** Resolves the symbolic links in `path`, even if its last parts don't exist yet. */
 const real = (path: string): string => {
   const existing = existingPart(path)
   return Path.join(realpathSync(existing), Path.relative(existing, path))
@@ -82,10 +82,10 @@ const search = (given: string): Found | undefined => {
     // Compare real paths. The data is safe if a link leads out of the folder, and the folder may
     // itself be a link.
     if (risk === undefined || !isWithin(real(folder), path)) return []
-    // Allow the system's temporary folder even if it is inside this folder. Some test runners put
-    // it into a cache.
+    // Allow data in the system's temporary folder, even if that lies inside `folder`. Some test
+    // runners put the temporary folder into a cache folder.
     if (isWithin(temporary, path) && isWithin(real(folder), temporary)) return []
-    // If the directory is on another device than the folder, warn instead of refusing. A volume
+    // If the data directory is on another device than `folder`, warn instead of refusing. A volume
     // that is mounted there usually belongs to a container, in which no build runs.
     return [{ folder, path, risk: deviceOf(folder) === deviceOf(path) ? risk : "Possible" }]
   })

@@ -1,10 +1,11 @@
 /**
- * Gives the text of a failure a fixed size. Sessions keep results in the replicated state and evict
- * them by size, so the size must be the same on all servers. From feature level 2 on, the text is
- * therefore padded or cut to one size, which lets different versions word a failure differently.
+ * Gives the error message of a failed command a fixed size. Client sessions keep the results of
+ * commands in the replicated state and evict them by size, so a result must have the same size on
+ * all servers. From feature level 2 on, the message is therefore padded or cut to one size, which
+ * lets different versions of Titan word a failure differently.
  */
 
-/** The size of the text in UTF-8. */
+/** The fixed size of the text, in bytes of UTF-8. */
 const textBytes = 640
 
 /**

@@ -4,8 +4,9 @@ import type { WatchRequest } from "./Messages.ts"
 
 /**
  * The position of a client in a watch, as text. It has the form `REVISION@TIMELINE`, because a
- * revision has a meaning only in its own timeline. A revision alone is a position too. Below
- * feature level 2, the id of the cluster takes the place of the timeline.
+ * revision has a meaning only in its own timeline: the life of a cluster from its creation, restore
+ * or recovery up to the next restore or recovery. `REVISION` alone is valid too. Below feature
+ * level 2, the id of the cluster takes the place of the timeline.
  */
 const position = /^(\d{1,16})(?:@(.+))?$/
 

@@ -1,7 +1,8 @@
 /**
- * The wrapper for a request of a limited token, when the permission depends on the state of the
- * store. Servers wrap the request after they have checked its keys (`rights/Decision.ts`), and the
- * store checks the rest when it executes the request. Wrapped commands need feature level 3.
+ * Wraps a request that was sent with an access token with limited rights, if the permission depends
+ * on the state of the store. The server first checks that the token may use the request's keys
+ * (`rights/Decision.ts`). The wrapper carries the token's rights to the store, which checks the
+ * leases and hides other keys when it executes the request. Wrapped commands need feature level 3.
  *
  * ```
  * scoped = 9 · Scoped
@@ -12,13 +13,16 @@ import { bytes, list, positive, struct, text, type TypeOf } from "../../wire/Enc
 export const scopedKind = 9
 
 export const scoped = struct({
-  /** The name of the token. It owns the leases that it grants. */
+  /** The name of the token. Leases that are granted with the token belong to this name. */
   owner: text,
-  /** The keys for which the token has the role that the request needs. Lists leave out others. */
+  /**
+   * The key prefixes for which the token has the role that the request needs. A list or a watch
+   * leaves out all other keys.
+   */
   prefixes: list(bytes),
   /** The request is denied if one of these leases exists and the token may not use it. */
   leases: list(positive),
-  /** A command, query or watch of the store, in either protocol. */
+  /** A command, query or watch of the store, in the encoding of `v1` or `v2`. */
   request: bytes
 })
 export type Scoped = TypeOf<typeof scoped>

@@ -28,9 +28,10 @@ export type Change =
 
 export type WatchEvent =
   /**
-   * The first event. All changes after `revision` will follow. The server sends it again if the
-   * cluster begins its timeline later, because the client's resume positions contain the timeline's
-   * id.
+   * The first event. All changes after `revision` will follow. `clusterId` is the id of the
+   * cluster's timeline (see `Messages.ts`), or of the cluster if it has no timeline yet. The server
+   * sends this event again when that id changes, because the client needs the id to resume the
+   * watch.
    */
   | { readonly _tag: "Started"; readonly revision: number; readonly clusterId?: string }
   /**
@@ -77,7 +78,7 @@ const itemAt = (bytes: Uint8Array, at: number, key: Uint8Array): KeyValue => {
   }
 }
 
-/** Decodes a `Put` or `Delete` from a frame without its length. */
+/** Decodes a `Put` or `Delete`. `frame` begins after the frame's length field. */
 const changeIn = (frame: Uint8Array, kind: number): Change => {
   const keyStart = headerBytes - 4 + 2
   const keyEnd = keyStart + readU16(frame, keyStart - 2)
@@ -91,7 +92,7 @@ const changeIn = (frame: Uint8Array, kind: number): Change => {
   return { _tag: "Put", item, ...(hasPrevious ? { previous: itemAt(frame, end, key) } : {}) }
 }
 
-/** Decodes any other event. Returns `undefined` if its kind is unknown. */
+/** Decodes an event that is not a `Put` or `Delete`. Returns `undefined` if its kind is unknown. */
 const eventIn = (frame: Uint8Array, kind: number, revision: number): WatchEvent | undefined => {
   switch (kind) {
     case kinds.Started:

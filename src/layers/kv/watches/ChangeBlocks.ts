@@ -1,6 +1,7 @@
 /**
- * Encodes the changes of the store for watches, many neighbouring ones at a time. All watches that
- * receive them share the encoding.
+ * Encodes the store's changes for watches, in *blocks* of consecutive changes. Blocks are cached,
+ * so that watches that receive the same changes share one encoding. A *position* is the number of a
+ * change in the change log.
  */
 import { Buffer } from "node:buffer"
 import type { LogIndex } from "../../../domain/Entry.ts"
@@ -11,7 +12,7 @@ import { hasPreviousFlag, headerBytes, isLastFlag, itemHeaderBytes, kinds } from
 import type { SliceBudget } from "./SliceBudget.ts"
 import type { Delivered, Form } from "./Watcher.ts"
 
-/** Writes the beginning of a frame of `length` bytes, which is at `at`. */
+/** Writes the header of a frame at the offset `at`. `length` is the size of the whole frame. */
 export const writeHeader = (bytes: Buffer, at: number, length: number, kind: number, revision: LogIndex): void => {
   bytes.writeUInt32BE(length - 4, at)
   bytes[at + 4] = kind
@@ -38,7 +39,7 @@ const writeItem = (bytes: Buffer, at: number, stored: StoredValue.StoredValue, h
 const frameBytes = ({ current, key, previous }: KeyChange, form: Form, hasValue: boolean): number =>
   headerBytes + 2 + key.length + itemBytes(current, hasValue) + (form.hasPrevious ? itemBytes(previous, hasValue) : 0)
 
-/** Writes a change, and returns the position after it. */
+/** Writes a change, and returns the offset after it. */
 const writeChange = (bytes: Buffer, at: number, change: KeyChange, form: Form, isLast: boolean): number => {
   const { current, key, revision } = change
   const hasValue = hasValues(form, change)
@@ -71,7 +72,7 @@ const blockBytes = 64 << 10
 /** The maximum total size of the cached blocks, which other watches can reuse, in bytes. */
 const keptBytesMax = 4 << 20
 
-/** The memory of a kept block besides its bytes, in the heap and outside of it. */
+/** The memory that a cached block takes in addition to its bytes, on and off the heap. */
 const blockOverheadBytes = 1024
 
 type BlockId = number | string
@@ -89,8 +90,8 @@ export class ChangeBlocks {
   readonly #changes: ChangeLog
   readonly #room: SliceBudget
   /**
-   * The cache of encoded blocks, by position and form. An entry never becomes stale, because a
-   * position is never reused for another change.
+   * The cache of encoded blocks, by position and by the values that they include (`Form`). An entry
+   * never becomes stale, because a position is never reused for another change.
    */
   readonly #kept = new Map<BlockId, Block>()
   #keptBytes = 0
@@ -100,7 +101,7 @@ export class ChangeBlocks {
     this.#room = room
   }
 
-  /** Returns true if the changes of `revision` continue at `position`. */
+  /** Returns true if the change at `position` belongs to `revision`. */
   continues(revision: LogIndex, position: number | undefined): boolean {
     return position !== undefined && this.#changes.at(position)?.revision === revision
   }
@@ -115,9 +116,10 @@ export class ChangeBlocks {
   }
 
   /**
-   * Returns a block of changes that begins at `first`, and ends before `end` or earlier. It has at
-   * least one change, and a new block has about `bytesMax` at most. The change at `end` must be one
-   * that the watch wants too, because the block's last `isLast` flag is derived from it.
+   * Returns a block of changes that begins at `first`, and ends before `end` or earlier. The block
+   * has at least one change. Unless it comes from the cache, it ends as soon as it has reached
+   * `bytesMax` bytes. The change at `end` must be one that the watch wants too, because the
+   * `isLast` flag of the change before it depends on its revision.
    */
   several(first: number, end: number, form: Form, bytesMax: number, isShared: boolean): Block {
     const id = idOf(first * 8, form)

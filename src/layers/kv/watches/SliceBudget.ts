@@ -4,7 +4,7 @@
  * message can have thousands of changes. Once the budget is spent, the remaining readers wait for
  * the next slice, so that the server can send heartbeats in between.
  *
- * The unit is the time to copy a byte.
+ * The budget is counted in bytes: one unit is the time that it takes to copy one byte.
  */
 
 /**

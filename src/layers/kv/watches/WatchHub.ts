@@ -1,6 +1,10 @@
 /**
  * Serves the watches of one server from the change log of its store.
  *
+ * A *watcher* is the state of one watch, and its *reader* is the fiber that pulls the watch's
+ * messages. A *position* is the number of a change in the change log. A *restore* means that the
+ * store has loaded a snapshot, which renumbers all positions.
+ *
  * - A watcher that has seen everything belongs to the *live* scan, which looks at each new change
  *   once and finds its watchers in an index.
  * - A watcher that lags behind, because it starts in the past or reads slowly, belongs to the
@@ -8,8 +12,8 @@
  *   during this scan joins it if the scan has not passed its position, and otherwise waits for the
  *   next one. When the catch-up scan reaches the position of the live scan, the two merge.
  *
- * Watchers keep only the positions of their changes, which are encoded when the reader asks for
- * them. So no reader delays another one, and a reader that falls behind the compaction gets
+ * Watchers keep only the positions of their changes. The changes are encoded when the reader asks
+ * for them. So no reader delays another one, and a reader that falls behind the compaction gets
  * `Compacted`.
  *
  * The scans work in *slices* of a millisecond or two, and yield between them. Their fiber lives
@@ -38,7 +42,10 @@ import { isSkipped, WatchScan } from "./WatchScan.ts"
 export interface Limits {
   /** The maximum work of a scan in one slice. See `WatchScan.advance`. */
   readonly steps: number
-  /** The size of the messages after which readers wait for the next slice. See `SliceBudget`. */
+  /**
+   * The bytes of messages that all readers together may take in one slice. Further readers wait for
+   * the next slice (`SliceBudget`).
+   */
   readonly sliceBytes: number
   /**
    * Returns the size limit of a message, given the number of watchers. Each watcher may hold one
@@ -46,8 +53,8 @@ export interface Limits {
    */
   readonly messageBytes: (watchers: number) => number
   /**
-   * Returns how many runs of consecutive changes a watcher may collect. It then leaves the scan
-   * until its reader has taken them.
+   * Returns how many runs of consecutive changes a watcher may collect. A watcher that reaches this
+   * limit leaves its scan until its reader has taken those changes.
    */
   readonly runs: (watchers: number) => number
 }
@@ -72,7 +79,10 @@ export interface WatchHub {
   readonly size: () => number
   /** Returns the messages of a watch, which `WatchFrames.decode` reads. */
   readonly watch: (request: WatchRequest, place: Place, group?: string, visible?: KeySet) => Stream.Stream<Uint8Array>
-  /** Answers a request for the progress of a group. See `groupedRequest`. */
+  /**
+   * Returns a `Progress` event with the store's latest revision. Each watch of `group` also reports
+   * its progress, once it has delivered its pending changes.
+   */
   readonly tellProgress: (group: string) => Stream.Stream<Uint8Array>
 }
 
@@ -99,7 +109,9 @@ class Hub {
   readonly #watchers = new Set<Watcher>()
   #live: WatchScan
   #catchUp: WatchScan | undefined
-  /** Watchers that still have to be added to the catch-up scan before it begins. */
+  /**
+   * Watchers that are still to be added to the catch-up scan. The scan begins once none is left.
+   */
   #joining = new Set<Watcher>()
   /**
    * Watchers that wait for the next catch-up scan, because the present scans are past their
@@ -118,7 +130,8 @@ class Hub {
   /** Watchers whose readers are to be woken, because there may be a message for them. */
   readonly #ready = new LinkedSet<Watcher>()
   /**
-   * The id of the timeline at the last change. When it differs, all watchers are woken, so that
+   * The id of the cluster's timeline at the last call of `onChanged`. A cluster gets a new timeline
+   * when it is created, restored from a backup or recovered. All readers are then woken, so that
    * they send the new id to their clients.
    */
   #timelineId: string | undefined
@@ -189,9 +202,9 @@ class Hub {
    */
   #pull(watcher: Watcher, id: string): Messages {
     let knownId: string | undefined
-    // The change log publishes a new timeline only at the end of a batch, so its id may still be
-    // older than `id`. Remember that id in `formerId`, and use the log's id only once it has
-    // changed.
+    // The change log publishes a new timeline only after a whole batch of commands, so its
+    // `timelineId` may still be older than `id`. Use `id` until `timelineId` differs from the value
+    // that it has here.
     const formerId = this.#changes.timelineId
     const next = Effect.suspend((): Messages => {
       if (this.#defect !== undefined) return Effect.failCause(this.#defect)
@@ -216,8 +229,8 @@ class Hub {
       return Effect.succeed(message === undefined ? [started] : [started, message])
     })
     const waiting = (): Messages => {
-      // Register `wake` now, and remember an early call. The fiber can yield before the callback
-      // below runs, and a wake-up in between would otherwise be lost.
+      // Set `wake` at once, and record in `isWoken` that it was called. The fiber can yield before
+      // the callback below runs, and a wake-up in between would otherwise be lost.
       let isWoken: boolean = false
       let resume: ((next: Messages) => void) | undefined = undefined
       watcher.wake = () => {
@@ -269,7 +282,7 @@ class Hub {
 
   #progressOf(watcher: Watcher, revision: LogIndex): Uint8Array | undefined {
     watcher.isProgressDue = false
-    // Never report an older revision than the client has. It may be ahead of this server.
+    // Never report an older revision than the client has. The client may be ahead of this server.
     if (revision <= watcher.revision) return undefined
     watcher.revision = revision
     return WatchMessages.event("Progress", revision)
@@ -355,13 +368,13 @@ class Hub {
     this.#waiting = new Set()
   }
 
-  /** Finds the position of a watcher after a restore from the last revision that it has seen. */
+  /** After a restore, finds a watcher's new position from the last revision that it has seen. */
   #resume(watcher: Watcher): void {
     this.#restored.delete(watcher)
     const scan = this.#former.find((former) => former.has(watcher))
     if (scan !== undefined && watcher.found.first === undefined && watcher.revision < scan.revision) {
       watcher.revision = scan.revision
-      // Only the scan had reached this revision, so send the client a progress event.
+      // The former scan had reached this revision, but the client has not been told yet.
       watcher.isProgressDue = true
     }
     watcher.onRestored()
@@ -394,7 +407,7 @@ class Hub {
     for (const watcher of this.#watchers) watcher.wake?.()
   }
 
-  /** Does a part of the work. Returns true if there is more. */
+  /** Does one slice of work. Returns true if work remains. */
   #slice(): boolean {
     if (this.#resumeSome()) return true
     this.#advance(this.#live, this.#changes.endPosition)

@@ -1,6 +1,6 @@
 /**
- * Finds the watchers of a key. The cost depends on the watchers found, and on the number of
- * different lengths of watched prefixes, but not on the number of watchers.
+ * Finds the watchers of a key. The cost depends on how many watchers are found, and on how many
+ * different lengths the watched prefixes have. A lookup does not go through all watchers.
  */
 import { type KeySet, rangeOf } from "../rights/KeySet.ts"
 import * as ByteKeys from "../store/ByteKeys.ts"

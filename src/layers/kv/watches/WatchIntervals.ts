@@ -1,10 +1,10 @@
 /**
- * Finds the ranges that contain a key, in a time that grows with the logarithm of their number and
- * with the number found.
+ * Finds the key ranges that contain a given key. A lookup takes time that grows with the logarithm
+ * of the number of ranges, and with the number of matches.
  *
- * Most ranges are in an array, which is read as a balanced tree: the middle of each part is the
- * root of that part. The array is rebuilt after many changes. Until then, new ranges are in a set,
- * and removed ones stay in the array.
+ * Most ranges are in a sorted array that is read as a balanced tree: the middle element of each
+ * *part* (subarray) is the root of that part. The array is rebuilt after many additions and
+ * deletions. Until then, new ranges are kept in a set, and deleted ones stay in the array.
  */
 import type { ByteKey } from "../store/ChangeLog.ts"
 import { contains, type Range } from "../store/Reads.ts"
@@ -13,7 +13,10 @@ interface Ranged {
   readonly range: Range
 }
 
-/** The number of changes after which a small array is rebuilt. */
+/**
+ * The array is rebuilt once more than this many additions and deletions are pending, plus one for
+ * every eight of its elements.
+ */
 const changesMin = 32
 
 export class WatchIntervals<T extends Ranged> {

@@ -34,12 +34,14 @@ export class WatchMessages {
   }
 
   /**
-   * Takes the next changes that a watcher has found, up to a size, or until the slice is full.
+   * Encodes the next changes that were found for a watcher as one message. Stops at about
+   * `bytesMax` bytes, or when the work budget that all watches share (`SliceBudget`) is spent.
    * `searchedTo` is the position up to which the log has been searched for this watcher. The last
    * change found is held back until it is known whether more of its revision follow, because the
    * client may resume only after a whole revision.
    *
-   * Returns nothing if nothing has changed, and "Compacted" if the changes no longer exist.
+   * Returns `undefined` if no change can be sent yet, and "Compacted" if the changes no longer
+   * exist.
    */
   take(watcher: Watcher, searchedTo: number, { bytesMax, isShared }: Size): Uint8Array | "Compacted" | undefined {
     const { found } = watcher
@@ -66,8 +68,8 @@ export class WatchMessages {
   /** Returns the changes from `first` on, or `undefined` if the watcher has to wait. */
   #next(watcher: Watcher, first: number, searchedTo: number, { bytesMax, isShared }: Size): Block | undefined {
     const { found } = watcher
-    // The last change of a run is encoded alone, because its `isLast` flag depends on which keys
-    // this watch covers.
+    // The last of the watcher's consecutive changes is encoded alone, because its `isLast` flag
+    // depends on which keys this watch covers.
     const last = found.firstEnd - 1
     if (first < last) return this.#blocks.several(first, last, watcher, bytesMax, isShared)
     const isLast = this.#isLast(watcher, first, searchedTo)
@@ -76,7 +78,10 @@ export class WatchMessages {
       : undefined
   }
 
-  /** Returns true if no more changes of the same revision follow, as far as the watcher knows. */
+  /**
+   * Returns true if the change at `position` is the watcher's last one of its revision. Returns
+   * false if another one follows, or may still be found at or after `searchedTo`.
+   */
   #isLast({ found }: Watcher, position: number, searchedTo: number): boolean {
     const change = this.#changes.at(position)
     return change === undefined || !this.#blocks.continues(change.revision, found.second ?? searchedTo)

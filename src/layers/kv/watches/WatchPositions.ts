@@ -5,7 +5,7 @@
 export class WatchPositions {
   /** One pair for each run: its first position, and the position after its last. */
   #runs: Array<number> = []
-  /** The index of the first pair that is left. */
+  /** The index in `#runs` of the first pair that `shift` has not removed. */
   #head = 0
 
   /** The number of pairs. */

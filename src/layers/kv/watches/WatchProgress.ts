@@ -7,9 +7,8 @@ import type { LogIndex } from "../../../domain/Entry.ts"
 import type { ChangeLog } from "../store/ChangeLog.ts"
 
 /**
- * Idle watches are told the latest revision this many times in the period that new changes take to
- * replace the whole history. So the revision that a client knows is renewed well before it is
- * compacted.
+ * Idle watches are notified each time that new changes make up `1 / perHistory` of the history. So
+ * the revision that a client knows is renewed well before it is compacted.
  */
 const perHistory = 3
 
@@ -22,8 +21,8 @@ const changesMin = 4096
 export class WatchProgress {
   readonly #changes: ChangeLog
   /**
-   * The first position of the history at the start, or when the history was last empty. If
-   * `firstPosition` still equals it, nothing was compacted since.
+   * The history's `firstPosition` when this object was created, or when the history was last found
+   * empty. If `firstPosition` still has this value, nothing has been compacted since.
    */
   #first: number
   #position: number

@@ -22,7 +22,7 @@ export class WatchScan {
   readonly #changes: ChangeLog
   readonly #index = new WatchIndex<Watcher>()
   readonly #watchers = new Set<Watcher>()
-  /** The watchers that have found changes since `takeFound`. */
+  /** The watchers that have found changes since the last call of `takeFound`. */
   readonly #found = new Set<Watcher>()
   /** The position of the next change to look at. */
   next: number
@@ -53,7 +53,7 @@ export class WatchScan {
     return this.#watchers.has(watcher)
   }
 
-  /** Adds a watcher that has reached the position of the scan. */
+  /** Adds a watcher whose search continues at or after the position of this scan. */
   add(watcher: Watcher): void {
     this.#watchers.add(watcher)
     this.#index.add(watcher)

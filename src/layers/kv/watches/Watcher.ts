@@ -41,7 +41,7 @@ const isAhead = (timeline: Timeline | undefined, from: LogIndex, latest: LogInde
 /**
  * Decides whether the revision `from` of a request belongs to this server's timeline (see
  * `Watcher.origin`). Clients send the id of their timeline in the field `clusterId`. Clients of
- * Titan 0.1.0 send the id of the cluster there, and a request with a plain revision has no id.
+ * Titan 0.1.0 send the id of the cluster there, and a request that names only a revision has no id.
  */
 const watchOrigin = ({ clusterId, from }: WatchRequest, latest: LogIndex, place: Place): Watcher["origin"] => {
   const { timeline } = place
@@ -64,7 +64,7 @@ export interface Delivered {
   readonly ahead: number
 }
 
-/** Says which values a watch receives with each change. */
+/** The values that a watch receives with each change. `hasPrevious` adds the key's former state. */
 export interface Form {
   readonly hasPrevious: boolean
   /** The watch receives values only for keys with these prefixes, or for all if `undefined`. */

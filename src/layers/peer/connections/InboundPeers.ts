@@ -23,7 +23,7 @@ import { strangersMax } from "../PeerLimits.ts"
 import { PeerInbox } from "./PeerInbox.ts"
 import * as PeerRpc from "./PeerRpc.ts"
 
-/** Quotes text of an unverified caller, shortened and on one line. */
+/** Quotes text that an unverified caller has sent, shortened and on one line. */
 const quote = (text: string): string => JSON.stringify(text.slice(0, 64))
 
 const refuse = (reason: PeerRpc.Refused["reason"], message: string) => new PeerRpc.Refused({ reason, message })
@@ -38,8 +38,8 @@ const otherLists = checkPlaces +
 const noDataAdvice = (id: NodeId): string => `${ClusterMismatch.wrongListAdvice(id)}. ${lostDataAdvice(id)}`
 
 /**
- * Refuses a caller that has another cluster id. If the caller is new, it learns from the refusal
- * that this cluster already exists (`ClusterChoice.ts`).
+ * Refuses a caller that has another cluster id. If the caller has an empty log, it learns from the
+ * refusal that this cluster already exists (`ClusterChoice.ts`).
  */
 const otherCluster = (inbox: PeerInbox["Service"], hello: PeerRpc.Greeting) => {
   const { clusterId, id } = inbox
@@ -47,9 +47,9 @@ const otherCluster = (inbox: PeerInbox["Service"], hello: PeerRpc.Greeting) => {
   const own = inbox.standing?.()
   const servers = inbox.servers?.() ?? []
   const isMember = own === "Member" && inbox.isMember?.(hello.from) === true
-  // A member calls only members of its cluster. So if the caller is a member and this server is not
-  // one yet, the caller's cluster already lists this server's id. The message must then not advise
-  // adding this server.
+  // A member calls only members of its own cluster. So if the caller is a member of a cluster and
+  // this server is not, the caller's cluster already lists this server's id. The message must then
+  // not advise adding this server.
   const isOwnMember = own !== undefined && own !== "Member" && hello.standing === "Member"
   const advice = own === "Member" && hello.standing === "Member"
     ? ClusterMismatch.otherId({ id, clusterId }, { id: from, clusterId: hello.clusterId })
@@ -113,7 +113,7 @@ const unknownToken = refuse(
     "if it happens again and again, two processes run under one server's name"
 )
 
-/** The server that a token belongs to, and its disk. */
+/** The server that was given a token in the answer to its `Hello`, and the id of its disk. */
 interface Caller {
   readonly from: NodeId
   readonly diskId: DiskId

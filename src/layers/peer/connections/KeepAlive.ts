@@ -1,8 +1,8 @@
 /**
  * Detects a peer that hangs. The server that opened the connection pings the peer after a silence,
- * and closes the connection if no answer arrives in time. RPC connections and bare connections both
- * use this. The clock starts when the peer has answered `Hello`, so the time it takes to connect
- * does not count.
+ * and closes the connection if no answer arrives in time. `RpcConnection.ts` and
+ * `SocketConnection.ts` both use this module. Silence is measured from the moment when the peer has
+ * answered `Hello`, so the time it takes to connect does not count.
  */
 import * as Cause from "effect/Cause"
 import * as Deferred from "effect/Deferred"
@@ -43,7 +43,7 @@ export class KeepAlive {
 
   /**
    * The time of the next ping or, while an answer is outstanding, the time to give up on the peer.
-   * While messages flow, their acknowledgements arrive before a ping is due.
+   * While batches of messages are being sent, their acknowledgements arrive before a ping is due.
    */
   get dueMs(): number {
     const { answerIntervalMs, graceMs, pingIntervalMs, pingTimeoutMs } = this.#limits

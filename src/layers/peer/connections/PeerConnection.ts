@@ -19,8 +19,8 @@ export class AddressError extends Data.TaggedError("AddressError")<{ readonly me
 
 export interface PeerConnection {
   /**
-   * Delivers a frame of messages, given in pieces. Returns when the peer has received it and all
-   * frames before it.
+   * Sends a frame of messages, which is the concatenation of the given byte arrays. Returns when
+   * the peer has acknowledged this frame, and with it all earlier ones.
    */
   readonly deliver: (messages: ReadonlyArray<Uint8Array>) => Effect.Effect<void, unknown>
   /**
@@ -55,7 +55,7 @@ export interface ConnectOptions {
    * delays (`DelayMonitor.ts`).
    */
   readonly graceMs?: () => number
-  /** Interval at which the peer acknowledges messages while they flow. */
+  /** The interval at which this server asks for an acknowledgement while it is sending messages. */
   readonly answerIntervalMs: number
   readonly connectTimeoutMs: number
   /**
@@ -141,5 +141,8 @@ export const describe = (cause: Cause.Cause<unknown>): string => {
     : MissingUpgrade.adviceFor(text) ?? text
 }
 
-/** Returns true if the peer answered with status 403, in the words of either protocol. */
+/**
+ * Returns true if the peer answered with status 403, as worded by the WebSocket client or by the
+ * HTTP client.
+ */
 const isForbidden = (text: string): boolean => /Unexpected server response: 403|\(403 /.test(text)

@@ -36,7 +36,8 @@ export const decodeTime = (body: Uint8Array): number | undefined =>
 export const introductionBytesMax = 64 << 10
 
 /**
- * Reads frames. The caller may keep their bodies without holding much other memory (see `owned`).
+ * Reads frames, and copies small bodies, so that a body that is kept does not keep a large buffer
+ * in memory.
  */
 export class Reader extends Frames.Reader {
   override read(chunk: Uint8Array): ReadonlyArray<Frames.Frame> | { readonly problem: string } {

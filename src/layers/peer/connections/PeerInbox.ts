@@ -30,19 +30,22 @@ export class DiskRefused extends Data.TaggedError("DiskRefused")<{
 
 ErrorIdentity.share({ DiskRefused })
 
-/** An existing cluster that a new server has found, and the peer that reported it. */
+/** An existing cluster that a new server has found. `member` is the peer that reported it. */
 export interface OtherCluster {
   readonly clusterId: string
   readonly member: NodeId
-  /** True if the cluster has a member with the id of this server, which may have lost its data. */
+  /**
+   * True if the cluster already has a member with this server's id. This server may then be that
+   * member, after losing its data.
+   */
   readonly isMember: boolean
-  /** Its members, as `ID=URL`. Earlier versions don't report them. */
+  /** The cluster's members, as `ID=URL`. Earlier versions don't report them. */
   readonly servers?: ReadonlyArray<string> | undefined
 }
 
 /**
- * Receives callers and their messages from the server side of the protocol. The transport's layer
- * provides it.
+ * The service through which the route `/raft` hands incoming connections and their messages to the
+ * transport. The transport's layer provides it.
  *
  * **When to use**
  *
@@ -68,7 +71,7 @@ export class PeerInbox extends Context.Service<PeerInbox, {
   readonly isCertified: boolean
   /** Returns whether this server is new, waits to be added, or is a member. */
   readonly standing?: () => MemberState
-  /** Returns true if `id` is neither a member nor a server that this process was started with. */
+  /** Returns true if `id` is neither a member nor listed in the transport's option `urls`. */
   readonly isStranger: (id: NodeId) => boolean
   readonly isMember?: (id: NodeId) => boolean
   /** Returns the members as `ID=URL`. A new server returns the voters that it was started with. */
@@ -113,7 +116,8 @@ export class PeerInbox extends Context.Service<PeerInbox, {
    * - another server knows a different disk under this server's id, and this server's disk was new
    *   when the process began. If the disk has taken part in the cluster before, the server only
    *   logs a warning every minute;
-   * - this server's data directory is a copy of one that is in use, or has forgotten entries;
+   * - this server's data directory is a copy of one that is in use, or lacks log entries that this
+   *   server once acknowledged;
    * - this server is new, and listens at the address that its list of peers gives for another
    *   server.
    */

@@ -11,12 +11,12 @@
  *   Deliver { token, messages } →     ← (nothing)  or  Refused { reason: "UnknownToken" }
  * ```
  *
- * Each side reports the id of its own disk, and the disk id that it remembers for every other
- * server, including the other side. So if either side remembers the other with a different disk,
- * both learn of it. The called server also reports whether it counts the caller among the members.
- * It accepts the caller even if not, because its own configuration may be out of date (rule V4).
- * The called server's standing (`MemberState`) and its voters tell a new server which cluster
- * exists already (`ClusterChoice.ts`).
+ * Each side reports the id of its own disk (its data directory), and the disk id that it remembers
+ * for every other server, including the other side. So if either side remembers the other with a
+ * different disk, both learn of it. The called server also reports whether it counts the caller
+ * among the members. It accepts the caller even if not, because its own configuration may be out of
+ * date (rule V4 in `docs/PROOF.md`). The called server's standing (`MemberState`) and its voters
+ * tell a new server which cluster exists already (`ClusterChoice.ts`).
  *
  * Every version must be able to read `Hello`, so only optional fields may be added to it.
  * Everything else may change together with `protocolVersion`.
@@ -33,8 +33,8 @@ export { peerPath as path } from "../../http/RpcPaths.ts"
 
 /**
  * The relation of a server to a cluster. `New`: its log is empty, and it does not know its cluster
- * yet. `Waiting`: a member has to add it. `Member`: it belongs to a cluster. Messages of older
- * versions of Titan omit this state.
+ * yet. `Waiting`: a member has to add it. `Member`: it belongs to a cluster. Messages carry this
+ * state in the field `standing`, which older versions of Titan omit.
  */
 export const MemberState = Schema.Literals(["New", "Waiting", "Member"])
 export type MemberState = typeof MemberState.Type
@@ -118,9 +118,12 @@ export const Welcome = Schema.Struct({
   version: Schema.optionalKey(Schema.String),
   /** The URL at which the called server serves clients of etcd, if it does. */
   etcdUrl: Schema.optionalKey(Schema.String),
-  /** True if the called server understands `wire/Fragments.ts`. */
+  /**
+   * True if the called server can reassemble a large message that is sent in fragments
+   * (`wire/Fragments.ts`).
+   */
   joinsFragments: Schema.optionalKey(Schema.Boolean),
-  /** The random id of the called process. */
+  /** A random id that the called process made at its start, to tell it from a copy of itself. */
   processId: Schema.optionalKey(Schema.String)
 })
 export type Welcome = typeof Welcome.Type
@@ -148,12 +151,12 @@ export class Hello extends Rpc.make("Hello", {
     standing: Schema.optionalKey(MemberState),
     /** The feature level that the caller supports; absent for 0. */
     level: Schema.optionalKey(Schema.Int),
-    /** The random id of the calling process. */
+    /** A random id that the calling process made at its start, to tell it from a copy of itself. */
     processId: Schema.optionalKey(Schema.String)
   },
   success: Schema.Struct({
     token: Schema.String,
-    /** True if the called server knows the call `Time`. */
+    /** True if the called server supports the RPC `Time`. */
     hasTime: Schema.optionalKey(Schema.Boolean),
     ...Welcome.fields
   }),

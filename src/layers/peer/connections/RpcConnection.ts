@@ -32,8 +32,8 @@ const answersPerReading = 10
 const readClocks = (time: Effect.Effect<number, unknown>, { answerIntervalMs, onClock }: ConnectOptions) =>
   Effect.gen(function*() {
     const askedMs = yield* Clock.currentTimeMillis
-    // Run the call in a detached fiber. An interrupted RPC call tries to tell the peer, and would
-    // wait if the peer isn't listening.
+    // Run the call in a detached fiber. An interrupted RPC call tries to send the peer an interrupt
+    // message, and would wait if the peer isn't listening.
     const theirMs = yield* Fiber.join(yield* Effect.forkDetach(time))
     onClock?.({ askedMs, theirMs, answeredMs: yield* Clock.currentTimeMillis })
     yield* Effect.sleep(answersPerReading * answerIntervalMs)
@@ -61,8 +61,8 @@ export const connect = Effect.fnUntraced(function*(options: ConnectOptions) {
   )
   const protocol = yield* RpcClient.makeProtocolSocket({
     retryPolicy: Schedule.recurs(0),
-    // Disables the client's own pings: they count from before it connects, so a long round trip
-    // looks like silence. `watch` replaces them.
+    // Disable the RPC client's own pings. Their timer starts before the connection is open, so a
+    // long round trip would look like silence. `watch` sends pings instead.
     pingInterval: Duration.infinity
   }).pipe(
     Effect.provideService(Socket.Socket, socket),
@@ -72,8 +72,8 @@ export const connect = Effect.fnUntraced(function*(options: ConnectOptions) {
   const client = yield* RpcClient.make(PeerRpc.PeerRpcs, { disableTracing: true }).pipe(
     Effect.provideService(RpcClient.Protocol, protocol)
   )
-  // Wait for the connection before the first call. If a call were interrupted before then, it would
-  // wait for a connection on which to tell the peer, and so delay a shutdown.
+  // Wait for the connection before the first call. An interrupted RPC call sends the peer an
+  // interrupt message. Without a connection it would wait for one, and so delay a shutdown.
   yield* Deferred.await(settled)
   const { hasTime, token, ...welcome } = yield* client.Hello(options.hello)
   if (hasTime === true) yield* Effect.forkScoped(readClocks(client.Time(), options))

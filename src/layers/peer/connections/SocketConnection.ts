@@ -1,6 +1,7 @@
 /**
- * Both ends of a bare connection between two servers (`PeerFrames.ts`): an HTTP request for `/raft`
- * that upgrades to another protocol, and frames from then on.
+ * Both ends of a *bare* connection between two servers, which uses neither WebSockets nor RPC. It
+ * begins as an HTTP request for `/raft`, is upgraded, and then carries the frames of
+ * `PeerFrames.ts`.
  */
 import * as Cause from "effect/Cause"
 import * as Clock from "effect/Clock"
@@ -48,7 +49,7 @@ class Unexpected extends Data.TaggedError("Unexpected")<{ readonly message: stri
 
 type Handling = Effect.Effect<void, unknown> | undefined
 
-/** Handles a frame. Returns `undefined` if it is done, or an effect that finishes the work. */
+/** Handles a frame. Returns `undefined` if no work remains, or an effect that finishes the work. */
 type Handle = (frame: PeerFrames.Frame) => Handling
 
 /** The frames that have arrived on a connection and are not handled yet. */
@@ -96,9 +97,9 @@ const write = (writer: Socket.Writer, kind: number, body: ReadonlyArray<Uint8Arr
     : writer.writeAll(PeerFrames.encode(kind, ...body))
 
 /**
- * Reads and writes frames on a connection, and closes it when the scope ends. It doesn't wait for
- * unsent bytes then, because they are useless, and a peer that does not read could keep them in
- * memory indefinitely.
+ * Reads and writes frames on a connection, and closes the connection when the scope ends. Closing
+ * does not wait for unsent bytes, because a peer that does not read could keep them in memory
+ * indefinitely.
  */
 const framed = Effect.fnUntraced(function*(socket: Socket.Socket, bodyBytesMax: number) {
   const pull = yield* Socket.readerBytes(socket)
@@ -153,7 +154,9 @@ const refusalOr = (frame: PeerFrames.Frame | undefined): Effect.Effect<never, un
     ? Effect.flatMap(refusals.decode(frame.body), Effect.fail)
     : Effect.fail(unexpected(frame?.kind))
 
-/** Opens the bare connection behind a URL. */
+/**
+ * Connects to `options.url` and upgrades the connection. Returns its socket and its Node stream.
+ */
 const open = Effect.fnUntraced(function*(options: ConnectOptions) {
   const { httpUrl: url } = yield* parseAddress(options)
   let stream: Duplex | undefined
@@ -175,7 +178,7 @@ const writeAtOnce = (stream: Duplex | undefined, kind: number, body: ReadonlyArr
   return true
 }
 
-/** Replaces the error of a closed socket with words for the log. */
+/** Replaces the error of a closed socket with a plain message for the log. */
 const ending = (cause: Cause.Cause<unknown>): Cause.Cause<unknown> => {
   const error = Cause.squash(cause)
   const isClosed = Socket.isSocketError(error) && error.reason._tag === "SocketCloseError"

@@ -63,7 +63,10 @@ export class UnidentifiedPeers {
     this.#all.delete(stream)
   }
 
-  /** Returns once the caller is known. Fails with the reason to close its connection. */
+  /**
+   * Returns once the caller's `Hello` is accepted or its connection has ended. Fails with the
+   * reason to close its connection.
+   */
   #introduced(stream: Socket): Effect.Effect<void, string> {
     const look = (leftMs: number): Effect.Effect<void, string> =>
       Effect.flatMap(Effect.sleep(lookMs), () => {

@@ -11,7 +11,7 @@ import type { Welcome } from "../connections/PeerRpc.ts"
 
 const fragmentBytesMax = 256 << 10
 
-/** The longest frame that all versions accept, with room for the envelope of RPC. */
+/** The longest frame that all versions accept, minus room for the RPC request that wraps it. */
 const wholeBytesMax = WebSocketRoute.frameBytesMax - 1024
 
 /**

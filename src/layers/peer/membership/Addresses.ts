@@ -11,11 +11,11 @@
  * learned or worked last comes first. So a server that has moved is called at its new address,
  * whatever this process was started with.
  *
- * This server also answers callers that the configuration does not contain, at the address they
- * reported, because every caller of this cluster is answered (rule V4). Such a stranger may be a
- * candidate that was added by a log entry that has not arrived here yet, the leader that is adding
- * this very server, or a removed server that has yet to learn of its removal. Only the latest few
- * strangers are remembered, and each only while it can be reached.
+ * This server answers every caller of its cluster (rule V4 in `docs/PROOF.md`), at the address that
+ * the caller reported. That includes *strangers*: servers that are neither in the configuration nor
+ * in `urls`. A stranger may be a candidate that was added by a log entry that has not arrived here
+ * yet, the leader that is adding this very server, or a removed server that has yet to learn of its
+ * removal. Only the latest few strangers are remembered, and each only while it can be reached.
  */
 import * as Address from "../../../domain/Address.ts"
 import * as Configuration from "../../../domain/Configuration.ts"
@@ -156,9 +156,9 @@ export class Addresses {
   }
 
   /**
-   * Returns true if `url` should replace the address of `id` in the configuration. The caller has
-   * already reached `id` at `url`, and `id` reports `url` as its address. A loopback address never
-   * replaces an address that other machines can use.
+   * Returns true if `url` should replace the address of `id` in the configuration. `url` must be
+   * the address that `id` reports and, for a peer, one at which this server has reached it. A
+   * loopback address never replaces an address that other machines can use.
    */
   hasMoved(id: NodeId, url: string): boolean {
     const configured = this.configuration.addresses.get(id)

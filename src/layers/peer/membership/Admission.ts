@@ -4,8 +4,8 @@
  * A new disk may replace one that was lost, and the server may have cast votes or acknowledged
  * entries that only the lost disk recorded. So a voter with a new disk first asks the other servers
  * to admit it, unless it is a majority by itself. It takes part once it has called every other
- * server at least once, a majority (itself included) has admitted it, and none of them knows
- * another disk under its name. Until then it neither receives nor sends anything but `Hello`. The
+ * server at least once, a majority (itself included) has admitted it, and none of them remembers
+ * another disk for its id. Until then it neither receives nor sends anything but `Hello`. The
  * servers of a new cluster all do this at the same time.
  *
  * A disk is admitted once in its life, and the admission is stored durably before it takes effect.
@@ -39,9 +39,9 @@ export class Admission {
   }
 
   /**
-   * Takes the configuration that this process begins with, and decides whether this server must ask
-   * the others for admission. `isEmpty` is true if the server's log is empty. The server then asks
-   * even if its disk was admitted before.
+   * Records the configuration that this process begins with, and decides whether this server must
+   * ask the others for admission. `isEmpty` is true if the server's log is empty. The server then
+   * asks even if its disk was admitted before.
    */
   begin(configuration: Configuration.Configuration, isEmpty = false): void {
     this.#configuration = configuration
@@ -80,7 +80,7 @@ export class Admission {
 
   /**
    * Excludes this server for the rest of this process, because another disk or process is known
-   * under its name.
+   * under its id.
    */
   shut(): void {
     this.#gate = "shut"

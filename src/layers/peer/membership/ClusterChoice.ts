@@ -22,7 +22,7 @@ import type { MemberState, Refused } from "../connections/PeerRpc.ts"
 
 /** A called server's answer about itself and its cluster. */
 export interface Report {
-  /** `undefined` if the server's program is too old to report it. */
+  /** `undefined` if the server's version of Titan is too old to report its state. */
   readonly standing?: MemberState | undefined
   readonly voters?: ReadonlyArray<NodeId> | undefined
   /** True if the server counts the caller among the members. */
@@ -133,8 +133,8 @@ export class ClusterChoice {
   }
 
   /**
-   * Returns true if `peer` belongs to the cluster that has added this server. Its messages are
-   * accepted before the configuration is known.
+   * Returns true if `peer` belongs to the cluster that has added this server. This server accepts
+   * messages from such a peer even before it knows the cluster's configuration.
    */
   isCountedBy(peer: NodeId): boolean {
     return this.#answers.get(peer) === "CountsThis"

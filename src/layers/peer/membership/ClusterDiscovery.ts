@@ -1,7 +1,7 @@
 /**
  * Finds the cluster of a new server: collects the answers of the servers on its list of voters,
  * logs which voters are missing, and tells the node which configuration to begin with.
- * `ClusterChoice.ts` decides.
+ * `ClusterChoice.ts` has the rules that turn the answers into a decision.
  */
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -50,7 +50,8 @@ export class ClusterDiscovery {
   }
 
   /**
-   * This server's standing while it searches for its cluster, and `undefined` at any other time.
+   * `New` or `Waiting` (to be added) while this server searches for its cluster, and `undefined` at
+   * any other time.
    */
   get standing(): MemberState | undefined {
     if (this.#choice === undefined) return undefined
@@ -61,7 +62,10 @@ export class ClusterDiscovery {
     this.#choice = new ClusterChoice(this.#options.id, list, hasWaited)
   }
 
-  /** Logs which voters are missing, and runs `decide` when the grace period is over. */
+  /**
+   * Logs which voters are missing, and runs `decide` when the grace period for absent voters
+   * (`absentVoterMs`) is over.
+   */
   watch(decide: Effect.Effect<unknown>): Effect.Effect<unknown> {
     const { absentVoterMs } = this.#options
     const log = Effect.suspend(() => this.#logMissing())

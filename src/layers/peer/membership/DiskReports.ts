@@ -1,21 +1,22 @@
 /**
  * Decides which server is right when two servers remember different disks for the same server id.
+ * Whenever servers connect, each sends a *report* of the disk ids that it remembers.
  *
  * An id may be removed, and added again with another disk. A server that was down meanwhile still
  * knows the former disk. So each id has a log index, `since`. A disk that had the id before that
  * index is outdated. `since` rises in two ways:
  *
- * - A log shows that the id is added. `since` becomes the index of the previous configuration,
- *   which is committed and lacks the id.
- * - A server that waited to be added installs its first snapshot, in which it does not vote. That
- *   snapshot covers the removal of any earlier server with the same id (rule M8), so `since`
- *   becomes the snapshot's index.
+ * - A log entry adds the id to the configuration. `since` becomes the index of the previous
+ *   configuration, which is committed and lacks the id.
+ * - A server that waited to be added installs its first snapshot, which does not list it as a
+ *   voter. That snapshot covers the removal of any earlier server with the same id (rule M8 in
+ *   `docs/PROOF.md`), so `since` becomes the snapshot's index.
  *
  * A higher `since` in another server's report doesn't prove that the reported disk is right. The
- * reporter may have replayed the addition late, and then believed the first disk that answered. A
- * downgrade to an older version of Titan also loses the stored values of `since`. So a report
- * replaces a known disk only if this server has missed the change: its own log has shown no
- * configuration after the reported index.
+ * reporter may have applied the entry that adds the id late, and then accepted the first disk that
+ * answered under that id. A downgrade to an older version of Titan also loses the stored values of
+ * `since`. So a report replaces a known disk only if this server has missed the change: its own log
+ * has shown no configuration after the reported index.
  */
 import * as Configuration from "../../../domain/Configuration.ts"
 import type { LogIndex } from "../../../domain/Entry.ts"

@@ -1,4 +1,4 @@
-/** Refusals for processes that have the id of another server, or the address of one. */
+/** Builds the refusals for a process that runs with another server's id, or at its address. */
 import { addressProblem } from "../../../domain/Address.ts"
 import { addressCharactersMax } from "../../../domain/Configuration.ts"
 import type { NodeId } from "../../../domain/NodeId.ts"
@@ -43,7 +43,10 @@ export const copiedDisk = (
   return { refusal: new Refused({ reason: "CallerDisk", message, isCopy }), copy: { originalUrl, url } }
 }
 
-/** Refuses a caller with another disk than the process that answers at `reachedAt`. */
+/**
+ * Refuses a caller whose id is in use by a process with a different disk, which answers at
+ * `reachedAt`.
+ */
 export const takenId = (id: NodeId, reachedAt: string): Refused =>
   new Refused({
     reason: "CallerDisk",

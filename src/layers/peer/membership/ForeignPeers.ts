@@ -20,23 +20,27 @@ interface Known {
 }
 
 /**
- * Returns true if `peer` must have begun another cluster with the same id. `peer` is a member that
- * doesn't vote here yet, but already takes part in some cluster. It counts as foreign if this
- * server knows neither its disk nor any disk in its report (`others`). This server's own disk in
- * that report is no evidence either way, because `peer` remembers every server that it was started
- * with.
+ * Returns true if `peer` must have begun another cluster with the same id. It applies to a `peer`
+ * that this server's configuration lists as a non-voting member, and that already takes part in
+ * some cluster. `peer` counts as foreign if this server knows neither its disk nor any of the disks
+ * that it reports (`others`). This server's own disk in `others` is no evidence either way, because
+ * `peer` remembers the disk of every server on the list that it was started with.
  */
 const isMemberOfOther = ({ disks: { known } }: Known, peer: NodeId, others: ReadonlyMap<NodeId, DiskId>): boolean =>
   !known.has(peer) && ![...others].some(([one, its]) => known.get(one) === its)
 
 /**
  * Returns an error message if `peer` must belong to another cluster with the same id, and otherwise
- * `undefined`. That is the case if three things hold: both servers take part in a cluster, one of
- * them does not count the other among its voters, and they have never met (exchanged disk ids)
- * although `peer` has met other servers. The logs of such clusters contradict each other, so no
- * message may pass between them: one cluster would lose its data. A peer that is too old to report
- * its standing may be about to begin such a cluster. So such a peer is checked as if it already
- * took part in a cluster, unless this server's configuration lists it as a member.
+ * `undefined`. The logs of two such clusters contradict each other, so no message may pass between
+ * them: one cluster would lose its data. `peer` is foreign if all of this holds:
+ *
+ * - both servers take part in a cluster;
+ * - one of them does not count the other among its voters;
+ * - they have never met (exchanged disk ids), although `peer` has met other servers.
+ *
+ * A peer of an older version does not report whether it takes part in a cluster (`standing`), and
+ * may be about to begin one. So it is checked as if it took part already, unless this server's
+ * configuration lists it as a member.
  */
 export const foreignProblem = (
   known: Known,

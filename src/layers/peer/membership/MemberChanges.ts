@@ -10,7 +10,8 @@ import { additions, hasJoined, isJoining } from "./DiskReports.ts"
 import type { PeerDisks } from "./PeerDisks.ts"
 
 /**
- * Successive configurations: the previous one, the one now in force, and the latest committed one.
+ * A change of configuration: `before` is the previous one, `next` the one in force, and `committed`
+ * the latest committed one.
  */
 interface Changed {
   readonly before: Configuration.Configuration
@@ -21,10 +22,10 @@ interface Changed {
 }
 
 /**
- * Returns true if the id `one` still stands for the same server after a change. It doesn't if the
- * id was removed for good, or was removed and added again (the removal was committed first). A
- * member that the log shows to have stayed is the same server, even at a new address. If the log
- * doesn't show the changes in between, a new address means that the id was removed and added again.
+ * Returns true if the id `one` still stands for the same server after a change. It doesn't once a
+ * removal of the id is committed, even if the id was added again afterwards. A member that the log
+ * shows to have stayed is the same server, even at a new address. If the log doesn't show the
+ * changes in between, a new address means that the id was removed and added again.
  */
 const isSameServer = (one: NodeId, { before, committed, next, stayed }: Changed): boolean => {
   if (stayed.includes(one)) return true

@@ -5,12 +5,12 @@
  * A server that has lost its disk, and comes back with a new one without having been removed, must
  * stop. But the objecting server may just be out of date: it may have been down while the id was
  * removed and added again. Its objection must not stop the rightful member. So a server with a new
- * disk (`Admission.isFirstLife`) goes on in three situations:
+ * disk (`Admission.isFirstLife`) keeps running despite an objection in three situations:
  *
  * - Its disk got the id at a later log index than the disk that the objecting server knows (`since`
  *   in `DiskReports.ts`).
- * - It waits to be added, and the objecting server is not the leader. It has no rights until a
- *   leader adds it.
+ * - It waits to be added, and the objecting server is not the leader. This is safe because it
+ *   neither votes nor acknowledges entries until a leader adds it.
  * - It is still asking the servers on its list of voters, and an answer may show that it has to
  *   wait to be added.
  */
@@ -29,8 +29,8 @@ import { isJoining } from "./DiskReports.ts"
 export interface Objection {
   readonly message: string
   /**
-   * Present if this server's disk has forgotten entries, or if another process uses the same disk.
-   * True if this server is the copy, and false if it is the original.
+   * Present if this server's disk lacks entries that it once acknowledged, or if another process
+   * uses the same disk. True if this server is the copy, and false if it is the original.
    */
   readonly isCopy?: boolean | undefined
   /**
@@ -38,7 +38,7 @@ export interface Objection {
    * to the other disk.
    */
   readonly since?: LogIndex | undefined
-  /** `undefined` if the other server's program is too old to report it. */
+  /** True if the objecting server is the leader; `undefined` if its version is too old to say. */
   readonly isLeader?: boolean | undefined
 }
 

@@ -5,17 +5,17 @@
  * A server's promises (its votes and acknowledgements) are on its disk. A server that returns with
  * another disk under the same name does not know its promises, and could help to elect a leader
  * that lacks an entry that the server once acknowledged. So before a server accepts any message
- * from a member, it durably stores the id of that member's disk. From then on it refuses any other
- * disk under that member's name (`decisions/lost-disks.md`).
+ * from a member, it *meets* that member: it durably stores the id of the member's disk. From then
+ * on it refuses any other disk under that member's name (`decisions/lost-disks.md`).
  *
  * Any process can call under an id, but only one process answers at that id's address. So while
- * this server and a caller are both new, the caller's disk is only tentative until this server has
- * reached the caller at that address. Otherwise a second server with the same id could lock out the
- * right one by calling first.
+ * this server and a caller are both *new* (they don't know their cluster yet), the caller's disk is
+ * only *tentative* until this server has reached the caller at that address. Otherwise a second
+ * server with the same id could lock out the right one by calling first.
  *
  * A disk that lacks entries that it once acknowledged has *forgotten entries*, and counts as lost.
- * Its id is replaced by a tombstone. Servers report the disk ids that they know whenever they
- * connect, and so spread the tombstone.
+ * The other servers replace its disk id with a *tombstone*, a marker that matches no disk. Servers
+ * report the disk ids that they know whenever they connect, and so spread the tombstone.
  *
  * Only members are remembered, because the promises of other servers do not count. A server that
  * leaves the configuration for good is forgotten, and may be added again. `DiskReports.ts` explains
@@ -52,7 +52,9 @@ export const otherDisk = (id: NodeId, actual: DiskId, by: NodeId, known: DiskId)
     ? new OtherDisk({ message: forgottenEntriesText(id), isCopy: true })
     : new OtherDisk({ message: lostDiskText(id, by) })
 
-/** Explains why nobody may talk to `id` after `by` has met it with another disk. */
+/**
+ * Returns the message for a server `id` that is refused because `by` knows it with another disk.
+ */
 const lostDiskText = (id: NodeId, by: NodeId): string =>
   `${by} knows ${id} with another disk: that one was lost, replaced or emptied. ${id} may have promised what it no longer knows, so it may not ` +
   `go on as this member. Run titan member replace ${id} NEW=URL, with a new server under a new id that runs with --join; or, where its old data is in another ` +
@@ -87,8 +89,8 @@ export class PeerDisks {
   readonly #shownUntil = new Map<DiskId, LogIndex>()
   #known: KnownDisks
   /**
-   * This server's own `since` (`DiskReports.ts`), taken from its first snapshot. It is in force
-   * even before it is durable.
+   * The log index since which this server's id has had its disk (`since` in `DiskReports.ts`),
+   * taken from its first snapshot. It is in force even before it is durable.
    */
   #joinedAt = 0
 
@@ -160,9 +162,10 @@ export class PeerDisks {
   }
 
   /**
-   * Adopts the entries of another server's report whose `since` is later than the one that this
-   * server knows. An entry replaces a known disk only if this server's log has not shown that the
-   * id was removed and added again. Both servers must also belong to one cluster (`haveMet`),
+   * Updates the known disks from another server's report. Takes only the entries in which an id got
+   * its disk at a later log index (`since`) than this server knows of. Such an entry replaces a
+   * known disk only if this server's log has shown no configuration after that index, so that this
+   * server may have missed the change. Both servers must also belong to one cluster (`haveMet`),
    * because the indices of another cluster with the same id mean nothing here.
    */
   update(report: Report, { configurationIndex, diskId, id, own }: Source): Effect.Effect<void, StorageError> {
@@ -187,8 +190,8 @@ export class PeerDisks {
         else if (met !== tombstoneOf(its)) disks.set(one, its)
       }
       if (!isSameMap(disks, this.known)) return this.#remember({ ...this.#known, disks, since })
-      // Only indices have changed, so ignore a failed write. A server whose disk is full must go on
-      // accepting the servers that it knows.
+      // Only the values of `since` have changed, so ignore a failed write. A server whose disk is
+      // full must go on accepting the servers that it knows.
       return isSameMap(since, this.since) ? Effect.void : Effect.ignore(this.#assume({ ...this.#known, since }))
     })
   }
@@ -242,7 +245,10 @@ export class PeerDisks {
     )
   }
 
-  /** Remembers that this server's disk takes part. Returns once this is durable. */
+  /**
+   * Remembers that this server's own disk has been admitted to the cluster. Returns once this is
+   * durable.
+   */
   readonly admit: Effect.Effect<void, StorageError> = Effect.suspend(() =>
     this.#oneByOne(() => this.isAdmitted ? Effect.void : this.#remember({ ...this.#known, isAdmitted: true }))
   )
@@ -258,8 +264,9 @@ export class PeerDisks {
 
   /**
    * Forgets the disk of each server for which `isKept` returns false. Also forgets the former disk
-   * of each id in `added`. If the write fails, a restart brings the forgotten disks back, unless
-   * their ids have left the configuration for good by then.
+   * of each id in `added`, which maps newly added ids to their `since`. If the write fails, a
+   * restart brings the forgotten disks back, unless their ids have left the configuration for good
+   * by then.
    */
   forget(
     isKept: (id: NodeId) => boolean,

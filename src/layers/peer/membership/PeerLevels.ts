@@ -30,7 +30,10 @@ export class PeerLevels {
     return this.#supported === 0 ? {} : { level: this.#supported }
   }
 
-  /** The fields of a `Welcome` that announce the levels of this server and of its machines. */
+  /**
+   * The fields of a `Welcome` that announce the feature levels of this server and of its named
+   * state machines.
+   */
   get welcome(): Pick<PeerRpc.Welcome, "level" | "machines"> {
     return Object.keys(this.#machines).length === 0 ? this.announced : { ...this.announced, machines: this.#machines }
   }

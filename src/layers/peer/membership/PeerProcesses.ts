@@ -34,16 +34,16 @@ export interface Reached {
 const firstCallMsMax = 500
 
 /**
- * How long this server goes on reporting a copy that it has refused. The copy stops at once, so an
- * operator would otherwise never see it.
+ * The time for which a peer's status (`Contact`) goes on showing that a copy of the peer was
+ * refused. The refused process stops at once, so an operator would otherwise never see it.
  */
 const copyReportMs = 15 * 60_000
 
 /** Returns true if the process answers a ping that is sent now. */
 const answers = Effect.fnUntraced(function*({ closed, connection }: Reached) {
   const answered = yield* Deferred.make<boolean>()
-  // Run the ping in a detached fiber. An interrupted call tries to tell the peer, and would wait if
-  // the peer isn't listening.
+  // Run the ping in a detached fiber. An interrupted RPC call tries to send the peer an interrupt
+  // message, and would wait if the peer isn't listening.
   yield* Effect.forkDetach(
     Effect.onExit(connection.deliver([]), (exit) => Deferred.succeed(answered, Exit.isSuccess(exit))).pipe(
       Effect.ignore
@@ -57,7 +57,10 @@ export class PeerProcesses {
   readonly own: string = randomUUID()
   readonly #addresses: Addresses
   readonly #reached = new Map<NodeId, Reached>()
-  /** For each member, completes once this server's first call to it has succeeded or failed. */
+  /**
+   * For each member, a `Deferred` that completes once this server's first call to that member has
+   * succeeded or failed.
+   */
   readonly #called = new Map<NodeId, Deferred.Deferred<void>>()
   readonly #copies = new Map<NodeId, { readonly copy: Copy; readonly atMs: number }>()
   readonly #clock: Clock.Clock

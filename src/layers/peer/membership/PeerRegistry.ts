@@ -41,14 +41,16 @@ export interface PeerRegistry {
   readonly isAdmitted: (peer: NodeId) => boolean
   /** Returns true if this server does not know yet which cluster it belongs to. */
   readonly isNew: () => boolean
-  /** Returns true if this server has found a cluster that has to add it. */
+  /** Returns true if this server has found an existing cluster, and waits to be added to it. */
   readonly isWaiting: () => boolean
   readonly view: Options["view"]
   /** Returns the peer whose report proves that this server was removed from the cluster, if any. */
   readonly removedBy: () => NodeId | undefined
   /** Returns the `Hello` for a call to `to`. */
   readonly helloTo: (to: NodeId) => PeerRpc.Greeting
-  /** Handles the welcome of `peer`, which was called. Returns once messages may be sent to it. */
+  /**
+   * Handles the answer of `peer` to this server's `Hello`. Returns once messages may be sent to it.
+   */
   readonly onWelcome: (peer: NodeId, welcome: PeerRpc.Welcome) => Effect.Effect<void, PeerRpc.Refused>
   /** Handles a failed call to `peer`. */
   readonly onFailure: (peer: NodeId, refusal: PeerRpc.Refused | undefined) => Effect.Effect<unknown>
@@ -93,7 +95,7 @@ interface Options {
    * members.
    */
   readonly onGap: () => void
-  /** Called when this server starts to take part. */
+  /** Called when this server may start to exchange Raft messages. */
   readonly onAdmitted: () => void
   /**
    * Called when a new server knows the first configuration of its cluster: the list of voters that
@@ -193,7 +195,10 @@ const refuseOwnId = (known: Known): PeerRegistry["refuseOwnId"] => (hello) => {
   return refuse("Target", message)
 }
 
-/** Remembers `peer`'s disk and its report about others. Returns once this is durable. */
+/**
+ * Remembers `peer`'s disk, and the disks that `peer` reports for other servers. Returns once this
+ * is durable.
+ */
 const remember = (
   known: Known,
   peer: NodeId,
@@ -245,7 +250,7 @@ const rememberCaller = Effect.fnUntraced(function*(known: Known, hello: PeerRpc.
 
 /**
  * Refuses a caller that knows another disk under this server's id. Accepts the caller if that disk
- * is merely outdated, which means that it had the id before this server was added.
+ * is merely outdated, which means that it belonged to an earlier server with this id.
  */
 const checkOwnDisk = (known: Known, hello: PeerRpc.Greeting): PeerRpc.Refused | undefined => {
   const { disks, id, identity: { diskId } } = known
@@ -321,13 +326,13 @@ const reconfigure = (known: Known): PeerRegistry["reconfigure"] => {
   const changes = new MemberChanges(known.id, known.disks, known.onGap)
   let hasBegun = false
   return Effect.fnUntraced(function*(next, committed, stayed = [], empty = undefined) {
-    // A new server ignores the configuration `unknown`, and keeps the list of servers that it was
+    // A new server ignores `Configuration.unknown`, and keeps the list of servers that it was
     // started with. That list has the addresses of the servers that may add this one.
     if (discovery.standing !== undefined && Configuration.isUnknown(next)) return changes.skip(known.view())
     const { configuration: before } = addresses
     addresses.reconfigure(next)
     // Not awaited, because the node must keep handling events while its disk is slow. The write
-    // starts at once, so that it comes before the writes for disks that are met later.
+    // starts at once, so that it comes before the writes that later handshakes cause.
     yield* Effect.forkIn(changes.record({ before, next, committed, stayed }, known.view()), known.scope, {
       startImmediately: true
     })

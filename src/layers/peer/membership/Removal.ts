@@ -13,7 +13,10 @@ import type { NodeId } from "../../../domain/NodeId.ts"
 import { removedText } from "../../../services/text/RemovedServers.ts"
 import type { NodeView } from "../../../services/Transport.ts"
 
-/** Returns the field of a welcome that tells `caller` that it is no member. */
+/**
+ * Returns the field `absentAt` for the answer to `caller`'s `Hello`: this server's commit index, if
+ * both the committed and the latest configuration show that `caller` is not a member.
+ */
 export const absenceOf = (caller: NodeId, view: NodeView | undefined): { readonly absentAt?: LogIndex } => {
   if (view === undefined) return {}
   const { commitIndex, configurations } = view
@@ -35,8 +38,8 @@ export class Removal {
 
   /**
    * Returns the peer whose report proves that this server was removed, if there is one. Returns
-   * `undefined` while this server has a leader, which means that it was taken back. Also returns
-   * `undefined` if its log is empty, because it has then never been a member.
+   * `undefined` while this server has a leader, which means that the cluster has added it again.
+   * Also returns `undefined` if its log is empty, because it has then never been a member.
    */
   provedBy(): NodeId | undefined {
     const view = this.#view()

@@ -22,9 +22,9 @@ export interface Outbox {
   /** Opens when the peer should be called immediately, without waiting for the next attempt. */
   readonly retryNow: Latch.Latch
   /**
-   * Open this latch to end the connection, for example because the peer's preferred address has
-   * changed since the connection was made. The field `first` holds the address that was preferred
-   * at that time.
+   * Open this latch to end the connection and connect again, for example because the peer's
+   * preferred address has changed. `first` holds the address that was preferred when the connection
+   * was made.
    */
   readonly moved: Latch.Latch
   first: string | undefined

@@ -47,8 +47,9 @@ export const movedMembers = (
 }
 
 /**
- * Warns of configured addresses that only processes on the same machine can reach. They are no
- * error, because they work for a program that runs all servers on one machine.
+ * Warns of addresses in `urls` such as `0.0.0.0`, with which only processes on the same machine can
+ * reach a server. They are not an error, because they work for a program that runs all servers on
+ * one machine.
  */
 export const warnOfLocalAddresses = (
   { id, urls }: { readonly id: NodeId; readonly urls: ReadonlyMap<NodeId, string> }

@@ -1,8 +1,8 @@
 /**
  * One connection to a peer, from the attempt to open it until it ends.
  *
- * **A connection is used once.** An RPC client can reconnect by itself, but not after everything
- * that can happen here:
+ * **A connection is used once.** Effect's RPC client can reconnect by itself, but it handles these
+ * cases badly:
  *
  * - Success does not reset its retry schedule, so a long-lived client ends up at its longest wait.
  * - One frame that is too large breaks the parser, and every later call dies.
@@ -32,8 +32,8 @@ import * as MessageSender from "./MessageSender.ts"
 class Moved extends Data.TaggedError("Moved")<{ readonly message: string }> {}
 
 /**
- * Returns true if a refusal shows that the server at this address can't serve this cluster, so that
- * clients must not be redirected there.
+ * Returns true if a refusal shows that the server at the called address can't serve this cluster,
+ * so that clients must not be redirected there.
  */
 const isElsewhere = ({ reason }: PeerRpc.Refused): boolean =>
   reason === "ProtocolVersion" || reason === "ClusterId" || reason === "Target" || reason === "Self" ||

@@ -11,7 +11,8 @@ import type { Outbox } from "../messages/Outbox.ts"
 import type { TransportState } from "../TransportState.ts"
 
 /**
- * After this server has installed a snapshot, asks all peers again which disks they know. The
+ * Reconnects to all peers whenever `gap` opens, to ask again which disk id each server has. `gap`
+ * opens when this server has installed a snapshot in place of log entries that it never saw. The
  * snapshot may hide that an id was removed and added again with a new disk. If this server then
  * became the leader, it would refuse that new disk.
  */

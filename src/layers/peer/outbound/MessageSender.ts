@@ -1,8 +1,8 @@
 /**
  * Sends the messages of an outbox over an open connection.
  *
- * **Messages are encoded when they leave**, which may be later than `send` returns. So a sender
- * must not change a message afterwards, nor its bytes.
+ * **Messages are encoded when they leave**, which may be later than `send` returns. So the caller
+ * of `Transport.send` must not change a message or its bytes afterwards.
  *
  * **Pipelining.** A batch does not wait until the one before has been received, and most batches
  * are not acknowledged: an acknowledgement is a message of its own and costs both sides as much as
@@ -68,9 +68,10 @@ export const sendAll = Effect.fnUntraced(
           else heard()
           outbox.sender.wake()
         })).pipe(Effect.andThen(() => warnOfSlowLink(state, outbox)), Effect.ignore)
-      // Start the fiber immediately, so that frames leave in the order of the batches. Detach it,
-      // so that it is never interrupted: an interrupted call spends up to a second trying to tell a
-      // peer that may not be listening. Closing the client ends the call at once instead.
+      // Start the fiber immediately, so that frames leave in the order of the batches. Detach the
+      // fiber, so that it is never interrupted: an interrupted RPC call spends up to a second
+      // trying to send an interrupt message to a peer that may not be listening. Closing the
+      // connection ends the call at once instead.
       return Effect.forkDetach(answered, { startImmediately: true })
     }
     const send = (

@@ -1,5 +1,6 @@
 /**
- * The outboxes of a node, one for each peer, each with the fiber that sends from it.
+ * The outboxes of a node, one for each peer, each with the fiber that sends from it. To *call* a
+ * server means to connect to it and send `Hello`.
  *
  * The node calls every other member of the configuration in force as soon as the configuration
  * names it. So all servers know each other, and each other's disks, even if they have no messages
@@ -33,8 +34,9 @@ const offer = (
   const sizeBytes = MessageCodec.sizeBytes(message)
   let waiting: Outbox.Waiting = { message, sizeBytes }
   if (sizeBytes > messageBytesMax && message._tag === "AppendEntries") {
-    // Don't queue the same oversized entries twice. A leader that is probing the follower sends
-    // them again as soon as the first heartbeat is answered.
+    // Don't queue the same oversized entries twice. A heartbeat is sent before each of their
+    // fragments. A leader that is still searching for the follower's last matching entry sends the
+    // entries again as soon as the first of those heartbeats is answered.
     if (outbox.waiting.some(({ oversized }) => oversized && OversizedEntries.areSame(oversized, message))) {
       return Effect.void
     }

@@ -9,7 +9,10 @@ import type * as Outbox from "../messages/Outbox.ts"
 import type { TransportState } from "../TransportState.ts"
 import { attempt } from "./ConnectionAttempt.ts"
 
-/** Returns when the peer has no address left, or is no member and cannot be reached. */
+/**
+ * Connects to the peer again and again. Returns when the peer has no address left, or is not a
+ * member and cannot be reached.
+ */
 export const keepConnected = Effect.fnUntraced(function*(state: TransportState, outbox: Outbox.Outbox) {
   const { addresses } = state
   const { peer } = outbox
