@@ -2,8 +2,8 @@ import type { Buffer } from "node:buffer"
 import { crc32 } from "node:zlib"
 
 /**
- * The position of the checksum in the header of a file. The checksum covers the bytes before and
- * after its own four.
+ * The position of the checksum in the header of a file. The checksum covers the header's bytes
+ * before and after the four bytes that it is stored in.
  */
 export const checksumAt = 12
 

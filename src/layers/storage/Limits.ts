@@ -30,9 +30,9 @@ export const slowWriteMsDefault = 1000
 export const fullPauseMs = 1000
 
 /**
- * How long a starting server waits for the process that has locked its directory to answer or exit,
- * in milliseconds. The system keeps a killed process, with its locks and its port, until its last
- * write has reached the disk.
+ * How long a starting server waits if another process has locked the data directory, in
+ * milliseconds. That process may have been killed already: the operating system keeps a killed
+ * process, with its locks and its port, until its last write has reached the disk.
  */
 export const lockHolderMs = 10_000
 
@@ -47,6 +47,6 @@ export const checkedBytesPerSecond = 32 << 20
 
 /**
  * A backup on the same disk as the data directory must leave this much space free for the log to
- * grow. On a small disk, a tenth of the disk is enough.
+ * grow. If a tenth of the disk is less than this, the backup must leave only that tenth.
  */
 export const logRoomBytes = 1 << 30

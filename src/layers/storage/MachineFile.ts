@@ -1,7 +1,8 @@
 /**
  * The file `machine` of a node's directory, with the node's notes about its state machine
- * (`Storage.machineNotes`), such as the schemas with which the log was written. The files `verdict`
- * and `checksums` have the same format.
+ * (`Storage.machineNotes`), such as the schemas with which the log was written. Two other files
+ * have the same format: `verdict` says whether this server's state has diverged from the
+ * majority's, and `checksums` lets a restarted server check its replay of the log.
  *
  * ```
  * file = magic "TITANMAC" · version u32 = 1 · CRC u32 of the file's other bytes · id of the directory, 32 characters · notes   (integers are big-endian)
@@ -56,7 +57,10 @@ const decode = (path: string, bytes: Buffer, { diskId }: Identity): Uint8Array |
   return bytes.toString("latin1", idAt, notesAt) === diskId ? bytes.subarray(notesAt) : undefined
 }
 
-/** Reads the notes about the log of `identity`. Returns `undefined` if the file is missing. */
+/**
+ * Reads the notes. Returns `undefined` if the file is missing, or if it belongs to another log than
+ * that of `identity`.
+ */
 export const read = Effect.fnUntraced(function*(directory: string, identity: Identity, name: Name = "machine") {
   const bytes = yield* WholeFile.read(directory, name, bytesMax)
   if (bytes === undefined) return undefined

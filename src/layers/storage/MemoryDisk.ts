@@ -25,24 +25,28 @@ export interface Disk {
    * between syncs. With `Infinity`, syncs hang until it is changed.
    */
   syncDelayMs: number
-  /** While false, the storage reports that it has room only for the next write. */
+  /** The result of `Storage.hasRoom`. Set it to false to simulate a nearly full disk. */
   hasRoom: boolean
   /** While true, recovery finds an unreadable sector and fails with reason "Corrupt". */
   isUnreadable: boolean
   /** Returns the state that a server would find after a crash now. */
   readonly durable: () => Durable
-  /** Simulates a power loss: pending writes are lost, and calls on existing layers never return. */
+  /**
+   * Simulates a power loss: pending writes are lost, and calls on the `Storage` that had the disk
+   * open never return.
+   */
   readonly crash: Effect.Effect<void>
   /**
-   * Simulates a crash in the middle of a write: the first `units` of the pending writes survive.
-   * The units of one write are, in order: its term and vote, if any; the snapshot that it installs,
-   * if any; the new beginning of the log, if any; and each of its entries. If a snapshot survives
-   * without the new beginning, recovery resets the log to begin after it.
+   * Simulates a crash in the middle of a write: only the first `units` parts of the pending writes
+   * survive. Each of these parts of a write is one unit, in this order: its term and vote, if any;
+   * the snapshot that it installs, if any; the new beginning of the log, if any; and each of its
+   * entries. If a snapshot survives without the new beginning, recovery resets the log to begin
+   * after the snapshot.
    */
   readonly tear: (units: number) => Effect.Effect<void>
   /**
-   * If set, the next sync fails with this reason. Its writes stay pending, and the layer fails from
-   * then on.
+   * If set, the next sync fails with this reason. Its writes stay pending. After a failed sync of
+   * the log, later writes through the same `Storage` fail too.
    */
   nextFailure: "DiskFull" | "Failed" | undefined
   /**
@@ -90,7 +94,7 @@ export interface Pending {
   readonly entries: ReadonlyArray<Entry>
 }
 
-/** The state of a disk, including the parts that only the layer uses. */
+/** The state of a disk, including the fields that only `StorageMemory.layer` uses. */
 export class MemoryDisk implements Disk {
   readonly identity: Identity
   syncDelayMs: number
@@ -106,7 +110,10 @@ export class MemoryDisk implements Disk {
   /** Writes that are not durable yet, in order. */
   pending: Array<Pending> = []
   nextFailure: "DiskFull" | "Failed" | undefined
-  /** See `Recovered.movesTo`. It is 0 unless the disk simulates the result of `titan recover`. */
+  /**
+   * The index to which the log must skip ahead when the server starts (`Recovered.movesTo`). It is
+   * 0 unless the disk simulates the result of `titan recover`.
+   */
   movesTo: LogIndex = 0
   knownDisks: KnownDisks = noKnownDisks
   machineNotes: Uint8Array | undefined
@@ -192,7 +199,7 @@ export const findBounds = (
   return bounds
 }
 
-/** Returns the first `units` units of `writes`; the last write may be included in part. */
+/** Returns the part of `writes` that survives `Disk.tear(units)`. */
 const firstUnits = (writes: ReadonlyArray<Pending>, units: number): Array<Pending> => {
   let left = units
   const first = <A>(unit: A | undefined): A | undefined => unit === undefined || left-- <= 0 ? undefined : unit

@@ -6,8 +6,8 @@
  * checksums = format u8 · size of the snapshot u48 · CRC u32 × blocks · CRC u32 of the other bytes     (big-endian)
  * ```
  *
- * The checksum file gets no sync. If it is missing, damaged or of another snapshot, the server
- * verifies the whole snapshot instead.
+ * The checksum file is never synced. If it is missing or damaged, or belongs to another snapshot,
+ * the server verifies the whole snapshot instead.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -21,9 +21,10 @@ import * as File from "./wal/File.ts"
 /**
  * The ways in which a storage verifies its snapshot:
  *
- * - `Whole`: all of it, at the start and before each use. The storage keeps no checksums of blocks.
- * - `Blocks`: each block when it is read. `recover` then misses most damage, which appears only
- *   later, when restoring the state from the snapshot fails.
+ * - `Whole`: the whole file, when the server starts and before each use. The storage keeps no
+ *   checksums of blocks.
+ * - `Blocks`: each block when it is read. `Storage.recover` then misses most damage. Such damage is
+ *   noticed only later, when the block is read.
  * - `BlocksAfterWhole`: like `Blocks`, but `recover` also verifies the whole snapshot.
  */
 export type Verifying = "Whole" | "Blocks" | "BlocksAfterWhole"
@@ -72,7 +73,10 @@ const decode = (bytes: Buffer, sizeBytes: number): Checksums | undefined => {
 /** Returns the name or path of a snapshot's checksums. */
 export const pathOf = (snapshot: string): string => snapshot.replace(/\.snapshot$/, ".checksums")
 
-/** Reads the checksums of the snapshot at `snapshot`, if there are intact ones for its size. */
+/**
+ * Reads the checksums of the snapshot file at the path `snapshot`. Returns `undefined` if they are
+ * missing or damaged, or were computed for a file of another size.
+ */
 export const load = (snapshot: string, sizeBytes: number): Effect.Effect<Checksums | undefined> => {
   const path = pathOf(snapshot)
   const length = headBytes + 4 * Math.ceil(sizeBytes / blockBytes) + 4
@@ -156,7 +160,10 @@ export class Blocks {
     })
   }
 
-  /** Returns the last `bytes` of the content, which begins at `contentAt`. */
+  /**
+   * Streams the last `bytes` bytes of the snapshot's content, which lies between the file's head
+   * and its trailer. `contentAt` is the offset at which the whole content begins.
+   */
   content(contentAt: number, bytes: number): Stream.Stream<Uint8Array, StorageError> {
     const end = this.#checksums.sizeBytes - SnapshotFormat.trailerBytes
     const from = Math.max(contentAt, end - bytes)

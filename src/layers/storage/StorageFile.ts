@@ -8,7 +8,8 @@
  * - `storage/wal/Recovery.ts`, `storage/wal/Writer.ts`: reading the log back, and appending to it
  * - `storage/wal/DirectoryLock.ts`: the lock against a second process
  * - `SnapshotFormat.ts`: the format of a snapshot, and its verification
- * - `DisksFile.ts`: the known disks of the other servers
+ * - `DisksFile.ts`: the ids of the other servers' disks, which reveal a server that has lost its
+ *   data
  * - `MachineFile.ts`: the schemas of the state machines that wrote the log
  * - `SnapshotFile.ts`, `SnapshotRecovery.ts`: the snapshot files, what a crash can leave of them,
  *   and which one a server then uses
@@ -74,7 +75,7 @@ export interface Options {
    * id, and this option has no effect.
    */
   readonly clusterId: string
-  /** Must match the stored id, if the directory has one. */
+  /** The id of this server. It must match the stored id, if the directory has one. */
   readonly nodeId: NodeId
   /**
    * The size of a segment file, in bytes. A larger write gets a larger file. The default is 16 MiB.
@@ -127,8 +128,8 @@ const correctCluster = Effect.fnUntraced(function*(
 })
 
 /**
- * Reads the headers of all segments. In an empty directory, creates the first segment, and with it
- * the identity.
+ * Reads the headers of all segments. In an empty directory, creates the first segment, whose header
+ * stores the server's identity with a new disk id.
  */
 const openDirectory = Effect.fnUntraced(function*(directory: string, wanted: Wanted, options: Options) {
   const wantedBytes = segmentBytesOf(options)
@@ -182,8 +183,8 @@ interface Directory {
 
 /**
  * Decides which snapshots recovery may use without verifying the whole file. A snapshot whose last
- * entry is not in the log is always verified completely, because recovery would discard the log in
- * its favour.
+ * entry is not in the log is always verified completely, because recovery would discard the log and
+ * rely on that snapshot alone.
  */
 const inBlocks = (verifying: Verifying, { entries, prev }: Recovery.Log): SnapshotRecovery.InBlocks | undefined =>
   verifying === "Whole"
@@ -213,8 +214,8 @@ const recover = Effect.fnUntraced(function*(
       // The last process may have ended between a rename and its sync, so a visible name may not be
       // durable yet.
       yield* File.syncDirectory(directory)
-      // Delete the blank segment files before anything is appended, because an append may create
-      // the next segment under the same name.
+      // Delete the blanks (files that the last process prepared for future segments) before
+      // anything is appended, because an append may prepare a new file under the same name.
       for (const path of blanks) yield* File.unlink(path)
       if (found.log.configuration === undefined) {
         yield* writer.append({ hardState: undefined, start: { ...beginning(initial), keepsLog: true }, entries: [] })
@@ -255,9 +256,10 @@ const resetTo = ({ configuration, last }: Install["snapshot"]) => ({
 })
 
 /**
- * Writes the vote first, then the snapshot, then the entries. After a crash in between, the stored
- * term is therefore at least as high as every entry's. If the snapshot was installed but the log
- * not reset yet, recovery completes the reset.
+ * Persists a write that installs a snapshot. Writes the term and vote first, then the snapshot,
+ * then the entries. After a crash in between, the stored term is therefore at least as high as
+ * every entry's. If the snapshot was installed but the log not reset yet, recovery completes the
+ * reset.
  */
 const persistInstall = Effect.fnUntraced(function*(
   { snapshots, writer }: Opened,
@@ -314,9 +316,9 @@ const advance = (
 }
 
 /**
- * Returns a function that runs writes one at a time, and retries each until it is durable. A write
- * that waits for disk room lets others go ahead, because a write that still fits may be the one
- * that frees space.
+ * Returns a function that runs writes one at a time, and retries each until it is durable. While a
+ * write waits for disk space, later writes may go ahead. A smaller write may still fit, and may
+ * free space, as a compaction does.
  */
 const makeWritingThen = (writing: Semaphore.Semaphore) => {
   const writingThen = (
@@ -331,8 +333,9 @@ const makeWritingThen = (writing: Semaphore.Semaphore) => {
 }
 
 /**
- * Writes a small file beside the log. If the sync of the directory fails, the log fails too,
- * because it is in the same directory.
+ * Runs `write`, which writes a small file in the log's directory. If the sync of that directory
+ * fails, all later writes to the log fail too, because the names of the log's files may not be
+ * durable.
  */
 const besideLog = (opened: Opened | undefined, write: Effect.Effect<void, StorageError>) =>
   Effect.uninterruptible(Effect.catchIf(write, File.isFailedDirectorySync, opened?.writer.fail ?? Effect.fail))
@@ -443,8 +446,8 @@ const make = Effect.fnUntraced(function*(options: Options) {
  *
  * Stored data survives `kill -9` and power loss. Building the layer fails with reason "Locked",
  * "Foreign", "Unsupported", "Corrupt" (a header), "DiskFull" or "Failed". `recover` fails with
- * "Corrupt" (a record), "Foreign" or "Unsupported" (a snapshot), "DiskFull" or "Failed". After one
- * of the first four reasons, the directory is unchanged.
+ * "Corrupt" (a record), "Foreign" or "Unsupported" (a snapshot), "DiskFull" or "Failed". After
+ * "Locked", "Foreign", "Unsupported" or "Corrupt", the directory is unchanged.
  *
  * **Gotchas**
  *

@@ -3,9 +3,9 @@
  * crashed, and started again on it.
  *
  * The disk tracks which data is synced. A write is pending until its sync ends, and a crash loses
- * pending writes. A snapshot is written apart from the log. A single sync makes it durable and
- * makes it the latest snapshot; a crash before that sync loses it. The known disks of other servers
- * become durable in one step, too.
+ * pending writes. A snapshot is written separately from the log. A single sync makes it durable and
+ * makes it the latest snapshot; a crash before that sync loses it. The ids of the other servers'
+ * disks (`rememberDisks`) are also stored with a single sync.
  *
  * The same calls in the same order produce the same disk, except for its random id. The only clock
  * is Effect's.
@@ -62,7 +62,7 @@ const findDamage = (bytes: Buffer): string | undefined => {
   return checked._tag === "Damaged" ? `the snapshot is damaged at byte ${checked.at}: ${checked.problem}` : undefined
 }
 
-/** The operations of a layer on its disk, until a crash takes the disk away or a sync fails. */
+/** Implements `Storage` for one run of a node. It works until the disk crashes or a sync fails. */
 class Session {
   readonly #disk: MemoryDisk
   readonly #holder: object

@@ -1,9 +1,10 @@
 /**
  * Schedules reads that are ready to be answered, fairly between teams. A team is all clients that
- * use the same limited token (`Teams.ts`). In each *round*, every team gets one *slice* of a few
- * milliseconds for its reads. The apply loop applies commands between two rounds. So one team
- * delays the others by only one slice, however many reads it has. After slow commands, rounds
- * continue for as long as the commands took, because reads would otherwise starve.
+ * use the same token with rights to only parts of the data (`Teams.ts`). In each *round*, every
+ * team gets one *slice* of a few milliseconds for its reads. The node's apply loop runs the rounds,
+ * and applies commands between them. So one team delays the others by only one slice, however many
+ * reads it has. After slow commands, rounds continue for as long as the commands took, because
+ * reads would otherwise starve.
  */
 import type { ReadTurns, ReadyRead } from "../../services/node/Fairness.ts"
 import { LinkedSet } from "../../support/LinkedMap.ts"

@@ -36,7 +36,7 @@ export const fairness: Fairness = {
 
 /**
  * The permissions of a token. A token with `rights` is *limited*: it may use only the parts of the
- * data that they name. Without `rights`, the role counts for all data.
+ * data that those rights name. Without `rights`, the role applies to all data.
  */
 export interface Holder {
   readonly name: string
@@ -100,8 +100,9 @@ type Decide = (request: Uint8Array) => Uint8Array | Forbidden
 const foreignLease = (needed: Role): Forbidden => new Forbidden({ needed, part: foreignLeasePart })
 
 /**
- * Checks and sends one request. If `permit` has rewritten the request, the state machine may still
- * deny it when it runs, and that reply becomes `Forbidden`.
+ * Checks and sends one request. Some requests can be judged only when they run, such as one that
+ * names a lease, which may belong to another token. `permit` rewrites such a request, and if the
+ * state machine then replies with a denial, this fails with `Forbidden`.
  */
 const one = <A, E>(
   decided: () => Uint8Array | Forbidden,
@@ -168,8 +169,8 @@ const asTeamOf = (holder: () => Holder | undefined) => <A, E>(request: Effect.Ef
   })
 
 /**
- * Returns the sessions that a token may use. A limited token that may not write all data can use
- * only the sessions that were opened under its name.
+ * Returns the functions with which a token opens and uses client sessions. A limited token that may
+ * not write all data can use only the sessions that were opened under its name.
  */
 const sessionsOf = (node: Service, holder: Holder | undefined): OwnedRequests => {
   const isOwner = holder !== undefined && isLimited(holder) && !Rights.coverEverything(holder.rights, "write")

@@ -35,9 +35,9 @@ export class Shares {
 }
 
 /**
- * Returns the order in which to evict `holders`, for a resource that can't be refused in advance.
- * The team that holds the most comes first, and within a team the largest holder. All holders
- * without a team count as one team.
+ * Returns the order in which to evict `holders`, such as connections whose buffers already take too
+ * much memory. The team that holds the most comes first, and within a team the largest holder. All
+ * holders without a team count as one team.
  */
 export const heaviestFirst = <H>(
   holders: Iterable<H>,

@@ -20,23 +20,26 @@ const withoutCause = <A extends { readonly problem?: string }>(report: A): A =>
   report.problem === undefined ? report : { ...report, problem: hiddenCause }
 
 /**
- * Hides the errors of consumers from a limited token. Those errors may quote URLs that contain
- * secrets.
+ * Hides the errors of a state machine's consumers, which process its events. Those errors may quote
+ * URLs that contain secrets.
  */
 const withoutErrors = (machine: OwnMachine): OwnMachine => {
   const consumers = machine.consumers?.map((one) => one.error === undefined ? one : { ...one, error: hiddenCause })
   return consumers === undefined ? machine : { ...machine, consumers }
 }
 
-/** Returns the status with only the state machines, limits and quotas of the caller's parts. */
+/**
+ * Returns the status without the state machines, limits and quotas of data that the caller has no
+ * right to.
+ */
 export const visibleStatus = (status: Status, { rights }: Rights.Caller): Status => {
   const { archive, backups, comparison, limits, machines, ownMachines } = status
   const isVisible = (machine: string): boolean => {
     const { kind, name } = Rights.partOfMachine(machine)
     return Rights.coverNamed(rights, "read", kind, name)
   }
-  // The name of a limit begins with that of its machine. Try the longest machine name first,
-  // because one name can be the beginning of another.
+  // If a limit belongs to a state machine, its name begins with the machine's name. Try the longest
+  // machine name first, because one name can be the beginning of another.
   const longestFirst = (machines ?? []).map(({ name }) => name).toSorted((a, b) => b.length - a.length)
   const isShown = (limit: Limit): boolean => {
     const { name } = limit

@@ -1,10 +1,11 @@
 /**
- * Paces the commands of each team on a leader. A team is all clients that use the same limited
- * token (`Teams.ts`).
+ * Paces the commands of each team on a leader. A team is all clients that use the same token with
+ * rights to only parts of the data (`Teams.ts`).
  *
  * All teams share the log, so a command waits until every earlier one is written, replicated and
- * applied. A team therefore has only a small window of commands in the log that are not applied
- * yet. Its further commands wait here, in their order, while those of other teams pass them.
+ * applied. So that one team can't delay the others for long, it may have only a small *window* of
+ * unapplied commands in the log. Its further commands wait here, in their order, while those of
+ * other teams pass them.
  *
  * A command in the log keeps its part of the window even if its caller gives up. Otherwise each
  * retry after a timeout would add another command to the log, and slow the server further.
@@ -154,8 +155,9 @@ export class WritePacing {
 
   /**
    * Returns what each team has added to the log since the node began to write its current snapshot,
-   * or `undefined` if it isn't writing one. A team's share of the log is limited only during a
-   * snapshot, because only then is it certain that room will be freed for the commands that wait.
+   * or `undefined` if it isn't writing one. A team's share of the log's size limits is enforced
+   * only during a snapshot. Only then is it certain that the log will soon be compacted, which
+   * makes room for the commands that wait.
    */
   #growthIn({ isTakingSnapshot, snapshot }: NodeState): Growth | undefined {
     if (!isTakingSnapshot) this.#growth = undefined

@@ -6,7 +6,8 @@
  * numbers = u48 × as many as there are
  * ```
  *
- * Batches use this encoding because Schema's arrays process each item several times.
+ * Batches in the client protocol use this encoding for speed: an array in Effect's Schema processes
+ * each item several times.
  */
 import { Buffer } from "node:buffer"
 import { readU32, readU48 } from "./Bytes.ts"
@@ -33,8 +34,8 @@ export const encode = (list: ReadonlyArray<Uint8Array>): Uint8Array => {
 }
 
 /**
- * Returns views of `bytes`. Throws `RangeError` if `bytes` is not a valid list or has more than
- * `max` items.
+ * Decodes a list of byte strings, each of which is a view of `bytes`. Throws `RangeError` if
+ * `bytes` is not a valid list or has more than `max` items.
  */
 export const decode = (bytes: Uint8Array, max: number): Array<Uint8Array> => {
   const list: Array<Uint8Array> = []

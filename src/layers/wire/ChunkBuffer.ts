@@ -4,7 +4,7 @@
  * 100 bytes extra for each, and a chunk that is a view would keep its whole buffer alive.
  */
 
-/** Chunks of at least this size are kept as they are. */
+/** Chunks of at least this size are not copied, unless they fill less than half of their buffer. */
 const largeBytes = 4096
 
 /** The smallest and the largest block that small chunks are copied into. */

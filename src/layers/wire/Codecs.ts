@@ -137,7 +137,8 @@ export const entry: Codec<Entry> = versioned<Entry>(
 )
 
 /**
- * The codec of a configuration, including the empty one of a server that joins.
+ * The codec of a configuration, including the empty configuration of a server that waits to be
+ * added to a cluster.
  *
  * @category schemas
  * @since 0.3.0
@@ -153,8 +154,9 @@ export const configuration: Codec<Configuration> = versioned<Configuration>(
 )
 
 /**
- * Encodes the arguments of `saveSnapshot` in the format that servers send to each other. The caller
- * may keep the pieces. Their total length is the snapshot's `sizeBytes`.
+ * Encodes a snapshot in the format that servers send to each other. `of` and `content` are the
+ * arguments that `Storage.saveSnapshot` receives. The caller may keep the pieces of the resulting
+ * stream, because they are not overwritten later. Their total length is the snapshot's `sizeBytes`.
  *
  * **Example** (Encoding a snapshot)
  *
@@ -240,8 +242,8 @@ export interface SnapshotChecker {
 }
 
 /**
- * Creates a checker of a snapshot's size, checksum, cluster, last entry and configuration, as
- * `SnapshotWriter.finish` needs it.
+ * Creates a checker for a received snapshot, with which you can implement `SnapshotWriter.finish`.
+ * It verifies the snapshot's size, checksum, cluster, last entry and configuration.
  *
  * **Example** (Verifying received pieces)
  *

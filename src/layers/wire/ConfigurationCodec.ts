@@ -8,7 +8,7 @@
  *
  * Addresses are pairs instead of properties, because the id of a server may be a name such as
  * `__proto__`, which every object has. Empty fields are omitted, except for voters and learners,
- * which earlier programs always wrote.
+ * which earlier versions of Titan always write.
  */
 import * as Schema from "effect/Schema"
 import { Buffer } from "node:buffer"
@@ -39,8 +39,8 @@ export const fromData = ({ addresses, ...lists }: ConfigurationData): Configurat
   Configurations.make({ ...lists, addresses: new Map(addresses) })
 
 /**
- * Returns why this is not a valid configuration of a cluster, or `undefined` if it is one. Quoted
- * text is shortened.
+ * Returns why this is not a valid configuration of a cluster, or `undefined` if it is one. The
+ * result is cut to 256 characters, because it may quote long text from `data`.
  */
 export const problem = (data: ConfigurationData): string | undefined => {
   const configuration = fromData(data)

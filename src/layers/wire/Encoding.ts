@@ -9,8 +9,9 @@
  * union   = case u8 · struct
  * ```
  *
- * Schema's own encoding inspects each value several times. It also has no limit on the depth of
- * nested values, so a damaged or hostile command could exhaust the stack of every server.
+ * Effect's Schema is not used here, because it inspects each value several times. It also has no
+ * limit on the depth of nested values, so a damaged or hostile command could exhaust the stack of
+ * every server.
  *
  * Long lists are written and read in *slices*, with a yield after each (`SlicedWork.ts`), because
  * one answer can have 160,000 items.
@@ -154,8 +155,9 @@ export const list = <T>(item: Format<T>): Format<ReadonlyArray<T>> => ({
 })
 
 /**
- * The format of a list in a request. Its length is limited, because a server reads the request
- * without yielding to the event loop. The list's items may contain such lists themselves.
+ * The format of a list in a request. All such lists in one message share a limit on their number of
+ * items, because a server reads the request without yielding to the event loop. `item` is a
+ * function, so that an item can contain a list of its own kind.
  */
 export const shortList = <T>(item: () => Format<T>): Format<ReadonlyArray<T>> => ({
   write: (out, values) => writeAll(out, item(), values),
@@ -199,7 +201,8 @@ type StructOf<R extends FormatsByName, O extends FormatsByName> = Flat<
 >
 
 /**
- * The fields of a structure. Their order is part of the encoding. Add new optional ones at the end.
+ * The format of an object with named fields. The order of the fields is part of the encoding, so
+ * add new optional fields at the end.
  */
 export interface Struct<T> extends Format<T> {
   readonly readInto: (input: Input, target: Record<string, unknown>) => T

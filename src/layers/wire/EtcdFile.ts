@@ -1,11 +1,11 @@
 /**
  * The file that clients of etcd save when they ask Titan for a backup.
  *
- * etcd sends its database, which has the format of bbolt. `etcdctl snapshot save` checks the length
- * of the file, and `etcdctl snapshot status` opens it as a database. So Titan wraps its backup in a
- * bbolt database. That database has one placeholder row for each key, because
- * `etcdctl snapshot status` counts the rows. Only Titan can restore the file: etcd refuses the
- * rows.
+ * A real etcd server sends its database file, which has the format of the embedded database bbolt.
+ * `etcdctl snapshot save` checks the length of the file, and `etcdctl snapshot status` opens it as
+ * a database. So Titan wraps its backup in a bbolt database. That database has one placeholder row
+ * for each key, because `etcdctl snapshot status` counts the rows. Only Titan can restore the file:
+ * etcd refuses the rows.
  *
  * ```
  * file   = pages of 4096 bytes · SHA-256 of all pages
@@ -120,8 +120,8 @@ const namesPage = (buckets: ReadonlyArray<Bucket>): Buffer => {
 }
 
 /**
- * Builds the page with a bucket's rows. All rows point to the same key, which is `revision`, and to
- * the same value.
+ * Builds the page with the rows of a bucket (a table in bbolt). All rows point to the same key,
+ * which is `revision`, and to the same value.
  */
 const rowsPage = ({ firstPage, pages, rows }: Bucket, revision: number, pagesBehind: number): Buffer => {
   const page = Buffer.alloc(pages * pageBytes)

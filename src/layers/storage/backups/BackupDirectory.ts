@@ -7,8 +7,8 @@
  *
  * The number orders the backups, because the clock can be set back. The part "disk" is the first
  * characters of the data directory's id. A server deletes only files whose names have its own
- * server id and disk. So servers can share the directory, and a server that starts empty or
- * restored keeps all earlier backups.
+ * server id and disk. So servers can share the directory. A server that starts on an empty or
+ * restored data directory has a new disk id, so it keeps all earlier backups.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -76,8 +76,9 @@ const verify = ({ path, timeMs }: Omit<Verified, "sizeBytes">): Effect.Effect<Ve
 const stopMsMax = 2000
 
 /**
- * Runs `effect`, but waits only `stopMsMax` for its interruption. A system call on a network share
- * that hangs can't be interrupted, and would keep the server from stopping.
+ * Runs `effect`. When interrupted, waits at most `stopMsMax` for `effect` to end, and then leaves
+ * it behind. A system call on a hanging network share can't be interrupted, and would keep the
+ * server from stopping.
  */
 const abandonable = <A, E>(effect: Effect.Effect<A, E>, { directory }: Options): Effect.Effect<A, E> =>
   Effect.acquireUseRelease(

@@ -10,9 +10,9 @@
  * trailer  = length of the content · CRC of every byte before it                                         `SnapshotFormat.ts`
  * ```
  *
- * A `.snapshot` file from the directory of a lost server is a backup, too; one with databases needs
- * the file `pages` beside it. A file that a client of etcd has saved contains a backup
- * (`EtcdFile.ts`).
+ * A `.snapshot` file from the directory of a lost server is a backup, too. If the snapshot has SQL
+ * databases, it needs the file `pages` from the same directory. A file that an etcd client has
+ * saved from Titan, as with `etcdctl snapshot save`, contains a backup (`EtcdFile.ts`).
  *
  * A backup is written as `FILE.partial`, synced, checked and renamed, and then the directory is
  * synced. FILE is therefore always complete, and an existing FILE stays until the new one replaces
@@ -48,7 +48,10 @@ export interface Backup {
 
 const pieceBytes = 1 << 18
 
-/** Converts the errors of a system call. `doing` completes "could not …". */
+/**
+ * Runs a system call, and converts its error to a `StorageError`. `doing` is the verb for the
+ * message, as in "could not read PATH".
+ */
 export const attempt = <A>(doing: string, path: string, run: () => Promise<A>): Effect.Effect<A, StorageError> =>
   Effect.uninterruptible(Effect.tryPromise({
     try: run,
@@ -103,8 +106,8 @@ const end = ({ file, isNamed, path }: PartialFile): Effect.Effect<void> =>
   })
 
 /**
- * Returns false if another process has replaced our partial file with its own while it writes a
- * backup to the same name.
+ * Returns true if `path` still names the file that this process has opened. Another process that
+ * writes a backup to the same name replaces the `.partial` file with its own.
  */
 const isOurs = async ({ file, path }: PartialFile): Promise<boolean> => {
   const there = await stat(path).catch(() => undefined)
@@ -283,8 +286,9 @@ const openShared = Effect.fnUntraced(function*(path: string): Effect.fn.Return<B
   }
   const identify = (): number | undefined => statSync(path, { throwIfNoEntry: false })?.ino
   const inode = identify()
-  // A running server doesn't know that this process reads its pages, and may overwrite them. So a
-  // bad page only means damage if the snapshot file has not been replaced meanwhile.
+  // If the directory's server is running, it may replace the snapshot and overwrite the old pages
+  // while this process reads them. So report a bad page as damage only if the snapshot file is
+  // still the same one.
   const unusable = (problem: string): StorageError =>
     identify() === inode
       ? new StorageError({ reason: "Corrupt", path, message: `${problem}. ${repair}` })

@@ -11,8 +11,8 @@ export interface Need {
   readonly dataDirectory: string | undefined
   readonly sizeBytes: number
   /**
-   * The room for the server's next snapshots. It is computed only if `directory` and
-   * `dataDirectory` are on the same disk.
+   * Computes the bytes that must stay free for the server's next snapshots. It runs only if
+   * `directory` and `dataDirectory` are on the same disk.
    */
   readonly snapshotRoomBytes: Effect.Effect<number, StorageError>
   /** The new file as the error message names it, such as "the backup". */

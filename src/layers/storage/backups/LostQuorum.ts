@@ -4,13 +4,14 @@
  *
  * The new cluster keeps the server's whole log, including entries that may not have been committed.
  * Configuration entries become no-ops. The cluster gets a new id, so that the old servers and this
- * one refuse each other. The disk gets a new id, because the votes and acknowledgements on the old
- * disk no longer count. The term is higher than any term that the old cluster can have reached.
+ * one refuse each other. The directory also gets a new disk id, because the votes and
+ * acknowledgements that were given under the old disk id no longer count. The term is higher than
+ * any term that the old cluster can have reached.
  *
- * Clients hold indices as session ids and revisions, and the lost servers may have written further
- * entries. So the log skips ahead to an index S, above any index that those servers can have used.
- * Old entries are applied at their old indices, because later commands may refer to them, as a
- * conditional write does:
+ * Session ids and revisions are log indices, and clients may hold some from entries that only the
+ * lost servers had. The new cluster must not use those indices again. So its log skips ahead to an
+ * index S, above any index that the lost servers can have used. Old entries are still applied at
+ * their old indices, because a later entry may refer to such an index, as a conditional write does:
  *
  * ```
  *   before        snapshot 1 … 400 · 401 … 450      (lost: 451 … 9000)
@@ -18,9 +19,10 @@
  *   first start   snapshot 1 … S · S+1 …
  * ```
  *
- * This command can't write the snapshot that ends at S, because it does not know the state machine.
- * The server does so when it starts, before it takes any request (`domain/Bootstrap.ts`). Until
- * then, S is in the header of the log's last file (`wal/Segment.ts`).
+ * `titan recover` can't write the snapshot that ends at S, because it does not know the state
+ * machine. The server writes that snapshot when it starts, before it takes any request
+ * (`domain/Bootstrap.ts`). Until then, S is in the header of the log's last file
+ * (`wal/Segment.ts`).
  *
  * The new directory is written beside the old one, and replaces it only once it is complete and
  * durable:
@@ -35,8 +37,8 @@
  *
  * A crash can therefore leave three situations:
  *
- * - The old directory is still in place. The next recovery rewrites everything beside it, because
- *   the old server may have run in the meantime.
+ * - The old directory is still in place. The next recovery writes the new directory again from
+ *   scratch, because the old server may have run in the meantime.
  * - No directory is in place, and the complete new one is beside it. The next recovery renames it.
  * - The new directory is in place.
  *
@@ -102,8 +104,8 @@ export type Found =
 
 export interface Options extends Pick<StorageFile.Options, "segmentBytes"> {
   /**
-   * The number of indices to skip, instead of the number that `Succession.ts` chooses. It must not
-   * be below `Succession.gap`.
+   * The least number of indices to skip after the log's last entry. By default, the number is
+   * derived from the clock (`Succession.ts`). It must not be below `Succession.gap`.
    */
   readonly skippedIndices?: number | undefined
 }
@@ -266,7 +268,7 @@ const copyNotes = Effect.fnUntraced(function*(from: string, identity: Identity) 
   if (machineNotes !== undefined && notes !== undefined) yield* machineNotes.write(notes)
 })
 
-/** The beginning of the new cluster. */
+/** The configuration, term and index with which the new cluster begins. */
 interface Beginning {
   readonly alone: Configuration.Configuration
   readonly term: Term
@@ -312,9 +314,9 @@ const write = Effect.fnUntraced(function*(
   options: Pick<Options, "segmentBytes">
 ) {
   const { entries, identity: { nodeId }, snapshot } = held
-  // The new cluster id begins with the last 8 characters of the old disk id. By these characters,
-  // clients recognize that the new cluster was recovered from a server of the cluster that they
-  // were using (`OwnCluster.ts`).
+  // The new cluster id begins with the last 8 characters of the old disk id. A client can thus
+  // recognize that the new cluster was recovered from a server of its own cluster
+  // (`OwnCluster.ts`).
   const clusterId = held.identity.diskId.slice(-8) + randomBytes(4).toString("hex")
   const layer = StorageFile.layer({ ...options, directory: to, clusterId, nodeId })
   const written = Effect.gen(function*() {
@@ -370,9 +372,9 @@ const soleMember = ({ configuration, identity: { nodeId } }: Held): Configuratio
 }
 
 /**
- * Carries out the recovery that `examine` found, in the same scope. Returns the state of the new
- * cluster once it is durable and in place. After a failure or a crash, running it again completes
- * the recovery.
+ * Recovers the directory that `examine` has checked. Run both in the same scope, so that the
+ * directory stays locked. Returns the state of the new cluster once it is durable and in place.
+ * After a failure or a crash, running it again completes the recovery.
  */
 export const recover = Effect.fnUntraced(function*(
   found: Exclude<Found, { readonly _tag: "Alone" }>,

@@ -1,7 +1,8 @@
 /**
  * Records from which point in an archive a cluster was restored, as JSON in the file `origin`
- * beside the log. The restore may have only read access to the archive, so the server uploads this
- * record later.
+ * beside the log. The archive is the store to which a cluster uploads its backups and log entries.
+ * The restore command may have only read access to the archive, so the server uploads this record
+ * later.
  */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"

@@ -9,17 +9,20 @@
  *
  * The log continues at a higher index than in the backup (`skippedIndices`, `restoredAtMs`). Writes
  * made after the backup are lost, but clients may still hold revisions and session ids from that
- * time. These are indices, so none of them may be reused. Other systems may also hold revisions as
- * fencing tokens, including revisions of an earlier cluster that was restored from the same backup.
+ * time. Revisions and session ids are log indices, so the new cluster must not reuse the lost
+ * indices. Other systems may also hold revisions as fencing tokens, including revisions of an
+ * earlier cluster that was restored from the same backup.
  *
- * Normally a cluster reaches the highest feature level only once all members are connected. At a
- * lower level, the store can't tell leases of the lost cluster from its own. So the new cluster
- * begins at the highest level right away (`levelMin`).
+ * A cluster normally raises its feature level (the cluster-wide version that enables features) only
+ * once all members are connected. But at a low level, the key-value store can't tell leases of the
+ * lost cluster from its own. So the restore itself raises the level to `levelMin`, at which the
+ * store can.
  *
- * A restore from an archive also has the entries that follow the backup. They go into the snapshot,
- * and the server applies them at its first start (`services/node/recovery/Replay.ts`). The new
- * cluster's first index and id then depend on the last of those entries and not on the backup, so
- * servers may be created from different backups in the archive.
+ * An archive holds backups and also the log entries that follow them. A restore from an archive
+ * puts those entries into the snapshot, and the server applies them at its first start
+ * (`services/node/recovery/Replay.ts`). The new cluster's first index and id then depend on the
+ * last of those entries and not on the backup, so servers may be created from different backups in
+ * the archive.
  *
  * ```
  * DIR/restoring/*      DIR/*.snapshot    DIR/*.wal
@@ -29,10 +32,11 @@
  *                      there             there         whole
  * ```
  *
- * A directory without a segment holds no server, and no server starts in one that contains
- * `restoring` (see `StorageFile.ts`). An interrupted restore therefore never looks complete, and
- * the next one starts over. All files stay within DIR, because DIR may be a mount point and its
- * parent may belong to another user.
+ * The table shows the files after each step. The log's segment (`.wal`) is moved into DIR last, and
+ * a server refuses to start in a directory that contains `restoring` but no segment
+ * (`StorageFile.ts`). An interrupted restore therefore never looks complete, and the next one
+ * starts over. All files stay within DIR, because DIR may be a mount point and its parent may
+ * belong to another user.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -105,8 +109,8 @@ export const skippedIndicesDefault = lostIndicesMax
 
 /**
  * Returns the value of `skippedIndices` for a restore at this time. Returns `undefined` if the time
- * is implausible (see `Succession.indexAfter`). Versions up to 0.6.0 don't compute this, but begin
- * at the same index if the operator passes the number as `--skip-revisions`.
+ * is implausible (see `Succession.indexAfter`). Titan 0.6.0 and earlier don't compute this value,
+ * but begin at the same index if the operator passes it as `--skip-revisions`.
  */
 export const toSkip = (source: Succession.Source, restoredAtMs: number): number | undefined => {
   const index = Succession.indexAfter(source, restoredAtMs)
@@ -116,8 +120,9 @@ export const toSkip = (source: Succession.Source, restoredAtMs: number): number 
 
 /**
  * Returns true for files that don't belong to a server: those that file systems and the directory
- * lock (`storage/wal/DirectoryLock.ts`) create, and hidden ones. The directory may be the home of
- * the server's user, where this command itself has put its cache of compiled code.
+ * lock (`storage/wal/DirectoryLock.ts`) create, and hidden ones. Hidden files are allowed because
+ * the directory may be the home of the server's user, where `titan` keeps its cache of compiled
+ * code.
  */
 const isOtherFile = (name: string): boolean => name === "lost+found" || name === "lock" || name.startsWith(".")
 
@@ -126,8 +131,8 @@ const isOfSnapshot = (name: string): boolean =>
 const isSegment = (name: string): boolean => name.endsWith(".wal")
 
 /**
- * Deletes the files of an interrupted restore, and refuses a directory with any other files. One of
- * them may be the backup itself, which may have the name of a snapshot.
+ * Deletes the files of an interrupted restore, and refuses a directory with any other files. Never
+ * deletes the backup itself, which may be in the directory and be named like a snapshot.
  */
 const clear = Effect.fnUntraced(function*(directory: string, staging: string, backup: Source) {
   const names = (yield* File.list(directory)).filter((name) => !isOtherFile(name))
@@ -179,10 +184,10 @@ export const planBeginning = (
 }
 
 /**
- * Returns true if Titan 0.2.0 and earlier can't start from a backup of this level. A `levelMin` of
- * 0 means that the state machine is a user's. A feature level has one part for the state machine
- * and one for Titan. A user's machine numbers its own levels, so for such a machine this checks
- * Titan's part.
+ * Returns true if Titan 0.2.0 and earlier can't start from a backup of this level. The stored
+ * feature level combines two numbers: the state machine's level and Titan's. With Titan's key-value
+ * store (`levelMin > 0`), the machine's level is Titan's level too. A user's machine (`levelMin` is
+ * 0) numbers its own levels, so the second number is checked instead.
  */
 const needsLevel5 = (level: number | undefined, levelMin: number): boolean =>
   (levelMin > 0 ? Levels.ofMachine(level) : Levels.ofTitan(level)) >= firstLevel.ownMachines
@@ -197,16 +202,16 @@ export const deriveClusterId = (
   { levelMin = 0, restoredAtMs, urls }: Pick<Options, "levelMin" | "restoredAtMs" | "urls">
 ): string => {
   const servers = Array.from(urls, ([id, url]) => `${id}=${url}`).toSorted()
-  // With a restore time, `last.index` comes from the clock and doesn't identify the state. So also
-  // hash the source's last index, but only for sources that earlier versions can't restore. Those
-  // versions hash only `last.index`, and must derive the same id from the same backup.
+  // With a restore time, `last.index` may come from the clock and then doesn't identify the state.
+  // So also hash the source's last index. Leave it out if earlier versions of Titan can restore the
+  // source, because they don't hash it, and all versions must derive the same id.
   const isNew = log !== undefined || needsLevel5(snapshot.level?.level, levelMin)
   const state = isNew ? [(log ?? snapshot).last.index, folder ?? ""] : []
   const what = ["restored", head.clusterId, last.term, last.index, servers, ...state]
   // If this restore raises the backup's level, hash the new level too. Earlier versions keep the
-  // backup's level, and servers that begin at different levels must not form one cluster. This
-  // doesn't apply to archives: earlier versions can't restore them, and their backups may have
-  // different levels.
+  // backup's level, and servers that begin at different levels must not form one cluster. Don't
+  // hash the level for an archive: earlier versions can't restore archives, and the servers may be
+  // restored from backups with different levels.
   const isRaised = log === undefined && level !== undefined && level !== snapshot.level
   const text = JSON.stringify(isRaised ? [...what, level.level] : what)
   const hash = createHash("sha256").update(text).digest("hex").slice(0, 16)

@@ -4,10 +4,10 @@
  * knows only its own cluster's indices, so the new index is derived from the wall clock.
  *
  * Normally, the cluster begins at the *clock's index*, which is computed from the present time
- * (`indexAt`). Servers recognize lost indices by a gap of at least `lostIndicesMax`. If the source
- * (the backup or directory) comes from a cluster that was itself restored or recovered in the last
- * hours, the clock's index is too close to leave that gap. The new cluster then begins ahead of the
- * clock:
+ * (`indexAt`). It must also leave a gap after the last index of the *source* (the backup or
+ * directory), because the old cluster may have written up to `lostIndicesMax` further entries. If
+ * the source comes from a cluster that was itself restored or recovered in the last hours, the
+ * clock's index is too close to leave that gap. The new cluster then begins ahead of the clock:
  *
  * ```
  *   index
@@ -20,14 +20,16 @@
  *                     8.5 hours
  * ```
  *
- * The later a restore or recovery of B happens, the higher its first index is.
- * That index rises more slowly than the clock's index, so that clusters return to the clock, and
- * restores use up no indices.
+ * In the picture, the source comes from cluster B. The later B is restored or recovered, the higher
+ * the new cluster's first index is. That index rises more slowly than the clock's index, which
+ * catches up after 8.5 hours. From then on a restore begins at the clock's index again, so that the
+ * gaps of repeated restores don't add up forever.
  *
  * Suppose that cluster C replaced B, and began ahead of the clock. Until the clock has caught up
- * with C, restoring a source from before B gives lower indices than C has used. The source itself
- * doesn't reveal that, but an archive does (`UsedRevisions.ts`). Without an archive only the
- * operator can know, so the operator gets a warning.
+ * with C, restoring a source from before B gives lower indices than C has used. Such a source knows
+ * nothing of C, but an archive of backups and logs shows which indices C has used
+ * (`UsedRevisions.ts`). Without an archive, only the operator can know about C, so the operator
+ * gets a warning.
  */
 import type { EntryId, LogIndex } from "../../../domain/Entry.ts"
 import { firstIndexAt, indicesPerMs, indicesPerTerm, lostIndicesMax, termAt } from "../../../domain/Numbering.ts"
@@ -53,9 +55,9 @@ export const indexAt = (timeMs: number): LogIndex => firstIndexAt(timeMs) + abov
 
 /**
  * The number of indices to skip after the source's last one. A recovery renumbers the last old
- * entries to the middle of this gap (`domain/Bootstrap.ts`), and they must be `lostIndicesMax` away
- * from both of its ends. A restore leaves the same gap, because it may follow a recovery of the
- * same cluster.
+ * entries to the middle of this gap (`domain/Bootstrap.ts`), and their new indices must be
+ * `lostIndicesMax` away from both ends of the gap. A restore leaves the same gap, because it may
+ * follow a recovery of the same cluster.
  */
 export const gap = 3 * lostIndicesMax
 
@@ -67,8 +69,8 @@ const gapMin = 2.25 * lostIndicesMax
 
 /**
  * A restore or recovery that has to begin ahead of the clock's index still begins higher the later
- * it happens. Its first index rises at this share of the clock's rate of 32,768 indices a second,
- * so that the clock eventually catches up.
+ * it happens. Its first index rises at this fraction of the clock's rate (131,072 indices a
+ * second), so that the clock eventually catches up.
  */
 const pace = 1 / 4
 
@@ -89,9 +91,9 @@ const clockAtBeginning = ({ clusterId, last }: Source): LogIndex => {
 }
 
 /**
- * Returns the index after which a cluster begins that replaces `source` at `timeMs`. Returns
- * `undefined` if the time can't order the clusters: it is out of range, or hours before the
- * beginning of the source's cluster.
+ * Returns the index after which the new cluster begins if `source` is restored or recovered at
+ * `timeMs`. Returns `undefined` if that time is implausible: outside the years 2026 to 2060, or
+ * hours before the beginning of the source's cluster.
  */
 export const indexAfter = (source: Source, timeMs: number): LogIndex | undefined => {
   const present = indexAt(timeMs)
@@ -105,8 +107,8 @@ export const indexAfter = (source: Source, timeMs: number): LogIndex | undefined
 
 /**
  * Returns the warning for a time at which `indexAfter` has no result. The new cluster then begins
- * above its source, but maybe not above other clusters. It is no error, because scripts of earlier
- * releases must still work on a machine with a wrong clock.
+ * above its source, but maybe not above other clusters. It is only a warning, because scripts that
+ * were written for earlier releases must still work on a machine with a wrong clock.
  */
 export const describeWrongTime = ({ clusterId }: Source, timeMs: number): string =>
   `the time ${RestoredId.timeText(timeMs)} is ${

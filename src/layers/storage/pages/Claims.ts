@@ -1,8 +1,10 @@
 /**
- * Before a leader sends a snapshot, it asks which database pages the follower already has. This
- * module keeps those pages from being freed, so that the leader need not send them. It also keeps
- * the pages received in interrupted transfers. A restart keeps only the pages that `KeptFile.ts`
- * lists. Each page is stored in a slot of the file `pages`.
+ * Before a leader sends a snapshot (a *transfer*), it asks which database pages the follower
+ * already has. On the follower, this module *keeps* those pages: it prevents them from being freed,
+ * so that the leader need not send them. It also keeps the pages received in interrupted transfers.
+ *
+ * Each page is stored in a slot of the file `pages`. A second file, `KeptFile`, lists the received
+ * pages that are synced. Only the listed pages are still kept after a restart.
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
@@ -22,8 +24,8 @@ import { pageBytes } from "./Slots.ts"
 const sliceSlots = 16 << 10
 
 /**
- * A transfer still counts as running for this long after the leader has asked about pages, after an
- * interruption, or after the server has started.
+ * `dropIfIdle` frees no pages for this long after a leader has asked about pages, a transfer was
+ * interrupted, or a restart has found kept pages. The transfer may still continue in that time.
  */
 const pauseMsMax = 10_000
 
@@ -144,8 +146,8 @@ export class Claims {
   }
 
   /**
-   * Frees the pages that only transfers before number `transfer` have kept. Frees none if
-   * `KeptFile` can't be deleted, because that file must never list a free slot.
+   * Frees the pages that were last kept for a transfer with a lower number than `transfer`. Frees
+   * none if `KeptFile` can't be deleted, because that file must never list a free slot.
    */
   #dropBefore(transfer: number): Effect.Effect<void> {
     const { slots } = this.#store
@@ -169,7 +171,7 @@ export class Claims {
    */
   readonly dropEarlier: Effect.Effect<void> = Effect.suspend(() => this.#dropBefore(this.#transfer.number))
 
-  /** Frees all kept pages, because their snapshot is installed, or the disk is full. */
+  /** Frees all kept pages. Run it once a snapshot is installed, or when the disk is full. */
   readonly dropAll: Effect.Effect<void> = Effect.suspend(() => this.#dropBefore(Infinity))
 
   /** Protects the kept pages from `dropIfIdle` until the scope closes, plus `pauseMsMax`. */
@@ -186,7 +188,10 @@ export class Claims {
     return this.#userCount > 0 || atMs < this.#usedAtMs + pauseMsMax
   }
 
-  /** Frees all kept pages, unless a transfer is running, or a page was kept since this last ran. */
+  /**
+   * Frees all kept pages, unless a transfer is running, or a page was kept since the previous
+   * `dropIfIdle`.
+   */
   readonly dropIfIdle: Effect.Effect<void> = Effect.flatMap(nowMs, (atMs) => {
     if (this.#pins !== "Fresh") return this.#isRunning(atMs) ? Effect.void : this.dropAll
     this.#pins = "Old"

@@ -1,7 +1,8 @@
 /**
- * Cuts bytes that arrive in pieces of any size into parts. A `Plan` is a generator that gives the
- * kind and size of each next part. Unlike a `ChunkReader`, a cutter keeps no reference to a piece,
- * because the writer of a snapshot may reuse the piece's memory.
+ * Splits a stream of bytes into the *parts* of a binary format. The bytes arrive in *pieces* of any
+ * size. A `Plan` is a generator that yields the kind and size of each next part. Unlike a
+ * `ChunkReader`, a cutter keeps no reference to a piece, because the writer of a snapshot may reuse
+ * the piece's memory.
  */
 import { Buffer } from "node:buffer"
 import type { Part, Plan } from "../../../support/CuttingPlan.ts"

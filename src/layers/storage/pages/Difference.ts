@@ -1,8 +1,9 @@
 /**
  * A *difference* is a snapshot for a follower that already has some of the snapshot's database
- * pages. It contains only the missing pages, and refers to pages by their keys (hashes). A *run* is
- * a piece of the snapshot that is stored as pages, and *plain* bytes are the rest. It is sent like
- * a snapshot, and ends with the same check of all bytes.
+ * pages. It contains only the missing pages, and refers to pages by their keys (hashes). It is sent
+ * like a snapshot, and the receiver verifies the snapshot's CRC as usual.
+ *
+ * A *run* is a piece of the snapshot that is stored as pages, and *plain* bytes are the rest.
  *
  * ```
  * difference = "TITANDIF" · size of the snapshot u48 · count u32 · page × count · part…   (big-endian)
@@ -79,7 +80,10 @@ export const listOf = (source: Source): PageList<StorageError> => ({
 
 export type Kind = "Other" | "Pages" | "Plain" | { readonly keysOfBytes: number }
 
-/** Reads a difference. `onSize` gets the size of the snapshot before any of its bytes. */
+/**
+ * Yields the kind and size of each part of a difference, so that a `Cutter` can split it. Calls
+ * `onSize` with the size of the whole snapshot before it yields any part of that snapshot.
+ */
 export function* plan(onSize: (sizeBytes: number) => void): Plan<Kind> {
   const head = toBuffer(yield { kind: "Other", bytes: magic.length + numbersBytes, isWhole: true }).subarray(
     magic.length

@@ -8,12 +8,12 @@
  * ```
  *
  * After a failed sync, the page cache shows bytes that the disk lacks, so reading a page back
- * doesn't prove that it is durable. A page is therefore listed only after its sync, and the file is
- * deleted before a slot is freed.
+ * doesn't prove that it is durable. A page is therefore listed only after its sync, and
+ * `pages.kept` is deleted before a listed slot is freed.
  *
- * The file itself needs no sync. A power loss can leave it outdated or torn, but also empties the
- * page cache. Each listed page is hashed and compared with its key before it is used, so a wrong
- * entry is detected.
+ * `pages.kept` itself needs no sync. A power loss can leave it outdated or torn, but also empties
+ * the page cache. Each listed page is hashed and compared with its key before it is used, so a
+ * wrong entry is detected.
  */
 import * as Effect from "effect/Effect"
 import { Buffer } from "node:buffer"

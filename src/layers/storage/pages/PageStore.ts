@@ -39,7 +39,10 @@ const together = { concurrency: 8, discard: true } as const
 export const pageIn = <B extends Uint8Array>(pages: B, i: number): B =>
   pages.subarray(i * pageBytes, (i + 1) * pageBytes) as B
 
-/** Divides slots into groups that one system call can cover, each in ascending order. */
+/**
+ * Sorts slots and divides them into groups that one system call can cover. Two consecutive slots of
+ * a group have at most `gap` other slots between them.
+ */
 const neighbours = (slots: Iterable<number>, gap: number): ReadonlyArray<ReadonlyArray<number>> => {
   const groups: Array<Array<number>> = []
   for (const slot of [...new Set(slots)].toSorted((a, b) => a - b)) {
@@ -75,8 +78,8 @@ export class PageStore {
   readonly openToRead: Effect.Effect<number, StorageError, Scope.Scope> = Effect.suspend(() => this.#open("r"))
 
   /**
-   * Opens the file for writing, and creates it if necessary. Also measures it, and marks slots in
-   * use beyond its end as damaged.
+   * Opens the file for writing, and creates it if necessary. Also sets `fileSlots`, and marks pages
+   * as damaged if their slots lie beyond the end of the file.
    */
   readonly openToWrite: Effect.Effect<number, StorageError, Scope.Scope> = Effect.gen({ self: this }, function*() {
     const fd = yield* this.#open(constants.O_RDWR | constants.O_CREAT)
@@ -136,7 +139,7 @@ export class PageStore {
     return Effect.suspend(() => this.read(fd, slots.filter((slot) => this.slots.isUnread(slot))))
   }
 
-  /** Writes pages into the empty slots that the caller holds. */
+  /** Writes pages into empty slots that the caller has allocated. `pages` is keyed by slot. */
   readonly write = Effect.fnUntraced(function*(
     this: PageStore,
     fd: number,

@@ -1,7 +1,8 @@
 /**
- * A run is a piece of a snapshot that is stored as pages. If its length is no multiple of the page
- * size, it is padded with zeros at the front. A piece from a database has a few leading bytes and
- * then whole database pages, so the padding aligns those pages with the stored ones.
+ * A run is a piece of a snapshot that is stored as pages, each in one slot of the file `pages`
+ * (`PageStore`). If its length is not a multiple of the page size, it is padded with zeros at the
+ * front. A piece from a database has a few leading bytes and then whole database pages, so the
+ * padding aligns those pages with the stored ones.
  */
 import * as Effect from "effect/Effect"
 import { Buffer } from "node:buffer"
@@ -15,8 +16,8 @@ import { keyOf, pageBytes, type Slots } from "./Slots.ts"
 export const pagesFor = (bytes: number): number => Math.ceil(bytes / pageBytes)
 
 /**
- * The maximum size of a run, which bounds its memory. A longer piece is not stored as pages, and
- * stays in the snapshot's own file.
+ * The maximum size of a run, which limits the memory needed to buffer one. A longer piece is not
+ * stored as pages, and stays in the snapshot's own file.
  */
 export const runBytesMax = 16 << 20
 
@@ -74,13 +75,13 @@ export interface Filling {
   readonly store: PageStore
   readonly fd: number
   /**
-   * The run may reuse only slots below this one. A page that is stored only at or above `limit` is
-   * written again to a lower slot, so that the file can be shortened.
+   * The run may reuse only slots with a lower number than this. A page that is stored only at or
+   * above `limit` is written again to a lower slot, so that the file can be shortened.
    */
   readonly limit: number
   /**
-   * Returns the slot that held the page at this position before, if the page hasn't changed. The
-   * slot's key is then reused, which saves computing a SHA-256.
+   * For a run that is being copied, returns the slot in which page number `page` of the original is
+   * stored. That slot's key (the page's hash) is then reused, which saves computing a SHA-256.
    */
   readonly earlierSlot?: ((page: number) => number | undefined) | undefined
 }
@@ -111,7 +112,10 @@ const fillSlice = Effect.fnUntraced(function*(run: Run, pages: ReadonlyArray<Uin
   yield* fresh.size === 0 ? Effect.yieldNow : store.write(fd, fresh)
 })
 
-/** Gives an empty run its pages, and writes those that the store lacks. */
+/**
+ * Fills an empty run with `bytes`. Reuses the pages that the store already has, and writes the
+ * others.
+ */
 export const fill = Effect.fnUntraced(function*(run: Run, bytes: Uint8Array, filling: Filling) {
   const leading = pageBytes - run.padding
   const whole = bytes.subarray(leading)

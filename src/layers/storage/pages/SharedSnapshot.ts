@@ -1,8 +1,9 @@
 /**
  * A *shared* snapshot: one whose database pages are stored in the file `pages`, where other
- * snapshots can use them too. Each piece that is stored there is a *run* (`Run.ts`). The snapshot's
- * own file has version 3 of `SnapshotFormat.ts`, and only exists on a server's disk. Readers get
- * the original snapshot, with the runs put back in.
+ * snapshots can use them too. That file has one *slot* for each page. Each piece of the snapshot
+ * that is stored there is a *run* (`Run.ts`). The snapshot's own file has version 3 of
+ * `SnapshotFormat.ts`, and only exists on a server's disk. Readers get the original snapshot, with
+ * the runs put back in.
  *
  * ```
  * file  = plain · table · trailer                                                      (big-endian)
@@ -72,7 +73,7 @@ export const slotsOf = Effect.fnUntraced(function*(runs: Shared["runs"], { end }
   return listed.subarray(0, count)
 })
 
-/** Yields the table in pieces. */
+/** Encodes the file's `table` (see the format above), and yields it in pieces. */
 export function* encodeTable({ opening, plainBytes, runs }: Shared, slots: Slots): Generator<Uint8Array> {
   yield opening
   for (const { plainAt, run } of runs) {
@@ -119,8 +120,8 @@ export interface Joined extends Bytes {
 }
 
 /**
- * Returns the parts as one sequence of bytes. `partOf` makes a part when it is read, because a
- * large snapshot has very many. Each part is only asked for bytes that it has.
+ * Returns the parts as one sequence of bytes. `partOf` creates a part only when it is read, because
+ * a large snapshot has very many parts. No part is read beyond its size in `sizes`.
  */
 export const joined = (sizes: ReadonlyArray<number>, partOf: (i: number) => Bytes): Joined => {
   let sizeBytes = 0
@@ -203,12 +204,13 @@ export const plainBefore = ({ readFile, shared }: Source, i: number): Bytes => {
   }
 }
 
-/** Returns true if a run begins at this byte of the result of `whole`. */
+/** Returns true if a run begins at `offset` in the original snapshot, as `whole` returns it. */
 export const beginsRun = ({ endOfPart, partAt }: Joined, offset: number): boolean =>
   partAt(offset) % 2 === 1 && endOfPart(offset - 1) === offset
 
 /**
- * Returns the bytes of the original snapshot: plain bytes and runs in turn, as even and odd parts.
+ * Returns the bytes of the original snapshot. The parts with an even index are plain bytes, and
+ * those with an odd index are runs.
  */
 export const whole = (source: Source): Joined => {
   const { runs } = source.shared

@@ -1,6 +1,6 @@
 /**
- * Tracks which page is in each slot of the file `pages`, and how many users it has. This table
- * exists only in memory, and is rebuilt from the latest snapshot at each start.
+ * Tracks which page is in each slot of the file `pages`, and how many users (references) each slot
+ * has. This table exists only in memory, and is rebuilt from the latest snapshot at each start.
  */
 import * as Latch from "effect/Latch"
 import { Buffer } from "node:buffer"
@@ -19,15 +19,16 @@ export const keyOf = (page: Uint8Array, crc: number = crc32(page)): Buffer => {
 
 /**
  * The states of a slot. `Unverified` and `Listed` both mean that this process has not yet written
- * or read the page. An `Unverified` slot has its key from a snapshot. A `Listed` slot has it from
- * `KeptFile.ts`, which may be outdated.
+ * or read the page. An `Unverified` slot has its key from a snapshot. A `Listed` slot has its key
+ * from the list of pages that an interrupted snapshot transfer delivered (`KeptFile.ts`). That list
+ * may be outdated.
  */
 const states = ["Empty", "Unverified", "Listed", "Verified", "Damaged"] as const
 export type State = typeof states[number]
 
 /**
- * The number of buckets of the hash table. It is fixed, because enlarging a hash table of millions
- * would block the server.
+ * The number of buckets of the hash table that finds a slot by its key. It is fixed, because
+ * rehashing millions of entries would block the server.
  */
 const buckets = 1 << 20
 
@@ -55,7 +56,7 @@ const keyAt = (slot: number): number => (slot % groupSlots) * keyBytes
 
 export class Slots {
   readonly #groups: Array<Group> = []
-  /** The beginning of each chain of the hash table. */
+  /** For each hash bucket, its first slot plus 1, or 0 if the bucket is empty. */
   #first: Uint32Array | undefined
   /** No slot below `#lowestFree` is free, and no slot from `#end` on is in use. */
   #lowestFree = 0
@@ -109,7 +110,9 @@ export class Slots {
     return this.#groupOf(slot).keys.readUInt32BE(keyAt(slot) + 4) % buckets
   }
 
-  /** Returns a slot below `limit` with this page, unless it is known to be damaged. */
+  /**
+   * Returns a slot below `limit` whose page has this key. Skips slots that are known to be damaged.
+   */
   find(key: Buffer, limit = Infinity): number | undefined {
     const first = this.#first?.[key.readUInt32BE(4) % buckets] ?? 0
     for (let slot = first - 1; slot >= 0; slot = this.#get(slot, fields.next) - 1) {

@@ -1,7 +1,7 @@
 /**
- * Finds damaged pages, and gaps of free slots, in the file `pages`. Taking a new snapshot is not
- * enough: it reuses stored pages without writing them again, so it neither repairs unnoticed damage
- * nor closes the gaps.
+ * Finds damaged pages, and gaps of free slots, in the file `pages`, where snapshots store the pages
+ * of databases, one in each slot. A new snapshot reuses stored pages without writing them again. So
+ * taking one neither repairs unnoticed damage nor closes the gaps.
  */
 import * as Effect from "effect/Effect"
 import type { PageStorage } from "../../../services/snapshot-content/SharedPages.ts"
@@ -22,8 +22,9 @@ const largeGapsBytes = 128 << 20
 const smallGapsBytes = 256 << 10
 
 /**
- * Returns the size of the free slots between the used ones. Returns 0 while a reader or a transfer
- * holds pages that are not in the latest snapshot.
+ * Returns the size of the free slots between the used ones. Returns 0 while pages outside the
+ * latest snapshot are in use, for example by a reader of an older snapshot or by a transfer from
+ * the leader.
  */
 export const gapBytes = ({ slots: { end, usedCount } }: PageStore, latest: Shared | undefined): number =>
   usedCount === latest?.slots.length ? (end - usedCount) * pageBytes : 0

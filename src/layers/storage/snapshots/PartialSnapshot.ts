@@ -61,8 +61,9 @@ export class PartialSnapshot {
   readonly #earlierFailedSync: StorageError | undefined
   readonly #runs: Array<SharedSnapshot.Placed> = []
   /**
-   * Set once the snapshot has got its first run of pages, which switches it to the shared format
-   * (`SharedSnapshot.ts`). `crc` covers the bytes written so far.
+   * Set once the snapshot has got its first run, which switches its file to the format that refers
+   * to the file `pages` (`SharedSnapshot.ts`). `opening` has the first bytes as they were before
+   * that switch. `crc` covers the bytes written so far.
    */
   #sharing: { readonly opening: Uint8Array; crc: number } | undefined
   /**
@@ -176,7 +177,7 @@ export class PartialSnapshot {
     }
   })
 
-  /** Completes both files, and makes them durable. */
+  /** Completes the snapshot's own file, and makes it and the snapshot's pages durable. */
   readonly complete = Effect.fnUntraced(function*(this: PartialSnapshot, contentAt: number) {
     yield* this.addPlain(this.#cutter.unfinished)
     yield* this.flush

@@ -25,9 +25,10 @@
  * because it may help to repair the disk. If only some of its pages are damaged, a transfer from
  * the leader reuses the intact ones.
  *
- * If an older, intact snapshot has not been deleted yet, the server uses that one. If the log is
- * complete, the state can be rebuilt from it. Otherwise this server has lost its state, and
- * recovery reports it; the log stays, with the server's votes and acknowledged entries.
+ * In place of a damaged snapshot, the server uses an older, intact one if that has not been deleted
+ * yet. If the log still has all entries, the state can be rebuilt from the log. Otherwise this
+ * server has lost its state, and recovery reports it; the log stays, with the server's votes and
+ * acknowledged entries.
  */
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -85,7 +86,10 @@ export interface Snapshots {
    */
   readonly prepare: Storage["Service"]["saveSnapshot"]
   readonly open: Storage["Service"]["openSnapshot"]
-  /** See `Storage.checkSnapshot`. */
+  /**
+   * Implements `Storage.checkSnapshot`: verifies the latest snapshot if recovery has skipped parts
+   * of it, and describes any damage.
+   */
   readonly check: Effect.Effect<string | undefined>
   readonly receive: Storage["Service"]["receiveSnapshot"]
   readonly discard: Storage["Service"]["discardSnapshot"]
@@ -104,7 +108,9 @@ interface State {
    * follow in the log depend on the snapshot.
    */
   readonly whileFull?: WhileFull
-  /** Makes the log fail, because a write or a sync has failed in the background. */
+  /**
+   * Makes all later writes to the log fail. Called when a write or a sync fails in the background.
+   */
   readonly fail?: (error: StorageError) => Effect.Effect<never, StorageError>
   /** True if the storage keeps a checksum for each block of a snapshot, to verify it when read. */
   readonly isInBlocks?: boolean
@@ -116,9 +122,10 @@ interface State {
   readonly received: Map<string, Complete>
   partials: number
   /**
-   * The pages of a damaged snapshot, held until another snapshot replaces it, so that its slots are
-   * not reused. If a page were written into a damaged slot and its sync failed, the page cache
-   * could make that snapshot look intact at the next start.
+   * A snapshot whose own file is intact, but some of whose pages are damaged. Its slots in the file
+   * `pages` are not reused until another snapshot replaces it. Otherwise the right page could be
+   * written into a damaged slot, and its sync could fail. The page cache would then make the
+   * snapshot look intact at the next start.
    */
   incomplete: SharedSnapshot.Shared | undefined
   readonly store: PageStore
@@ -126,8 +133,8 @@ interface State {
   readonly known: SnapshotSaving.KnownRuns | undefined
   /**
    * The fiber that closes the gaps (free slots between used ones) in the file `pages` after an
-   * installation. Readers of the snapshot wait for it, because they need the disk room that it
-   * frees.
+   * installation. `openLatest` waits for this fiber, because databases that are restored from the
+   * snapshot need the disk space that the fiber frees.
    */
   shrinking?: Fiber.Fiber<void>
   /**
@@ -190,9 +197,10 @@ const keepReceived = Effect.fnUntraced(function*(state: State, from: string, com
 })
 
 /**
- * Renames a complete `.partial` file to a `.snapshot` or `.received` by calling `name`. If that
- * fails because the disk is full, the file is cleaned up as usual. After any other error, the
- * rename may have happened, so the file is not deleted and its pages are not freed.
+ * Renames a complete `.partial` file to a `.snapshot` or `.received` by calling `name`, which is
+ * `publish` or `keepReceived`. If that fails because the disk is full, the file is deleted when its
+ * scope closes. After any other error, the rename may have happened, so the file is not deleted and
+ * its pages are not freed.
  */
 const rename = (state: State, name: typeof publish, file: PartialSnapshot.PartialSnapshot, complete: Complete) =>
   Effect.suspend(() => {
@@ -204,8 +212,8 @@ const rename = (state: State, name: typeof publish, file: PartialSnapshot.Partia
   })
 
 /**
- * Runs `work`. If the disk is full, frees the pages that are kept for a transfer, because the log
- * and the databases need the room more.
+ * Runs `work`. If the disk is full, frees the pages that are kept so that a leader need not send
+ * them with its snapshot (`Claims`), because the log and the databases need the room more.
  */
 const freeingIfFull = <A, R>({ claims, store }: State, work: Effect.Effect<A, StorageError, R>) =>
   Effect.tapError(
@@ -230,8 +238,8 @@ const saveBy = (state: State, name: typeof publish): Snapshots["save"] =>
   )
 
 /**
- * Runs background work, which has no caller to report an error to. If the disk fails, this makes
- * the log fail, so that the failure is noticed.
+ * Runs background work, which has no caller to report an error to. After an I/O error, all later
+ * writes to the log fail, so that the error is noticed.
  */
 const inBackground = ({ fail }: State, work: Effect.Effect<void, StorageError>): Effect.Effect<void> =>
   Effect.ignore(
@@ -265,7 +273,10 @@ const shrink = (state: State): Effect.Effect<void> =>
     (shrinking) => state.closingGaps.withPermit(shrinking)
   )
 
-/** See `PageStorage.shrink`. */
+/**
+ * Implements `PageStorage.shrink`. Frees the pages of a snapshot transfer that no leader has
+ * continued, and then shrinks the file `pages`.
+ */
 const shrinkOnRequest = Effect.fnUntraced(function*(state: State) {
   const { claims, partials, store } = state
   // Open the file `pages` to learn its length, because an earlier process may have left it too
@@ -284,8 +295,9 @@ const tidy = Effect.fnUntraced(function*(state: State, kind: "Own" | "Installed"
   const shared = latest?.layout?.shared
   yield* kind === "Own" ? claims.dropIfIdle : claims.dropAll
   if (store.slots.damaged.size > 0) store.slots.damageFound.openUnsafe()
-  // On a nearly full disk, close the gaps now. The databases are about to write their files anew
-  // from the installed snapshot, and may leave no room for the log, or for closing the gaps later.
+  // On a nearly full disk, close the gaps (free slots) in the file `pages` now. The databases are
+  // about to write their files anew from the installed snapshot, and may leave no room for the log,
+  // or for closing the gaps later.
   const isShort = kind === "Installed" && shared !== undefined &&
     (yield* Effect.orElseSucceed(File.freeBytes(directory), () => Infinity)) < 2 * SharedSnapshot.sizeOf(shared)
   return yield* Effect.forkIn(isShort || Upkeep.hasLargeGaps(store, shared) ? shrink(state) : store.truncate, scope)
@@ -379,8 +391,8 @@ const discard = (state: State): Snapshots["discard"] => (last) =>
   )
 
 /**
- * Copies the content of another storage's snapshot into the `Storage` of the context, so that a
- * write with `install` can use it. The copy's header names that storage's cluster and server.
+ * Copies the content of another storage's snapshot into the `Storage` of the context, where
+ * `persist` can then install it. The copy's header names the cluster and server of the destination.
  * Returns the new snapshot, or a description of the problem if the copy is not valid.
  */
 export const copyContent = Effect.fnUntraced(function*(

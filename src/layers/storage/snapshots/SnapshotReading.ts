@@ -19,7 +19,7 @@ import { check, type Examined, failed, type Layout, pieceBytes, unsupported } fr
 interface Opened {
   readonly path: string
   readonly fd: number
-  /** False once the file is closed, when the descriptor may belong to another file. */
+  /** False once the file is closed. From then on, `fd` may refer to another file. */
   isOpen: boolean
 }
 
@@ -137,7 +137,10 @@ export const open = Effect.fnUntraced(function*(
   return { snapshot, content, read }
 })
 
-/** Verifies all blocks slowly, while `isWanted` returns true. Describes the first damage. */
+/**
+ * Verifies the blocks of a snapshot file at a limited speed, and stops early once `isWanted`
+ * returns false. Returns a description of the first damage, or `undefined` if it finds none.
+ */
 export const findDamage = (
   path: string,
   checksums: Checksums,

@@ -91,7 +91,7 @@ const checkEnds = Effect.fnUntraced(function*(path: string, read: SnapshotBlocks
 
 /** Options for a storage that verifies each block of a snapshot when it reads that block. */
 export interface InBlocks {
-  /** Returns true if a start may use this snapshot without verifying all of it. */
+  /** Returns true if a starting server may use this snapshot without verifying all of it. */
   readonly maySkip: (snapshot: Snapshot) => boolean
 }
 
@@ -103,7 +103,10 @@ export interface Examined {
   readonly store: PageStore
 }
 
-/** A snapshot whose own file is intact, but not all of its pages. */
+/**
+ * A snapshot whose own file is intact, but whose database pages in the file `pages` are damaged or
+ * missing.
+ */
 export interface Incomplete {
   readonly problem: string
   readonly shared: SharedSnapshot.Shared
@@ -165,7 +168,7 @@ export interface Found {
   readonly latest: Snapshot | undefined
   /** The layout of `latest`, for a storage that verifies blocks. */
   readonly layout?: Layout | undefined
-  /** The pages of `latest`. */
+  /** The file `pages`, which holds the database pages of `latest`. */
   readonly store: PageStore
   /**
    * The latest snapshot whose own file is intact but whose pages are not, if it is later than
@@ -219,8 +222,8 @@ export const examine = Effect.fnUntraced(function*(directory: string, identity: 
   const all = yield* File.list(directory)
   const names = all.filter((name) => parseIndex(name) !== undefined)
   const problems: Array<string> = []
-  // If there are several snapshots, verify the latest one completely. The start deletes the others,
-  // so if damage were found later, there would be none to fall back on.
+  // If there are several snapshots, verify the latest one completely. The starting server deletes
+  // the older ones, so if damage were found later, there would be none to fall back on.
   const careful = inBlocks !== undefined && names.length > 1 ? { maySkip: () => false } : inBlocks
   let latest: Omit<Examined, "head"> | undefined
   let incomplete: Incomplete | undefined
@@ -288,8 +291,8 @@ export const decide = (directory: string, found: Found, { entries, prev }: Log):
 }
 
 /**
- * Deletes the files that are no longer needed beside `snapshot`, the one in use. Stores its
- * checksums if this start has computed them.
+ * Deletes leftover files, and the snapshots that are older than `snapshot`, the one in use. Stores
+ * that snapshot's block checksums if `examine` has computed them.
  */
 export const clean = Effect.fnUntraced(function*(directory: string, found: Found, snapshot: Snapshot | undefined) {
   const old = found.names.filter((name) => isOlder(name, snapshot?.last ?? origin))

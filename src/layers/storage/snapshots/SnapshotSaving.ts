@@ -17,8 +17,9 @@ import type { PartialSnapshot } from "./PartialSnapshot.ts"
 export type KnownRuns = WeakMap<object, Run>
 
 /**
- * The memory of all *stand-ins*: placeholders that the state machine yields instead of an unchanged
- * piece. This buffer is never read or written, so the operating system need not back it with real
+ * The buffer behind all *stand-ins*. A stand-in is an array that the state machine puts into a
+ * snapshot's stream in place of a piece that is already stored. Only its identity and length
+ * matter. This buffer is never read or written, so the operating system need not back it with real
  * memory.
  */
 let unread: ArrayBuffer | undefined

@@ -1,7 +1,7 @@
 /**
  * Corrects the cluster id of a directory. The id becomes permanent with the first vote or entry.
  * Until then, the directory takes the id that it is opened with, so that the operator can correct a
- * mistake in the first list of servers.
+ * mistake in the first list of servers, from which the id may be derived.
  */
 import * as Effect from "effect/Effect"
 import type { Configuration } from "../../../domain/Configuration.ts"
@@ -15,7 +15,10 @@ export interface Unused {
   readonly configuration: Configuration | undefined
 }
 
-/** Returns `undefined` if the log has, or had, a vote or an entry. */
+/**
+ * Returns the initial state of an unused log. Returns `undefined` if the log has, or ever had, a
+ * vote or an entry.
+ */
 export const unused = Effect.fnUntraced(function*(stored: ReadonlyArray<Recovery.Stored>) {
   const [first, second] = stored
   if (first === undefined || second !== undefined || first.header.firstSequence !== 1) return undefined
@@ -26,9 +29,9 @@ export const unused = Effect.fnUntraced(function*(stored: ReadonlyArray<Recovery
 
 /**
  * Replaces the only segment of an unused log with one for another cluster. The disk keeps its id,
- * because other servers may already know it. The caller deletes the file `disks` first, because
- * that file also names the old cluster. A crash in between leaves a directory of the old cluster
- * that knows no other disks.
+ * because other servers may already know it. The caller first deletes the file `disks` (the ids of
+ * the other servers' disks), because that file also names the old cluster. After a crash between
+ * the two steps, the directory still belongs to the old cluster, and has only forgotten those ids.
  */
 export const renew = Effect.fnUntraced(function*(directory: string, identity: Identity, segmentBytes: number) {
   for (const path of (yield* Segment.list(directory)).blanks) yield* File.unlink(path)

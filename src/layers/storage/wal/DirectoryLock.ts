@@ -12,11 +12,12 @@
  *   local to each client, but sends an flock on a file to the server, as a byte-range lock. That
  *   requires a writable descriptor. The file is empty and stays when the process ends.
  *
- * Earlier versions of Titan take only the first two, so they are locked out on the same machine
- * only.
+ * Earlier versions of Titan take only the first two locks. Such a version is therefore locked out
+ * only if it runs on the same machine.
  *
- * Node has no flock. `flock(1)` locks our descriptor, and the lock stays with the descriptor. If
- * that program is missing, as in distroless images, the socket is the only lock.
+ * Node has no API for flock. So this module passes its descriptor to the program `flock(1)`, and
+ * the lock stays with the descriptor after that program has ended. If that program is missing, as
+ * in distroless images, the socket is the only lock.
  *
  * On other systems, libuv's UV_FS_O_EXLOCK opens the file `lock` exclusively. That lock ends with
  * the process, too.
@@ -146,8 +147,9 @@ const findAddress = (directory: string): string | undefined => {
 }
 
 /**
- * Waits until a process that has used the directory, and was killed, has ended. Does nothing if the
- * directory can't be read.
+ * Waits until the holder of the directory's lock answers or ends. A killed process doesn't answer,
+ * but keeps the lock until its last write has reached the disk. Does nothing if the directory can't
+ * be read.
  */
 export const awaitKilled = (directory: string): Effect.Effect<void, StorageError> =>
   Effect.suspend(() => {
@@ -254,7 +256,8 @@ const retryMs = 500
 
 /**
  * Takes an flock on `fd`. Retries for `lockHolderMs`, because the holder may be about to end, and
- * an flock offers no way to ask it. `holder` describes the holder for the error message.
+ * unlike the socket, an flock offers no way to ask the holder. `holder` describes the holder for
+ * the error message.
  */
 const flock = Effect.fnUntraced(function*(directory: string, fd: number, holder: string) {
   for (let waitedMs = 0; !(yield* Effect.uninterruptible(tryFlock(directory, fd))); waitedMs += retryMs) {

@@ -1,8 +1,9 @@
 /**
- * Tracks whether the disk has room for the log, and logs changes.
+ * Tracks whether the disk has room for the log, and reports in the server's log output when the
+ * disk becomes full or has room again.
  *
- * Room can be missing for two things: the file of the next segment and, on copy-on-write file
- * systems such as btrfs, any write into an existing file.
+ * Room can be missing for two things (`Part`): for the file of the next segment, and for a write
+ * into an existing file. The second happens on copy-on-write file systems such as btrfs.
  */
 import * as Effect from "effect/Effect"
 import type { StorageError } from "../../../services/Storage.ts"

@@ -26,7 +26,10 @@ const advice = "The node must stop: the contents of the disk are unknown until t
 const explain = ({ message, name }: Error): string =>
   name === "NotCapable" ? `Deno denies it: ${message.replaceAll("\0", "@")}` : `${message}. ${advice}`
 
-/** Converts a failed system call. `doing` completes "could not …". */
+/**
+ * Converts the error of a system call to a `StorageError`. `doing` is the verb for the message, as
+ * in "could not read PATH".
+ */
 export const failure = (doing: string, path: string, error: NodeJS.ErrnoException): StorageError =>
   error.code === "ENOSPC" || error.code === "EDQUOT"
     ? new StorageError({
@@ -153,8 +156,8 @@ export const read = (fd: number, path: string, length: number): Effect.Effect<Bu
   Effect.suspend(() => readInto(fd, path, Buffer.allocUnsafeSlow(length), 0))
 
 /**
- * Writes all of `bytes` at `position`. After a short write, it continues with the rest until an
- * error.
+ * Writes all of `bytes` at `position`. After a short write, it continues with the rest. Calls
+ * `done` at the end, or at the first error.
  */
 export const writeThen = (fd: number, bytes: Uint8Array, position: number, done: (error: Failure) => void): void =>
   Fs.write(fd, bytes, 0, bytes.length, position, (error, count) => {
@@ -290,7 +293,7 @@ export const syncDirectory = (directory: string): Effect.Effect<void, StorageErr
 /**
  * Makes the name of a directory durable by syncing its parent, in case an earlier process crashed
  * right after creating it. Does nothing if the directory is a mount point, or if its parent can't
- * be opened, because a server can't have created it then.
+ * be opened, because in those cases no server can have created the directory.
  */
 export const syncOwnName = (directory: string): Effect.Effect<void, StorageError> =>
   isMountPoint(directory).pipe(

@@ -63,7 +63,7 @@ export interface Log {
   readonly damages: ReadonlyArray<Damage>
 }
 
-/** The indices of the entries to return. Others are only counted. */
+/** The first and the last index of the entries to return. */
 export interface Range {
   readonly from: number
   readonly to: number
@@ -127,7 +127,7 @@ const readRecords = (state: State, path: string, bytes: Buffer, isLast: boolean)
   }
 }
 
-/** Returns the problem of an error, without the advice on starting a server. */
+/** Describes an error without the advice for operators that its full `message` contains. */
 const describeDamage = ({ message, problem }: StorageError): string => problem ?? message
 
 const sequenceIn = (path: string): number => Number(Path.basename(path, ".wal"))

@@ -16,7 +16,7 @@ const sizesOf = async (directory: string): Promise<{ totalBytes: number; freeByt
 
 /**
  * Returns the size of a segment on this disk. It is less than `wantedBytes` on a small disk,
- * because the log can free only whole segments.
+ * because the log frees space only by deleting whole segments, so many segments must fit.
  */
 export const segmentBytesOn = (directory: string, wantedBytes: number): Effect.Effect<number> =>
   Effect.map(orUndefined(() => sizesOf(directory)), (sizes) => {

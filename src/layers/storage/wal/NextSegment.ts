@@ -1,7 +1,7 @@
 /**
  * Prepares the file of the next segment. It is filled with zeros in the background once the current
- * segment is half full. A rotation then syncs only a header and a directory instead of a whole
- * file, and a full disk is detected while the log still has room.
+ * segment is half full. The switch to the next segment then syncs only a header and a directory
+ * instead of a whole file, and a full disk is detected while the log still has room.
  *
  * On a full disk, creating the file is retried until it succeeds. That is safe because the new file
  * holds no acknowledged data yet, and a failed attempt deletes its incomplete file. `Writer.ts`
@@ -77,8 +77,8 @@ export class NextSegment {
   }
 
   /**
-   * Waits until the file is ready, or until a larger one replaces it, and keeps waiting while the
-   * disk is full. Fails on any other disk error.
+   * Waits until the file is ready, even while the disk is full. Returns early if `prepare` abandons
+   * the file for a larger one. Fails on any other disk error.
    */
   readonly made: Effect.Effect<void, StorageError> = Effect.suspend(() =>
     this.#making === undefined ?

@@ -13,14 +13,15 @@
  *
  * `mark` is eight random bytes. All records of a segment have the same mark, and no other segment
  * has it, so zeros, a copy of another segment, and values from clients are never mistaken for a
- * record. `sequence` numbers the records of all segments: 1, 2, 3, … A block whose first index is
- * not after the last entry truncates the log there. A record without parts marks a clean stop: it
- * only proves that everything before it is durable.
+ * record. `sequence` numbers the records of all segments: 1, 2, 3, … A `block` holds entries. If
+ * the log already has an entry at the block's first index, the log is truncated there before the
+ * block is appended. A record without parts marks a clean stop: it only proves that everything
+ * before it is durable.
  *
  * A `start` part moves the beginning of the log to just after `prev`, because a snapshot covers
  * everything up to there. `last` is where the log before this record ends. Kind 0 keeps the entries
- * after `prev`, and kind 1 drops the whole log. The entries of the same record follow. A start
- * always comes with a configuration, and the last configuration is the one that counts.
+ * after `prev`, and kind 1 drops the whole log. The record's own entries are appended after that. A
+ * record with a `start` always has a configuration too, which replaces those of earlier records.
  *
  * ## A torn tail, and damage
  *
@@ -37,9 +38,9 @@
  *
  * - A later header or segment exists. Record n was durable, so this is damage, and starting would
  *   forget acknowledged data. The server refuses to start.
- * - Nothing later exists, but the bytes are neither such a mixture nor the beginning of a record,
- *   as a short write leaves it. All of record n was written, it may have been acknowledged, and its
- *   bytes changed later. The server refuses to start (`isTorn`).
+ * - Nothing later exists, but the bytes are neither a mixture of the record's sectors and zeros,
+ *   nor the beginning of a record that a short write has left. All of record n was written, it may
+ *   have been acknowledged, and its bytes changed later. The server refuses to start (`isTorn`).
  * - Otherwise, record n is a torn tail and was never acknowledged. Recovery overwrites it with
  *   zeros and syncs before it writes anything there, so that none of its bytes can later look like
  *   a record. A crash in between leaves another torn tail.
@@ -326,8 +327,8 @@ const lacksSector = (segment: Buffer, from: number, to: number): boolean => {
 }
 
 /**
- * Returns true if an interrupted write can have left the incomplete record at byte `at`, because
- * some of its sectors or its end are missing. `end` is the end of the bytes that are not zero.
+ * Returns true if the invalid record at byte `at` looks like an interrupted write: some of its
+ * sectors, or its end, are still zeros. `end` is the offset after the segment's last nonzero byte.
  */
 export const isTorn = (segment: Buffer, at: number, end: number, mark: Uint8Array): boolean => {
   const bodyAt = at + headerBytes
@@ -342,7 +343,10 @@ export const isTorn = (segment: Buffer, at: number, end: number, mark: Uint8Arra
   return end < bodyEnd || (end <= at + align(bodyEnd - at) && lacksSector(segment, bodyAt, bodyEnd))
 }
 
-/** Returns the offset after `from` of a valid header with a sequence above `sequence`, or -1. */
+/**
+ * Searches from offset `from` for a valid record header with a higher sequence than `sequence`.
+ * Returns the header's offset, or -1.
+ */
 export const findLater = (segment: Buffer, from: number, mark: Uint8Array, sequence: number): number => {
   for (let at = segment.indexOf(mark, from); at !== -1; at = segment.indexOf(mark, at + 1)) {
     if (isHeader(segment, at, mark) && segment.readUIntBE(at + 8, 6) > sequence) return at

@@ -49,7 +49,7 @@ export interface Log {
 
 /** The contents of the log, and the position at which to append. */
 export interface Recovery extends Log {
-  /** The last segment, and the offset of the next record in it. */
+  /** The last segment. `position` is the offset at which the next record will be written. */
   readonly segment: Segment.Segment
   readonly position: number
   /** The number of the last record; 0 for an empty log. */
@@ -60,7 +60,7 @@ export interface Recovery extends Log {
 export interface Found {
   readonly log: Log
   readonly state: Replay
-  /** The last segment, and the offset of the end of its nonzero bytes. */
+  /** The last segment. `end` is the offset after its last nonzero byte. */
   readonly stored: Stored
   readonly end: number
   /**
@@ -115,8 +115,8 @@ export interface Replay {
   /** The beginning of the log, from the last start record. */
   prev: EntryId
   /**
-   * The entry before `entries[0]`. It is later than `prev` while the entries in between are
-   * missing, because their segments were deleted.
+   * The entry before `entries[0]`. If old segments were deleted, it can be later than `prev`, until
+   * a later record moves `prev` past the deleted entries.
    */
   before: EntryId
   readonly entries: Array<Entry>
@@ -233,8 +233,9 @@ export const endOfContent = (bytes: Buffer, from: number): number => {
 /**
  * Overwrites the torn tail with zeros, rewrites the last complete record, and syncs. The rewrite is
  * necessary because a sync may have failed before the restart. The page cache may then still have
- * the record, marked as clean, although it never reached the disk. The version in the header is
- * rewritten for the same reason, because it changes in place.
+ * the record, marked as clean, although it never reached the disk. The format version in the
+ * segment's header is rewritten too, because it is updated in place, and that sync may also have
+ * failed.
  */
 const cutTornTail = Effect.fnUntraced(function*(fd: number, { header, path }: Stored, state: Replay, end: number) {
   if (end > state.position) {
@@ -252,8 +253,8 @@ const cutTornTail = Effect.fnUntraced(function*(fd: number, { header, path }: St
 })
 
 /**
- * Returns a description of the damage in segment `i`, the last one that was read. A torn tail at
- * the end of the log is not damage.
+ * Examines the bytes at which the replay of segment `i` has stopped. If they are damaged, returns
+ * the evidence, as the end of an error message. A torn tail at the end of the log is not damage.
  */
 const damageIn = (
   stored: ReadonlyArray<Stored>,
@@ -271,10 +272,11 @@ const damageIn = (
 }
 
 /**
- * Tries to read the log without the segments before `next`. Deleted segments can reappear if power
- * was lost before the deletion was durable, or if an older copy was restored over the directory.
- * The segments from `next` on are then a complete log by themselves. Otherwise, this fails with
- * `problem`, which names the missing records.
+ * Handles a gap in the records before segment number `next`: tries to read the log without the
+ * earlier segments. Deleted segments can reappear if power was lost before the deletion was
+ * durable, or if an older copy was restored over the directory. The segments from `next` on are
+ * then a complete log by themselves. Otherwise, this fails with `problem`, which names the missing
+ * records.
  */
 const withoutStale = (stored: ReadonlyArray<Stored>, next: number, problem: StorageError) =>
   read(stored.slice(next)).pipe(
@@ -350,9 +352,10 @@ const gap = (state: Replay, { header: { firstSequence } }: Stored): string | und
 }
 
 /**
- * Marks a segment as closed, even if it already looks closed, because the mark that was read may be
- * only in the page cache. The name of the next segment may also be only in the cache. That name
- * must be durable before the mark is, so the directory is synced first.
+ * Marks a segment as closed, which records that a next segment exists. Writes the mark even if it
+ * already looks closed, because the mark that was read may be only in the page cache. The name of
+ * the next segment may also be only in the cache. That name must be durable before the mark is, so
+ * the directory is synced first.
  */
 const closeSegment = Effect.fnUntraced(function*({ header, path }: Stored, next: number) {
   yield* File.syncDirectory(Path.dirname(path))

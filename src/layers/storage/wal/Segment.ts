@@ -10,19 +10,22 @@
  * closing = zeros, or: mark 8 bytes · first sequence of the next segment u48 · CRC u32 of the closing's other bytes · zeros
  * ```
  *
- * Segments have version 3 until the log raises the feature level, and version 4 from then on, so
- * that programs without feature levels refuse the directory instead of misreading it. The version
- * of a segment changes in place, before the entry is written (`allowLevels`). Nothing else differs.
+ * Segments have version 3 until an entry raises the cluster's feature level, and version 4 from
+ * then on. Releases of Titan without feature levels then refuse the directory instead of misreading
+ * it. The version of a segment changes in place, before that entry is written (`allowLevels`).
+ * Nothing else differs between the two versions.
  *
  * Version 5 is version 4 with another field in the header's last 6 bytes before the closing: the
- * first index of a recovered cluster, u48 (`LostQuorum.ts`). Programs that don't know this index
- * would continue the log at indices that lost servers may have used. Only the last segment's field
- * is used, and only while the log still begins before that index. Segments that are created after
- * the log has skipped ahead to that index have version 4 again.
+ * index, u48, to which the log must skip ahead after `titan recover` has made a new cluster from it
+ * (`LostQuorum.ts`). Older releases must refuse this version, because they would continue the log
+ * at indices that the lost servers may have used. Only the last segment's field is used, and only
+ * while the log still begins before that index. Segments that are created after the log has skipped
+ * ahead to that index have version 4 again.
  *
- * Version 6 is like version 5, but its entries may open client sessions that have an owner. Its
- * field for the first index is 0 unless the log still has to skip ahead after a recovery. The
- * version changes in place before the first such entry. Later segments keep it.
+ * Version 6 is like version 5, but its entries may open client sessions that have an owner (the
+ * token that opened them). The field that version 5 adds is 0 unless the log still has to skip
+ * ahead after a recovery. The version changes in place before the first such entry. Later segments
+ * keep it.
  *
  * Version 2 is the same as 3, but without a closing: the CRC covers the zeros in its place. Version
  * 2 segments can be read and written to, but are never closed.
@@ -40,7 +43,8 @@
  * their entries. Once a snapshot covers all entries of a segment, the whole file is deleted: the
  * oldest first, each deletion durable before the next one, and only after the first record of the
  * next segment is durable. So the first remaining segment need not be the first one ever created.
- * Its record of where the earlier log ended proves that nothing in the deleted segments is needed.
+ * Its first record says where the earlier log ended, and with that recovery checks that nothing in
+ * the deleted segments is needed.
  *
  * A segment is created in these steps: write a file `<n>.tmp` full of zeros and sync it; when it is
  * needed, write its header and sync; rename it and sync the directory; *close* the segment before
@@ -54,8 +58,8 @@
  *
  * Any other header, and a file size that differs from the header, is damage. And **a closed segment
  * always has a next one**: if that is missing, somebody deleted it, with its acknowledged data. The
- * closing is part of the header and so already has its place on disk. A full disk can't prevent it,
- * and it takes no room from records.
+ * closing is part of the header and so already has its place on disk. Writing it doesn't enlarge
+ * the file, and takes no room from records.
  */
 import * as Effect from "effect/Effect"
 import { Buffer } from "node:buffer"
@@ -124,8 +128,8 @@ export interface Blank {
 }
 
 /**
- * The subdirectory in which `Restore.ts` prepares its files. While it exists, the directory has no
- * segment.
+ * The subdirectory in which `Restore.ts` prepares its files. If it exists and the directory has no
+ * segment, a restore is unfinished.
  */
 export const restoringName = "restoring"
 
@@ -136,8 +140,8 @@ const segmentPath = (directory: string, firstSequence: number): string =>
   Path.join(directory, `${String(firstSequence).padStart(15, "0")}.wal`)
 
 /**
- * Lists the segments in a directory, oldest first, and the blanks, which were prepared but never
- * used.
+ * Lists the segments in a directory, oldest first, and the blanks: `.tmp` files that were prepared
+ * to become segments, but not used.
  */
 export const list = (directory: string) =>
   Effect.map(File.list(directory), (names) => ({
@@ -147,7 +151,7 @@ export const list = (directory: string) =>
 
 const damaged = (path: string, problem: string): StorageError => corrupt(path, 0, problem)
 
-/** The error for durable data that has changed. */
+/** The error for data that was durable, but has been damaged since. */
 export const corrupt = (path: string, at: number, problem: string): StorageError =>
   new StorageError({
     reason: "Corrupt",
@@ -351,8 +355,8 @@ export const allowLevels = (
 
 /**
  * Records durably in the log's last segment that the log must skip ahead to `movesTo`, which gives
- * the segment version 5. The log must not be open, and no server may use its directory yet, because
- * a crash can leave a damaged header.
+ * the segment version 5. Call this only while the log is not open and its directory is still being
+ * prepared, because a crash during this write can damage the header.
  */
 export const awaitMove = (path: string, header: Header, movesTo: LogIndex): Effect.Effect<void, StorageError> =>
   Effect.acquireUseRelease(

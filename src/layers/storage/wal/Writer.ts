@@ -34,7 +34,9 @@ import type { SlowWrites } from "./SlowWrites.ts"
  */
 const gatherBytes = 1 << 16
 
-/** The contents of one record: a new start of the log, then its entries. */
+/**
+ * The contents of one record. If it has a `start`, that takes effect before `entries` are appended.
+ */
 export interface Change {
   readonly hardState: HardState | undefined
   /** The new beginning of the log. With `keepsLog`, later entries stay. */
@@ -54,7 +56,10 @@ export interface Writer {
    * Like `tryAppend`, but waits for the next segment, and fails if the disk has no room for one.
    */
   readonly append: (change: Change) => Effect.Effect<void, StorageError>
-  /** Returns true if the records for `changes`, appended in this order, will fit. */
+  /**
+   * Returns true if the records for `changes` will fit into the current segment, or into a next one
+   * that is ready. Otherwise starts to prepare a large enough segment.
+   */
   readonly reserve: (changes: ReadonlyArray<Change>) => Effect.Effect<boolean, StorageError>
   /** Returns once the next segment is ready, and keeps waiting while the disk is full. */
   readonly room: Effect.Effect<void, StorageError>
@@ -84,7 +89,7 @@ export interface Writer {
    * `append`, but not twice at the same time.
    */
   readonly deleteOld: Effect.Effect<void, StorageError>
-  /** Fails if an earlier `append` has failed. Otherwise, all earlier ones are durable. */
+  /** Fails if the writer has failed. Success means that all earlier appends are durable. */
   readonly barrier: Effect.Effect<void, StorageError>
   /**
    * Appends an empty record that marks a clean stop, and closes the files. Later calls of `append`
@@ -244,7 +249,10 @@ const resume = (recovery: Recovery): State => {
   }
 }
 
-/** Returns the complete state of the log after `change`, for the first record of a segment. */
+/**
+ * Returns the parts for the first record of a segment. Besides `change`, they repeat the vote, the
+ * configuration and the start of the log, so that earlier segments can be deleted.
+ */
 const completeParts = ({ configuration, hardState, last, prev }: State, change: Change): Record.Parts => ({
   hardState: change.hardState ?? hardState,
   configuration: change.start?.configuration ?? configuration,
@@ -321,9 +329,7 @@ const makeWhileFull = (state: State, room: DiskSpace, pause: ReturnType<typeof m
   return whileFull
 }
 
-/**
- * Raises the version of the current segment, unless its header already allows the given feature.
- */
+/** Raises the version of the current segment, unless its header already has the flag `what`. */
 const allow = (
   state: State,
   whileFull: WhileFull,
@@ -441,8 +447,8 @@ export const make = (options: Options, recovery: Recovery): Writer => {
     }))
 
   const tryAppend = raisingVersion(state, whileFull, tryAppendTo(false))
-  // `append` may use the reserve at the end of a segment (`spareBytes`). Its callers have either
-  // called `reserve`, or write only the server's own data, without commands of clients.
+  // `append` may use the spare bytes at the end of a segment (`spareBytes`). Its callers have
+  // either called `reserve`, or write only the server's own data, without commands of clients.
   const append = retryingUntilWritten(
     raisingVersion(state, whileFull, tryAppendTo(true)),
     Effect.catch(next.madeAtOnce, fail)
