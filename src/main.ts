@@ -13,8 +13,8 @@ import * as ShortCommands from "./cli/ShortCommands.ts"
  * belong to the user, because anyone who can write to it decides what this process runs.
  */
 const cacheDirectory = (): string | undefined => {
-  // An `import` would load more than these functions need. The modules are fetched here, after the
-  // version check, because old versions of Node lack `getBuiltinModule`.
+  // `getBuiltinModule` loads less code than an `import` of the same module. It is called here,
+  // after the version check, because old versions of Node lack it.
   const { existsSync, mkdirSync, statSync } = process.getBuiltinModule("node:fs")
   const { isAbsolute, join } = process.getBuiltinModule("node:path")
   const { HOME, XDG_CACHE_HOME } = process.env
@@ -27,8 +27,8 @@ const cacheDirectory = (): string | undefined => {
     // Under `sudo`, `HOME` may still be a user's home. That user must not decide what root runs.
     if (isForeign(base)) return undefined
     // Create the directories here. Node's compile cache would create them itself, but it loops
-    // forever where the file system refuses new ones with ENOENT, as `/proc` and automounted homes
-    // do.
+    // forever if `mkdir` fails with ENOENT, as it does in `/proc` and in automounted home
+    // directories.
     for (const path of [parent, directory]) if (!existsSync(path)) mkdirSync(path, { mode: 0o700 })
     // If the home is a shared directory such as `/tmp`, another user may have created the cache, so
     // check its owner and permissions. Windows has no such permission bits.
@@ -97,8 +97,9 @@ if (major < 22 || (major === 22 && minor < 19)) {
     process.exitCode = 2
   }
 } else if (process.argv[2] === "--guard-command") {
-  // This process is the watchdog for a command that runs under a lock. It loads only its own
-  // module, so that it starts fast.
+  // This process is a watchdog: it ends the commands that `titan lock` or a queue worker has
+  // started, if that parent is killed or paused. It loads only its own module, so that it starts
+  // fast.
   const { run } = await import("./cli/coordination/child/Watchdog.ts")
   run()
 } else {

@@ -1,7 +1,7 @@
 /**
  * Titan for programs without Effect: servers, the key-value store, job queues, limits and locks.
  *
- * A promise is rejected with the error that the Effect would fail with. `_tag` names it
+ * A promise is rejected with the error that the Effect would fail with. `_tag` names the error
  * (`NoLeader`, `RevisionMismatch`, `OutcomeUnknown`, …), `outcome` says whether a write was
  * "not-applied" or is "unknown", and `message` says what to do. `statusCode` is the status with
  * which a web framework should answer.
@@ -103,14 +103,14 @@ export type { InMemoryClock, InMemoryOptions, InMemoryServers } from "./promise/
  * **Details**
  *
  * `watch`, `watchRevisions` and `events` deliver the changes of all programs. They begin at the
- * call, not at the first `next()`. They miss no later write of this client, because the client's
- * writes wait until the watch has begun. `leaders`, `scan`, `jobs` and the `watch` of a state
- * machine begin at the first `next()`.
+ * call, not at the first `next()`. They miss no write that this client makes after the call,
+ * because such writes wait until the watch has begun. `leaders`, `scan`, `jobs` and the `watch` of
+ * a state machine begin at the first `next()`.
  *
- * `break`, `return()`, an aborted `signal` and `close` end an iterable at once; the last two reject
- * a pending `next()`. If you wrap the iterable in an async generator, as `Readable.map` does,
- * ending the wrapper takes effect only after the next change. In that case, call `return()` on the
- * iterable yourself.
+ * `break`, `return()`, an aborted `signal` and `close` end an iterable at once; an abort and
+ * `close` also reject a pending `next()`. If you wrap the iterable in an async generator, as
+ * `Readable.map` does, ending the wrapper takes effect only after the next change. In that case,
+ * call `return()` on the iterable yourself.
  *
  * @see {@link connect} for making one
  * @category models
@@ -125,13 +125,13 @@ export interface TitanClient extends Store.PromiseStore, Locks.PromiseLocks, Asy
     options?: JobPromises.QueueOptions<A>
   ) => JobPromises.Queue<A, B>
   /**
-   * Makes a rate limit that all programs with the same name share, such as
+   * Makes a rate limit, which is shared by all programs that use this `name`. Example:
    * `titan.rateLimit("signups", { limit: 100, window: "1 minute" })`.
    */
   readonly rateLimit: (name: string, options: RateLimitPromises.RateLimitOptions) => RateLimitPromises.RateLimit
-  /** Makes a cache that all programs with the same name share. */
+  /** Makes a cache, which is shared by all programs that use this `name`. */
   readonly cache: <A>(name: string, options: CachePromises.CacheOptions<A>) => CachePromises.Cache<A>
-  /** Makes a circuit breaker that all programs with the same name share. */
+  /** Makes a circuit breaker, which is shared by all programs that use this `name`. */
   readonly circuitBreaker: (
     name: string,
     options?: CircuitBreakerPromises.CircuitBreakerOptions
@@ -139,8 +139,8 @@ export interface TitanClient extends Store.PromiseStore, Locks.PromiseLocks, Asy
   /**
    * Returns a client of a state machine that the servers run beside the store, such as
    * `titan.machine("orders").propose({ item: "tea" })`. On a client from `connect`, pass the
-   * machine's definition as the second argument. Without a definition, the servers assume that each
-   * request was written for the machine's oldest version.
+   * machine's definition as the second argument. Without a definition, the servers treat each
+   * request as one for the oldest version of the machine's definition.
    */
   readonly machine: <M extends PlainMachine = PlainMachine>(name: string, machine?: M) => StateMachines.MachineClient<M>
   /** Returns a SQL database that the servers have in their option `databases`. */
@@ -158,9 +158,9 @@ export interface TitanClient extends Store.PromiseStore, Locks.PromiseLocks, Asy
    * under `elect` throws after the abort, `elect` rejects with `Closed`, which has the work's error
    * as its `cause`.
    *
-   * A job or scheduled run that returns within a second of its abort counts as finished, unless it
-   * has read its `signal`. In that case it may have returned early because of the abort. Work that
-   * ignores its `signal` keeps the process alive.
+   * A job or scheduled run that returns within a second of its abort counts as finished, unless its
+   * code has accessed the property `signal`. Such code may have returned early because of the
+   * abort. Work that ignores its `signal` keeps the process alive.
    *
    * If the cluster doesn't answer, `close` ends about three seconds after the abort, or five if it
    * has a completed job to store. Unreleased locks, leases and jobs end after their `ttl`.
@@ -244,8 +244,8 @@ export interface TitanServer extends TitanClient, Serve.EmbeddedServer {}
  * leader. If this server leads, `close` first hands over the leadership. The options are those of
  * `Server.layer`.
  *
- * If another process has locked the data directory, `serve` waits 10 seconds for it to stop, and
- * longer once that process has called `close`.
+ * If another process has locked the data directory, `serve` waits up to 10 seconds for that process
+ * to stop. It waits longer if that process has called `close`.
  *
  * If `heartbeatMs` is above 75 and you set no election timeout, the timeout becomes three to six
  * times `heartbeatMs`.
@@ -342,8 +342,8 @@ export interface TitanInMemory extends TitanClient, InMemory.InMemoryCluster<Tit
  *
  * **Gotchas**
  *
- * `Date.now()` and `setTimeout` don't follow the clock, unless the test has fake timers and passes
- * the option `tick`.
+ * `Date.now()` and `setTimeout` don't follow the simulated clock, unless the test has fake timers
+ * and passes the option `tick`.
  *
  * **Example** (A job runs after 30 days, although the leader crashes)
  *

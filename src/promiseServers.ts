@@ -3,9 +3,9 @@
  * server.
  *
  * `loadInMemory` loads the test kit from here, and not from `promise.ts`, for the sake of users'
- * bundlers. Rolldown can't bundle a program into a single file if the program leaves a dynamic
- * import unused. So `promise.ts` dynamically imports only this file, which every program with a
- * server uses.
+ * bundlers. The bundler Rolldown can't produce a single file if a dynamic import is in a function
+ * that the program doesn't use. So `promise.ts` dynamically imports only this file, which every
+ * program with a server uses.
  */
 export { start } from "./promise/Serve.ts"
 

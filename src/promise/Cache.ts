@@ -31,8 +31,9 @@ export interface CacheOptions<A> {
    */
   readonly timeToLive: Durations.Input
   /**
-   * The time for which this process answers from its own memory. Until then, it does not see that
-   * another client has invalidated a value. Default: 10 seconds, or `timeToLive` if it is shorter.
+   * The time for which this process serves a value from its own memory. During that time, it does
+   * not see that another client has invalidated the value. Default: 10 seconds, or `timeToLive` if
+   * it is shorter.
    */
   readonly inMemoryTTL?: Durations.Input
   /** The number of values that this process keeps in its memory. Default: 1024. */
@@ -45,7 +46,7 @@ export interface CacheOptions<A> {
 }
 
 /**
- * A cache that all programs with the same name share.
+ * A cache that is shared by all programs that use its name.
  *
  * **Details**
  *

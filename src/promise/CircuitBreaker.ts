@@ -37,9 +37,9 @@ export interface CircuitBreakerOptions {
    */
   readonly failureRate?: { readonly threshold: number; readonly size: number; readonly minimumCalls?: number }
   /**
-   * The time for which an open circuit refuses calls. After it, one trial call may run. If that
-   * call hangs for the same time, and at least for a second, another trial call may run. Default:
-   * 30 seconds.
+   * The time for which an open circuit refuses calls. After it, one trial call may run. If the
+   * trial call hangs for `openDuration` or for a second, whichever is longer, another trial call
+   * may run. Default: 30 seconds.
    *
    * If you shorten this time, the change also applies to a circuit that is already open.
    */
@@ -76,8 +76,8 @@ export class CircuitOpen extends Data.TaggedError("CircuitOpen")<{
 ErrorIdentity.share({ CircuitOpen })
 
 /**
- * A circuit that all programs with the same name share. It refuses calls to a service that fails,
- * until one call succeeds again.
+ * A circuit breaker that is shared by all programs that use its name. It refuses calls to a failing
+ * service until a trial call succeeds.
  *
  * **Details**
  *
@@ -153,9 +153,10 @@ const recordMsMax = 250
 /**
  * Runs work under `guard`, which is Effect's breaker. If the caller's signal aborts because of a
  * timeout, this fails the work instead of interrupting it. The breaker ignores interrupted calls,
- * so a service that only hangs would otherwise never open the circuit. The breaker runs in its own
- * fiber, so that a caller who aborts waits at most `recordMsMax`. Recording an outcome can't be
- * interrupted, and may take longer.
+ * so a service that only hangs would otherwise never open the circuit.
+ *
+ * The breaker can't be interrupted while it records an outcome. It therefore runs in its own fiber,
+ * so that a caller who aborts waits at most `recordMsMax`.
  */
 const guarded = <A, E>(
   work: (signal: AbortSignal) => Promise<A> | A,

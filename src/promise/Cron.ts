@@ -16,7 +16,7 @@ import { noticingEnd } from "./RunningWork.ts"
 export interface ScheduledRun extends Locks.HeldLock {
   /** The time for which the run is scheduled. It may start a little later. */
   readonly at: Date
-  /** The number of programs that have started this run, including this one. */
+  /** The number of programs that have started this run, including this program. */
   readonly starts: number
 }
 
@@ -53,7 +53,7 @@ export interface CronPromises {
    * `undefined` if there is no such job.
    */
   readonly start: (name: string, options?: Abortable) => Promise<Date | undefined>
-  /** Lets a job begin no more runs until `resume`. Returns false if there is no such job. */
+  /** Keeps a job from starting new runs until `resume`. Returns false if there is no such job. */
   readonly pause: (name: string, options?: Abortable) => Promise<boolean>
   /** Resumes a paused job. The job's option `missed` limits how many missed runs start late. */
   readonly resume: (name: string, options?: Abortable) => Promise<boolean>

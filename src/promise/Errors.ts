@@ -1,6 +1,7 @@
 /**
- * Prepares errors for programs without Effect: a stack that names the program's call, and a
- * `statusCode`, which Express and Fastify answer with.
+ * Prepares errors for programs without Effect: each error gets a stack that shows the program's
+ * call, and a `statusCode`, which Express and Fastify use as the HTTP status. "The program" is the
+ * user's code that calls Titan.
  */
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
@@ -61,9 +62,9 @@ const ofProgram = new WeakSet<object>()
 /** Marks an error of the program, so that it reaches the caller unchanged. Returns it. */
 export const passOn = <E>(error: E): E => {
   // Don't use `instanceof Error` here. When a job runs again, a failed step throws a copy of its
-  // stored error (`WatchedCopy.ts`). That copy can record `instanceof` tests, to learn whether the
-  // job's handler depends on the error's class. A test here would be mistaken for one in the
-  // handler.
+  // stored error (`WatchedCopy.ts`). Titan may record the `instanceof` tests on that copy, to learn
+  // whether the job's handler depends on the error's class. A test here would be mistaken for a
+  // test in the handler.
   if (types.isNativeError(error)) ofProgram.add(error)
   return error
 }
@@ -86,8 +87,9 @@ export const fromProgram = <A>(call: () => Promise<A> | A): Effect.Effect<A, unk
   })
 
 /**
- * Returns true for one of Titan's own errors, which are both `Error`s and effects. A defect is not
- * an effect, so its stack is never replaced and still shows where the bug is.
+ * Returns true for one of Titan's own errors, which are both `Error`s and effects. An error from a
+ * bug, such as a `TypeError`, is not an effect. So `forCaller` keeps its stack, which shows where
+ * the bug is.
  */
 const isOfTitan = (error: unknown): error is Error =>
   Effect.isEffect(error) && error instanceof Error && !ofProgram.has(error)

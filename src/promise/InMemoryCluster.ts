@@ -1,6 +1,6 @@
 /**
- * The types of `serveInMemory`. They are apart from its code in `testing/InMemory.ts`, so that
- * programs don't need the declarations of the test kit.
+ * The types of `serveInMemory`. They are kept apart from its code (`testing/InMemory.ts`), so that
+ * importing them doesn't pull in the type declarations of Titan's test kit.
  */
 import type { SharedOptions } from "../server/Options.ts"
 import type * as Durations from "../services/options/Durations.ts"
@@ -50,7 +50,7 @@ export interface InMemoryClock {
   /**
    * Moves the clock, and waits for the work that becomes due. Idle time costs nothing.
    *
-   * It is fast while a majority of the servers is up, and none is paused or isolated.
+   * Advancing is fast while a majority of the servers is up, and none is paused or isolated.
    */
   readonly advance: (duration: Durations.Input) => Promise<void>
   /** Waits until the clock has advanced by `duration`. It doesn't move the clock itself. */
@@ -58,7 +58,7 @@ export interface InMemoryClock {
 }
 
 /**
- * The servers of a cluster in memory, and their faults.
+ * Lists the servers of a cluster in memory, and injects faults into them.
  *
  * @category models
  * @since 0.2.0

@@ -5,7 +5,7 @@
 import { constVoid } from "effect/Function"
 import { type CallSite, forCaller } from "./Errors.ts"
 
-/** The values of one iteration. */
+/** Supplies the values of one iteration, and the signal that ends it. */
 export interface Source<A> {
   /** Delivers the values. A call of its `return` must also settle a `next` that is pending. */
   readonly iterator: Promise<AsyncIterator<A>>
@@ -96,9 +96,10 @@ class Iteration<A> implements AsyncIterableIterator<A>, AsyncDisposable {
 }
 
 /**
- * Returns an iterator. `prepare` runs now, and the function that it returns runs at the first
- * `next`. Direct calls of `next` and the first `for await` loop share one iteration. Each further
- * loop calls `prepare` again, and gets an iteration of its own.
+ * Returns an iterator that starts in two stages. `prepare` runs now, for example to fix the
+ * revision at which a watch starts. The function that `prepare` returns opens the source, and runs
+ * at the first `next`. Direct calls of `next` and the first `for await` loop share one iteration.
+ * Each further loop calls `prepare` again, and gets an iteration of its own.
  */
 export const make = <A>(prepare: () => () => Source<A>, site: CallSite): AsyncIterableIterator<A> & AsyncDisposable => {
   const first = new Iteration(prepare(), site)

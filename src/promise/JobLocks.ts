@@ -1,8 +1,8 @@
 /**
- * Tracks the locks and leases that a job's handler holds. When a job has to wait, as in
- * `job.sleep`, it leaves its worker: this run of the handler is abandoned, and a new run starts
- * later. The pending steps of the abandoned run never return, so a lock around them would never be
- * released.
+ * Tracks the locks and leases that a job's handler holds. A *run* is one call of the handler. When
+ * a job has to wait, as in `job.sleep`, it *leaves* its worker: the current run is abandoned, and a
+ * new run starts later. The pending steps of the abandoned run never return, so a lock around them
+ * would never be released.
  *
  * To prevent that, a step refuses to begin under a lock. Code under a lock can still await a step
  * that began elsewhere, so a job also stays in its worker while it holds a lock. `StrandedLocks.ts`
@@ -27,12 +27,12 @@ export interface Part {
    * call one job's code in the context of another job, or of none.
    */
   readonly run?: JobLocks
-  /** The step or clean-up in which this part runs. */
+  /** The step, or the clean-up function from `job.defer`, in which this part runs. */
   readonly within?: StepWork | undefined
   /** True in work that outlasts the job, such as an election. */
   readonly isLasting?: boolean
   readonly held: Set<Hold>
-  /** The locks in `held` that came from `acquire`. */
+  /** The locks in `held` that were taken with `titan.acquire`, and so need an explicit release. */
   readonly acquired?: Set<Hold>
   /** For the work under a lock: the part that has requested the lock. */
   readonly outer?: Part | undefined
@@ -51,7 +51,8 @@ export class JobLocks {
   readonly #fork: (effect: Effect.Effect<void>) => unknown
   /**
    * The locks that this run holds. The value is true if the lock keeps a waiting job in its worker.
-   * It is false for a lock taken inside a step, which only causes a warning after `quietMs`.
+   * It is false for a lock taken inside a step. If the job waits while it holds such a lock, Titan
+   * only warns after `quietMs`.
    */
   readonly #held = new Map<Release, boolean>()
   /**
@@ -108,8 +109,9 @@ export class JobLocks {
     for (const hold of acquired ?? []) {
       hold.isKept = true
       this.#stranded.watch(hold)
-      // If the handler fails, mark the lock as left behind. The next attempt skips the finished
-      // step that took the lock, so that attempt has no `release` function to call.
+      // If the handler fails, mark the lock as left behind. The next attempt can't release the
+      // lock: it skips the finished step that took the lock, and so never gets the `release`
+      // function.
       this.#work?.catch(() => this.#stranded.isLeft.openUnsafe())
     }
     this.#strandedLocks?.noteChange()
@@ -141,8 +143,8 @@ export class JobLocks {
   }
 
   /**
-   * Called when a step begins. Registers the locks that the calling code holds with this job. They
-   * may not be registered yet, if a library ran that code in another job's asynchronous context.
+   * Called when a step begins. Adds the calling code's locks to the locks of this run. They may be
+   * missing if a library ran that code in another job's asynchronous context.
    */
   beginStep(caller: Part | undefined): void {
     for (const { ended } of caller?.held ?? []) this.add(ended, true)
@@ -191,8 +193,9 @@ interface Counted {
 }
 
 /**
- * Registers a lock or lease with the job that a part belongs to. Inside a step, it is registered
- * only if `mayOutlastStep` is true.
+ * Adds a lock or lease to the locks of the part's run, until `end` is called. A lock or lease that
+ * is taken inside a step is added only if `mayOutlastStep` is true. One that is taken in work which
+ * outlasts the job is not added.
  */
 const count = ({ isLasting, run, within }: Part, mayOutlastStep: boolean): Counted => {
   const release = Latch.makeUnsafe()
@@ -225,8 +228,8 @@ export const lasting = <A>(begin: () => A): A => {
 }
 
 /**
- * Runs the work under a lock as a separate part. Steps inside the work are then refused, while
- * steps that run beside it are allowed.
+ * Runs the callback of a lock in a `Part` of its own. Steps that the callback begins are then
+ * refused, while other code of the handler may still begin steps.
  */
 export const holding = async <A>(work: () => Promise<A> | A, controller: AbortController): Promise<A> => {
   const outer = current.getStore()
@@ -261,8 +264,8 @@ export const unlessStranded = <A>(ended: Promise<A>): Promise<A> =>
 /**
  * Registers a lock or lease with the calling code and its job, until it is released or lost. A
  * lease that is taken inside a step is not registered with the job, because the program may keep it
- * on purpose. A lock is registered even there, because a lock that outlasts its step would block
- * the job's next run.
+ * on purpose. A lock is registered even inside a step, because a lock that outlasts its step would
+ * block the job's next run.
  */
 export const counted = async <H extends { readonly signal: AbortSignal; readonly release: () => Promise<void> }>(
   kind: "lock" | "lease",

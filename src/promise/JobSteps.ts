@@ -21,43 +21,48 @@ import { type Attempt, StepHost } from "./StepHost.ts"
 type Json = any
 
 /**
- * The steps of a running job. After a failure or a wait, the work runs from its start again. Calls
- * of `step`, `sleep` and the other methods that have already ended then get their stored results
- * and errors. They are matched by name, and settle in their original order. Results are stored as
- * JSON, so a date becomes text. Take locks and leases inside a step.
+ * The steps of a running job. After a failure or a wait, the job's handler is called again from its
+ * start. Each such call is a *run*. A call of `step`, `sleep` or another method that ended in an
+ * earlier run gets its stored result or error from the job's *history*. These calls are matched by
+ * name, and settle in their original order. Results are stored as JSON, so a date becomes text.
+ * Take locks and leases inside a step.
  *
  * **Details**
  *
  * Each call needs a name of its own, except that `sleep`, `waitFor` and a failed step can repeat a
- * name. A job leaves its worker once all of its unfinished calls are waiting. A negative or past
- * time is due at once. In a race between calls, the one whose event came first wins, even if no
- * worker ran at that time.
+ * name. Once all unfinished calls are waiting, the job *leaves* its worker: the run ends, and the
+ * worker is free for another job. A wait for a negative duration or a past date is due at once. In
+ * a race between calls, the winner is the call whose event, such as a message or a timeout, came
+ * first, even if no worker ran at that time.
  *
  * When the handler runs again, `job.log` drops the lines that earlier runs have written outside of
  * steps. A new attempt can still repeat some lines. A worker caches 32 MiB of step histories, and
  * reads only their new records.
  *
  * Code outside of steps keeps running after the job has left its worker, and `job.signal` does not
- * abort. If that code returns or reaches a step, Titan logs a warning and wakes the job. Later runs
- * of the job then give such code more time before they leave the worker. If the program has stopped
- * before that code gets so far, the job stays delayed until the wait ends or you `retry` it.
+ * abort. If that code returns or reaches a step, Titan logs a warning and wakes the job. In later
+ * runs, the job then stays in its worker longer, so that such code can finish. If the program has
+ * stopped before that code gets so far, the job stays delayed until the wait ends or you `retry`
+ * it.
  *
  * If a step fails and is never awaited, Titan logs a warning instead of causing an unhandled
- * rejection. If the job's history doesn't fit the handler's code, the run is stuck: `job.signal`
- * aborts, the run's steps reject, and no step in `catch` runs.
+ * rejection. If the job's history doesn't fit the handler's code, for example after a change of
+ * that code, the run is *stuck*: `job.signal` aborts, the run's steps reject, and no step in
+ * `catch` runs.
  *
  * **Pauses of steps**
  *
- * If a job left its worker in the middle of a step, your concurrency limiter around that step would
- * never get its slot back. So during a step's backoff or `RetryLater`, the job pauses in its worker
- * and stays `running`. This applies to pauses of up to five minutes, within the first half of
- * `timeLimit`. The job still counts for its group and for `totalConcurrency`. A limiter does lose
- * its slot if it surrounds a wait, or a step whose result can't be stored.
+ * Your code may wrap a step in a concurrency limiter, such as `p-limit`. If the job left its worker
+ * in the middle of that step, the limiter would never get its slot back. So during a step's backoff
+ * or `RetryLater`, the job pauses in its worker and stays `running`. This applies to pauses of up
+ * to five minutes, within the first half of `timeLimit`. A pausing job still counts against the
+ * limit of its group and against `totalConcurrency`. A limiter does lose its slot if it surrounds a
+ * wait, or a step whose result can't be stored.
  *
- * The worker takes other jobs meanwhile, and runs the steps of at most `concurrency` jobs at once.
- * Code outside of steps can overlap beyond that. A step that is due goes before new jobs. A job
- * that waits for your limiter, or that pauses inside another step, does not free its slot for
- * another job.
+ * While a job pauses, the worker takes other jobs. It runs the steps of at most `concurrency` jobs
+ * at once. That limit does not apply to code outside of steps. A step that is due goes before new
+ * jobs. A job that waits for your limiter, or that pauses inside another step, still takes one of
+ * the worker's `concurrency` slots.
  *
  * A job leaves its worker without using up an attempt in these cases:
  *
@@ -73,15 +78,17 @@ type Json = any
  * If a step or a wait begins under a lock or lease, the job fails. While the handler holds a lock,
  * a waiting job stays in its worker.
  *
- * After a wait, there may be no code left that releases a lock. This happens if a step has kept a
- * lock from `acquire`, or if the lock's holder awaits a step that never returns. The second case
- * also applies to leaderships, permits and leases. When the job ends, the holding program waits for
- * the steps of that run, and aborts the lock's `signal`. It releases the lock 5 seconds later. No
- * `catch` or `finally` runs, so other work under that lock must stop at the abort.
+ * After a wait, there may be no code left that releases a lock. This happens if a step has taken a
+ * lock with `acquire` and ended without releasing it, or if the lock's holder awaits a step that
+ * never returns. The second case also applies to leaderships, permits and leases. When the job
+ * ends, the program that holds such a lock waits for the steps of the run that took it, and aborts
+ * the lock's `signal`. It releases the lock 5 seconds later. No `catch` or `finally` runs, so other
+ * work under that lock must stop at the abort.
  *
  * Don't await an earlier step under a lock. If you do so through an `async` function or
  * `Promise.all` that began outside the lock, Titan can't tell that from slow work, and the lock
- * stays. A lease that a step has kept belongs to the program.
+ * stays held. If a step takes a lease and ends without releasing it, Titan leaves the release to
+ * your program.
  *
  * @category models
  * @since 0.2.0
@@ -91,8 +98,9 @@ export interface Steps {
    * Runs `work` unless an earlier attempt has finished it. An interrupted step runs again with the
    * same `key`, which other systems can use for idempotency.
    *
-   * A step can contain steps, which retry with its options, but no waits. A result that can't be
-   * stored, such as a `Response`, `Map` or `bigint`, fails the job without reaching `catch`.
+   * A step can contain other steps, but no waits. The inner steps retry with the outer step's
+   * options. A result that can't be stored, such as a `Response`, `Map` or `bigint`, fails the job
+   * without reaching `catch`.
    */
   readonly step: <A>(
     name: string,
@@ -129,9 +137,11 @@ export interface Steps {
    * Adds child jobs once, and waits for them as `sleep` waits. Returns their results in the order
    * of `children`.
    *
-   * Children without `queue` run this handler. A failed child affects only this call, which fails
-   * with `onChildFailure: "fail"`. By default, `run` and the job's `error` report the child once
-   * the job waits for nothing else. A job that completes removes its failed and waiting children.
+   * Children without `queue` run this handler. A failed child affects only this call, and not the
+   * whole job. With `onChildFailure: "fail"`, the call fails. By default, the call keeps waiting
+   * until the child is retried or removed. Once the job waits for nothing else, `queue.run` and the
+   * job's field `error` report the child's failure. A job that completes removes its failed and
+   * waiting children.
    */
   readonly waitForChildren: (
     name: string,

@@ -54,9 +54,9 @@ export interface HeldLock {
   /** A condition for transactions that is true while the lock is held. */
   readonly isHeld: Txn.Condition
   /**
-   * Aborts when the work must end, which is one grace period before others can get the lock. The
-   * reason is a `LockLost`, a `Closed` if this client is closed, or the reason of the caller's own
-   * signal.
+   * Aborts when the work must end. If the lock's lease can't be renewed, the abort comes the time
+   * `grace` (an option of the lock) before others can get the lock. The reason is a `LockLost`, a
+   * `Closed` if this client is closed, or the reason of the caller's own signal.
    */
   readonly signal: AbortSignal
   /** Returns the milliseconds until others may get the lock if its lease is not renewed again. */
@@ -98,9 +98,8 @@ type Work<A> = (lock: HeldLock) => Promise<A> | A
  */
 export interface PromiseLocks {
   /**
-   * Waits for a lock, and runs work that no other program does at the same time. With several
-   * names, it holds all of these locks. Callers that list the same names in another order cause no
-   * deadlock.
+   * Waits for a lock, and runs `work` while holding it. With several names, it holds all of these
+   * locks. Callers that list the same names in another order cause no deadlock.
    */
   readonly lock: <A>(name: string | ReadonlyArray<string>, work: Work<A>, options?: WorkOptions) => Promise<A>
   /**
@@ -123,8 +122,8 @@ export interface PromiseLocks {
   /**
    * Runs work on one of the programs that call this with the same name. Another program takes over
    * if the work ends or its program dies. After a loss of the leadership, this program enters the
-   * election again. The `signal` of the work aborts as soon as `close` is called, and the work has
-   * `finishWithin` to end.
+   * election again. The `signal` of the work aborts as soon as `close` is called, and the work then
+   * has the time `finishWithin`, an option of `close`, to end.
    */
   readonly elect: <A>(name: string, work: Work<A>, options?: WorkOptions) => Promise<A>
   /** Returns the present leader. */
@@ -164,7 +163,10 @@ const withWork = (store: Service, work: unknown) => <A, E>(effect: Effect.Effect
 /** Returns the `LockLost` error if the lock is already lost, and otherwise nothing. */
 const awaitLoss = ({ lost }: Held) => Effect.raceFirst(Effect.flip(lost), Effect.void)
 
-/** Runs the work, aborts it when the effect is interrupted, and waits for its end. */
+/**
+ * Runs `work` under the lock `held`. If the returned effect is interrupted, it aborts the work's
+ * signal, and waits for the work to end.
+ */
 export const running = <A>(
   held: Held,
   work: Work<A>,

@@ -45,8 +45,8 @@ export type Json = any
 export interface QueueOptions<A = Json> extends Jobs.QueueDefaults {
   /**
    * Checks the jobs: a schema of zod, valibot or another library with Standard Schema, or a
-   * function that parses a value. `add` rejects a payload that fails the check, and a worker leaves
-   * such a job to other workers.
+   * function that parses a value. `add` rejects a payload that fails the check, and a worker whose
+   * schema refuses a stored payload leaves that job to other workers.
    */
   readonly schema?: Given<A, A>
 }
@@ -61,8 +61,8 @@ export interface QueueOptions<A = Json> extends Jobs.QueueDefaults {
  * A promise can't be interrupted. The work has to stop by itself when `signal` aborts: pass it on
  * to `fetch`, for example, and check `signal.aborted` in loops. One second after the abort, the
  * queue treats the attempt as ended, so work that still goes on can overlap with the next attempt.
- * If the worker stops, work that returns in that second completes its job, unless it has read
- * `signal`.
+ * If the abort comes because the worker stops, work that returns within that second still completes
+ * its job. The exception is work that has accessed `signal`, because it may have returned early.
  *
  * @category models
  * @since 0.2.0
@@ -102,9 +102,9 @@ export interface JobWithSteps extends RunningJob, Steps {}
  */
 export interface DurableJob extends JobWithSteps {
   /**
-   * Calls `cleanUp` when this run ends for any reason, including a wait. Clean-ups run after the
-   * running steps have ended, in reverse order of their `defer` calls. A clean-up can't begin
-   * steps, and its errors are logged.
+   * Calls `cleanUp` when this run of the handler ends for any reason, including a wait such as
+   * `job.sleep`. Clean-ups run after the running steps have ended, in reverse order of their
+   * `defer` calls. A clean-up can't begin steps, and its errors are logged.
    *
    * Each clean-up has 30 seconds, or 5 while the worker stops.
    */
@@ -186,13 +186,14 @@ export interface Queue<A = Json, B = Json> {
     options?: Omit<JobQueue.WorkOptions, "finishWithin"> & Abortable
   ) => Promise<void>
   /**
-   * Runs jobs that have steps, like `work`. A step retries in place, and its stored outcome never
-   * changes. A job whose history does not fit the handler waits for a worker with other code.
+   * Like `work`, for jobs that have steps. A failed step retries by itself, and only its last error
+   * reaches the handler. A step's stored outcome never changes. If the stored steps of a job don't
+   * match the calls that the handler makes, the job waits for a worker with other code.
    *
-   * `timeLimit` and `limit` apply to each run. If the worker dies or a run reaches `timeLimit`,
-   * that uses up an attempt of the job, but no error is stored for the interrupted step. A failed
-   * attempt waits for its running steps up to `timeLimit`, and aborts `job.signal` after 30
-   * seconds.
+   * `timeLimit` and the rate limit `limit` apply to each run, which is one call of the handler. If
+   * the worker dies or a run reaches `timeLimit`, that uses up an attempt of the job, but no error
+   * is stored for the interrupted step. If an attempt fails while steps still run, the worker waits
+   * for them up to `timeLimit`, and aborts `job.signal` after 30 seconds.
    *
    * @since 0.4.0
    */
@@ -248,8 +249,9 @@ export interface Queue<A = Json, B = Json> {
    * Runs an ended job again, or runs a delayed job now. Refuses a completed workflow.
    *
    * An ended job gets all of its attempts anew, and a delayed job keeps its count of attempts. A
-   * wait in a step is not shortened. A completed job loses its log and messages. If the job has
-   * added a child with an `id`, remove that child first, or the job can't add it again.
+   * wait such as `job.sleep` is not shortened. A completed job loses its log and messages. If the
+   * handler adds a child with a fixed `id`, remove the existing child before the retry, or the
+   * handler can't add it again.
    */
   readonly retry: (id: string, options?: Abortable) => Promise<void>
   /**
@@ -270,21 +272,21 @@ export interface Queue<A = Json, B = Json> {
   /**
    * Removes the jobs that wait or are delayed. Returns their number.
    *
-   * Also removes jobs that wait in a step. Jobs that are added meanwhile stay.
+   * Also removes jobs that wait in a call such as `job.sleep`. Jobs that are added meanwhile stay.
    */
   readonly drain: (options?: Abortable) => Promise<number>
   /**
    * Removes all jobs, records, logs and schedules, and ends a pause. Returns the number of jobs.
    *
-   * Pauses the queue while it works, and keeps jobs that are added meanwhile. Repeat the call after
-   * an error.
+   * Pauses the queue during the deletion, and keeps jobs that are added meanwhile. Repeat the call
+   * after an error.
    */
   readonly delete: (options?: JobQueue.DeleteOptions & Abortable) => Promise<number>
   readonly counts: (options?: Abortable) => Promise<JobQueue.Counts>
-  /** Lets no more jobs begin. Those that run go on. */
+  /** Keeps new jobs from starting until `resume`. Running jobs continue. */
   readonly pause: (options?: Abortable) => Promise<void>
   readonly resume: (options?: Abortable) => Promise<void>
-  /** Delivers what happens to jobs from now on. */
+  /** Delivers the events of this queue's jobs, from this call on. */
   readonly events: (options?: Abortable) => AsyncIterableIterator<JobQueue.JobEvent>
 }
 
@@ -356,8 +358,9 @@ const attempting = <A, B>(
       if (suspension === undefined) {
         return { reason: stopping.aborted ? stopping.reason : ownReason(), isPatient: false }
       }
-      // If `isPostponed`, the job has left its worker because the store is full. Abort the steps
-      // that are still running, because the next run repeats them.
+      // If `isPostponed`, the worker has given up this run because the store is full, and the job
+      // runs again later. Abort the steps that are still running, because the next run repeats
+      // them.
       if (isPostponed) controller.abort(new DOMException("the job has left until the store has room", "AbortError"))
       return { afterwards: isPostponed ? Effect.void : wentOn }
     })

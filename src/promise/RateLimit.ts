@@ -55,7 +55,7 @@ export interface RateLimitResult {
 }
 
 /**
- * A limit that all programs with the same name share.
+ * A rate limit that is shared by all programs that use its name.
  *
  * **Details**
  *
@@ -136,7 +136,10 @@ const consume = (limiter: RateLimiter.RateLimiter, options: RateLimitOptions, ke
         : Effect.fail(EffectServices.storeError(reason)))
   )
 
-/** `wait` asks again after at most this time, because another program may have reset the key. */
+/**
+ * `wait` retries a refused call after at most this time, because another program may have reset the
+ * key.
+ */
 const askMs = 10_000
 
 const endlessWait = ({ limit }: RateLimitOptions, cost: number): string | undefined =>

@@ -1,4 +1,8 @@
-/** Runs the operations of the store as promises and async iterables. */
+/**
+ * Runs the operations of the store as promises and async iterables. A parameter `ask` builds the
+ * effect or stream of one operation. *Work* is a long-running operation, such as a callback under a
+ * lock or a queue worker, which `close` has to wait for or abort.
+ */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -319,16 +323,16 @@ export const make = (runtime: Runtime, runOutside: RunOutside = Effect.runPromis
 }
 
 /**
- * Makes an operation for `run` whose only option is `signal`, and refuses all others. Wrap every
- * operation that reads no options in it, so that a wrong option is not silently ignored. `what`
- * names the operation in the error message.
+ * Wraps an operation for `run`, so that it refuses every option except `signal`. Use this for every
+ * operation that reads no options, so that a wrong option is not silently ignored. `what` names the
+ * operation in the error message.
  */
 export const onlySignal =
   <A, E>(ask: (store: Store) => Effect.Effect<A, E>, what: string) =>
   (store: Store, others: object | undefined): Effect.Effect<A, E | Malformed> =>
     Effect.andThen(refuseIf(others === undefined ? undefined : signalOnlyProblem(others, what)), ask(store))
 
-/** Makes a stream for `iterate` whose only option is `signal`, and refuses all others. */
+/** Like `onlySignal`, for a stream that is passed to `iterate`. */
 export const streamWithOnlySignal =
   <A, E>(ask: (store: Store, from: number | undefined) => Stream.Stream<A, E>, what: string) =>
   (store: Store, others: object | undefined, from?: number): Stream.Stream<A, E | Malformed> =>
@@ -337,7 +341,10 @@ export const streamWithOnlySignal =
 const signalOnlyProblem = (others: object, what: string): string | undefined =>
   Arguments.options(others) ?? KnownOptions.problem<Abortable>(others, { signal: true }, what)
 
-/** Runs an effect. If it was interrupted, rejects with the reason of the caller's signal. */
+/**
+ * Runs an effect as a promise. If the effect is interrupted, rejects with the reason of the
+ * caller's `signal` if that has aborted, and otherwise with `Closed`.
+ */
 const settle = async <A, E>(
   runtime: Runtime,
   ask: (store: Store) => Effect.Effect<A, E>,
@@ -356,7 +363,7 @@ const settle = async <A, E>(
   throw signal?.aborted === true ? signal.reason : forCaller(new Closed({ outcome: "unknown" }), site)
 }
 
-/** The way in which interrupted work ends. */
+/** Tells `untilSettled` how to stop a promise's work when the effect around it is interrupted. */
 export interface Ending {
   /** The reason with which the work's signal is aborted. */
   readonly reason: unknown
@@ -367,7 +374,7 @@ export interface Ending {
   readonly isPatient: boolean
 }
 
-/** Returns the same reason as `AbortSignal.timeout`. */
+/** Returns a `TimeoutError`, the kind of abort reason that `AbortSignal.timeout` uses. */
 export const timeLimitReached = () => new DOMException("the work has reached its time limit", "TimeoutError")
 
 /**

@@ -1,5 +1,6 @@
 /**
- * Keeps account of the work that a promise client runs, so that `close` can wait for it and end it.
+ * Tracks the long-running work of a `TitanClient`, such as callbacks under locks and queue workers,
+ * so that the client's `close` can wait for that work and abort it.
  */
 import * as Deferred from "effect/Deferred"
 import * as Duration from "effect/Duration"
@@ -38,7 +39,7 @@ export class RunningWork {
   readonly #abandoned = Deferred.makeUnsafe<void>()
   /**
    * Set in the asynchronous context of running work. Code in that context may begin more work while
-   * the client closes, because the outer work can't finish without it.
+   * the client closes, because the outer work may need the inner work in order to finish.
    */
   readonly #inside = new AsyncLocalStorage<true>()
   readonly #running = new Map<Promise<unknown>, Work>()
@@ -73,9 +74,9 @@ export class RunningWork {
     const request = isInner && work.isLasting !== true ? Effect.never : this.#stopRequest.await
     const controller = new AbortController()
     const onAbort = () => {
-      // An elected leader may pass its signal to a queue worker. That signal aborts as soon as
-      // `close` is called. Don't pass such an abort on, because the worker must still let its
-      // running jobs finish.
+      // The callback of `titan.elect` may pass its signal to a queue worker. That signal aborts as
+      // soon as `close` is called. Don't pass such an abort on, because the worker must still let
+      // its running jobs finish.
       const isStopRequest = work.isLasting === true && given?.reason === this.stopping.reason
       if (!isStopRequest) controller.abort(given?.reason)
     }
@@ -133,8 +134,9 @@ export class RunningWork {
 }
 
 /**
- * Runs work, and calls `finish` if the work has certainly run to completion. If the work has read
- * its signal and the signal has aborted, it may have returned early, so `finish` is not called.
+ * Runs work, and calls `finish` if the work has certainly run to completion. Work that has accessed
+ * the property `signal` may have returned early because of an abort. So if that signal has aborted,
+ * `finish` is not called. `mayBeCut` tests for this case.
  */
 export const noticingEnd = async <G extends { readonly signal: AbortSignal }, A>(
   given: G,

@@ -172,7 +172,10 @@ const commandProblem = (options: object): string | undefined => {
   return name && `${name}: only the command titan serve has this; in a program, give the settings as options`
 }
 
-/** Loads the exporter of traces only for a server that has a collector. */
+/**
+ * Returns the layer that exports traces to `endpoint`. Its code is imported dynamically, because
+ * only a server with `otlpEndpoint` needs it.
+ */
 const tracing = async (id: string, endpoint: string): Promise<Layer.Layer<never, SettingsError>> => {
   const Tracing = await import("../server/telemetry/Tracing.ts")
   const url = Option.some(String(endpoint))

@@ -1,4 +1,7 @@
-/** The state machines beside the store, for programs without Effect. */
+/**
+ * Clients of the user's own state machines, which the servers run beside the key-value store. This
+ * API is for programs without Effect.
+ */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import type * as ManagedRuntime from "effect/ManagedRuntime"
@@ -16,16 +19,20 @@ import { forCaller } from "./Errors.ts"
 import { type Abortable, onlySignal, type Promises, streamWithOnlySignal } from "./Runner.ts"
 
 /**
- * Commands and questions to one state machine of the servers.
+ * A client that sends commands and queries to one state machine that the servers run.
  *
  * @category models
  * @since 0.2.0
  */
 export interface MachineClient<M extends PlainMachine.PlainMachine = PlainMachine.PlainMachine> {
-  /** Resolves with the result of `apply` once a majority of the servers has the command. */
+  /**
+   * Resolves with the result of the machine's `apply` once a majority of the servers has the
+   * command.
+   */
   readonly propose: (command: PlainMachine.Command<M>, options?: Abortable) => Promise<PlainMachine.Result<M>>
   /**
-   * Resolves with the answer of `query`. The answer reflects every command that resolved before.
+   * Resolves with the answer of the machine's `query`. The answer reflects every `propose` that
+   * resolved before this call.
    */
   readonly read: (
     question?: PlainMachine.Question<M>,
@@ -40,23 +47,24 @@ export interface MachineClient<M extends PlainMachine.PlainMachine = PlainMachin
     options?: Abortable
   ) => Promise<Positioned<PlainMachine.Answer<M>>>
   /**
-   * Delivers the present answer of `query`, and then changed ones. It never delivers an older
-   * answer after a newer one.
+   * Delivers the present answer of the machine's `query`, and then new answers as it changes. It
+   * never delivers an older answer after a newer one.
    */
   readonly watch: (
     question?: PlainMachine.Question<M>,
     options?: Abortable
   ) => AsyncIterableIterator<PlainMachine.Answer<M>>
   /**
-   * Delivers the events from this call on, or after `after`. If events would be missing, the
-   * iterator rejects instead of skipping them.
+   * Delivers the machine's events from this call on, or those after the position `options.after`.
+   * If events would be missing, the iterator rejects instead of skipping them.
    */
   readonly events: (options?: EventOptions & Abortable) => AsyncIterableIterator<Emitted<PlainMachine.Event<M>>>
 }
 
 /**
- * Makes `propose` wait until subscriptions that were begun before it have their start position.
- * Otherwise, they could miss the events of that command.
+ * Makes `propose` wait until earlier calls of `events` have read the position at which their
+ * subscriptions start. Otherwise, those subscriptions could miss the events of the proposed
+ * command.
  */
 const withStarts = <M extends PlainMachine.PlainMachine>(
   machine: ReturnType<typeof PlainMachine.on<M, ProposeError, ReadError>>,

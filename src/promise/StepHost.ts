@@ -28,7 +28,10 @@ export interface Attempt {
    * may have returned early.
    */
   readonly mayBeCut: () => boolean
-  /** Returns the reason of the aborted signal, and notes that the work has seen it. */
+  /**
+   * Returns the reason of the aborted signal, by reading the handler's `job.signal`. That read
+   * makes `mayBeCut` return true.
+   */
   readonly readReason: () => unknown
 }
 
@@ -53,9 +56,10 @@ const afterMicrotasks = (go: () => void): void =>
 const settle = Effect.callback<void>((resume) => afterMicrotasks(() => resume(Effect.yieldNow)))
 
 /**
- * Marks the promises that a run settles in this tick as handled. A handler that has ended no longer
- * awaits the async functions that it called. Rejecting their steps would otherwise cause an
- * unhandled rejection, which ends the process.
+ * Marks as handled every promise that the code of `run` settles in this tick. Call it before
+ * rejecting the steps of a run that has ended. Such a step may be inside an async function that the
+ * handler no longer awaits. That function's promise would then reject unhandled, which ends the
+ * process.
  */
 const handleRejections = (run: JobLocks): void => {
   const settled: Array<Promise<unknown>> = []
@@ -78,8 +82,8 @@ export class StepHost implements Host {
   readonly #attempt: Attempt
   readonly #ignored = new Map<object, unknown>()
   /**
-   * The `reject` functions of calls that the run has ended without settling. A step that still runs
-   * may be awaiting one of these calls.
+   * The `reject` functions of steps and waits whose promises were left pending when the run ended.
+   * A step that still runs may be awaiting one of these calls.
    */
   readonly #abandoned: Array<(error: unknown) => void> = []
   /**
@@ -135,9 +139,10 @@ export class StepHost implements Host {
   }
 
   /**
-   * Rejects a step of a run that has ended or is cut off. If its promise never settled, a
-   * concurrency limiter in the program would lose a slot. Running steps first get time to store
-   * their outcomes, but not for ever, because one of them may be awaiting this step.
+   * Rejects a step of a run that has ended or is cut off (`#isCutOff`). If the step's promise never
+   * settled, a concurrency limiter that the user has put around the step would lose a slot. Running
+   * steps first get time to store their outcomes, but not for ever, because one of them may be
+   * awaiting this step.
    */
   #refuse(reject: (error: unknown) => void): Effect.Effect<void> {
     if (this.#refusalsLeft-- <= 0) return Effect.void
@@ -175,8 +180,9 @@ export class StepHost implements Host {
       }
       if (signal.aborted && !steps.hasFailed && !this.#isCutOff) return reject(readReason())
       if (caller?.run === locks && caller.held.size > 0) {
-        // Rejecting ends the work under the lock, which releases it. In a workflow, `refuse` has
-        // already ended the attempt by then, so a `catch` in the handler can't run further steps.
+        // Rejecting ends the work under the lock, which releases it. In a workflow, `steps.refuse`
+        // has ended the attempt before that rejection, so a `catch` in the handler can't run
+        // further steps.
         const problem = `a job can't begin a step or a wait while it ${lockAdvice}`
         const refusing = fork(Effect.provideService(steps.refuse(problem), Within, caller.within))
         return void refusing.addObserver(() => reject(new Unrecoverable(problem)))

@@ -1,6 +1,7 @@
 /**
- * The promise of a step, or one that is derived from it. It reports to a `Watcher` when code awaits
- * it. Its rejection never ends the process, because the handler may await it later.
+ * A `StepPromise` is the promise that a job's step returns, or one derived from it with `then`. It
+ * tells a `Watcher` when code awaits it. Its rejection never counts as unhandled, because the job's
+ * handler may await the promise later.
  */
 
 export interface Watcher {

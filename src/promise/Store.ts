@@ -44,7 +44,8 @@ export interface PromiseStore {
     options?: PutOptions & Abortable
   ) => Promise<{ readonly revision: number }>
   /**
-   * Writes a value as JSON, such as an object or a number. `get` returns it with the method `json`.
+   * Writes a value as JSON, such as an object or a number. To read it, call `json()` on the result
+   * of `get`.
    */
   readonly putJson: (
     key: string,
@@ -89,10 +90,10 @@ export interface PromiseStore {
    * closed meanwhile, the loop throws `Closed`.
    *
    * To feed an `EventSource`, send each change's `position` as its id, and pass the header
-   * `Last-Event-ID` as `after`. A browser that reconnects then misses nothing, even at another
-   * process. After the error `Compacted`, the browser must read the keys again. Call `return()`
-   * when the response closes. Abort `signal` at SIGTERM, because `server.close` waits for all open
-   * responses.
+   * `Last-Event-ID` as `after`. A browser that reconnects then misses nothing, even if it reaches
+   * another process of your program. After the error `Compacted`, the browser must read the keys
+   * again. Call `return()` when the response closes. Abort `signal` at SIGTERM, because
+   * `server.close` waits for all open responses.
    */
   readonly watch: (keys: KeyRange, options?: WatchOptions & Abortable) => AsyncIterableIterator<Change>
   /** Like `watch`, with all changes of one revision together. */
@@ -116,9 +117,9 @@ export interface PromiseStore {
   readonly compact: (revision?: number, options?: Abortable) => Promise<{ readonly revision: number }>
   readonly describe: (options?: Abortable) => Promise<Description>
   /**
-   * Returns the cluster's timeline, which gets a new id whenever the cluster is created, restored
-   * or recovered. Returns `undefined` until all servers run a version of Titan that supports
-   * timelines.
+   * Returns the cluster's timeline, which identifies one unbroken history of revisions. A timeline
+   * with a new id begins whenever the cluster is created, restored or recovered. Returns
+   * `undefined` until all servers run a version of Titan that supports timelines.
    */
   readonly timeline: (options?: Abortable) => Promise<Timeline | undefined>
   /**

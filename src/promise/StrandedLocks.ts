@@ -10,15 +10,15 @@
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 
-/** A call of a step or wait. */
+/** A call of a step, such as `job.step`, or of a wait, such as `job.sleep`. */
 export interface Call {
   /** True once its promise is resolved or rejected. */
   readonly isSettled: boolean
 }
 
-/** A lock, a lease or the work of a step, from its beginning to its end. */
+/** Running code that may get blocked on a call: the holder of a lock or lease, or a step. */
 export interface Activity {
-  /** The calls that its code has awaited. */
+  /** The calls that this code has awaited. */
   readonly awaited: Set<Call>
 }
 
@@ -66,8 +66,8 @@ export class StrandedLocks {
   }
 
   /**
-   * Watches a lock until its holder releases it. If the job has ended and the lock is stranded,
-   * releases it instead.
+   * Watches a lock until its holder releases it. If the job ends and the lock is stranded, this
+   * class releases the lock itself.
    */
   watch(hold: Hold): void {
     if (this.#watched.has(hold)) return
@@ -113,8 +113,8 @@ export class StrandedLocks {
 }
 
 /**
- * The error with which the effect that holds a stranded lock is ended, so that the lock is released
- * although its work has not ended.
+ * An internal error that fails the effect which holds a stranded lock. That failure releases the
+ * lock, although the user's callback under the lock has not returned.
  */
 export class Stranded {
   /**

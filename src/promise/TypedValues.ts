@@ -110,7 +110,10 @@ const parserOf = <In, Out>(given: Given<In, Out>): (value: unknown) => Out | Pro
   )
 }
 
-/** Returns the format of a schema. A value is stored as it is given, and converted when read. */
+/**
+ * Returns the functions that encode and decode a schema's values as JSON. A value is stored as it
+ * is given. The schema's conversions apply when it is read.
+ */
 export const formatOf = <In, Out>(given: Given<In, Out>): TypedValues.Format<In, Out> => {
   const parse = parserOf(given)
   const decode = (text: string) => Effect.tryPromise({ try: async () => parse(JSON.parse(text)), catch: problemOf })

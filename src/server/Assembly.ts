@@ -65,7 +65,10 @@ export const commandBytes = (
     catch: (error) => invalid(messageOf(error))
   })
 
-/** Returns the reason why the server can't have these databases beside its own machines. */
+/**
+ * Returns why the server can't run the SQL databases `names` beside the user's state machines, or
+ * `undefined` if it can. "NoStore" means that one such machine replaces the key-value store.
+ */
 export const databasesProblem = (names: ReadonlyArray<string>, machines: Machines | "NoStore"): string | undefined => {
   if (machines === "NoStore") {
     return names.length === 0

@@ -1,8 +1,8 @@
 /**
  * Stores the name of the cluster (`--cluster`) that a data directory belongs to, in the file
  * `cluster` beside the log: JSON, `{"version":1,"name":"orders"}`. The log itself has only the
- * cluster id, a hash of the name and the first list of servers. Directories of older versions, and
- * restored or recovered ones, have no such file.
+ * cluster id, which is a hash of both the name and the first list of servers. The file is missing
+ * in directories that an older version of Titan wrote, and in restored or recovered directories.
  */
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"

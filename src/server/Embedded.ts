@@ -1,4 +1,7 @@
-/** Builds the server of a program from its options: its node, its clients and its routes. */
+/**
+ * Builds a server that is embedded in a user's program: the Raft node, the clients that the program
+ * uses, and the HTTP routes.
+ */
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import type { ServeError } from "effect/http/HttpServerError"
@@ -56,9 +59,9 @@ export interface Settings extends Pick<Options.Options, "token"> {
 }
 
 /**
- * Fails if the program has no token, although the cluster has tokens and other servers. The program
- * needs one to call the leader while this server is not a voter, or while the leader runs an
- * earlier version of Titan.
+ * Fails if the program has no token, although the cluster requires tokens and has more than one
+ * server. The program needs a token to call the leader while this server is not a voter, or while
+ * the leader runs an earlier version of Titan.
  */
 const checkToken = ({ cluster, values: { tokens } }: Startup.Checked, token: Settings["token"]) => {
   const hasOthers = cluster.begins._tag === "Join" || cluster.urls.size > 1

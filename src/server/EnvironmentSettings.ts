@@ -1,4 +1,7 @@
-/** Reads the settings of a server from `Config`, by default from the variables of `titan serve`. */
+/**
+ * Reads the settings of a server from `Config`, by default from the environment variables that
+ * `titan serve` reads.
+ */
 import * as Config from "effect/Config"
 import { SourceError } from "effect/ConfigProvider"
 import * as Effect from "effect/Effect"

@@ -36,7 +36,10 @@ export interface Options {
    * the server crashed, the commands of its last second may be missing.
    */
   readonly directory?: string | undefined
-  /** The first and the last index. By default, the replay covers all that the source has. */
+  /**
+   * The first and the last log index to replay. By default, the replay covers all entries of the
+   * source.
+   */
   readonly from?: LogIndex | undefined
   readonly to?: LogIndex | undefined
   /**
@@ -92,20 +95,24 @@ export interface Change<S> {
 }
 
 /**
- * A command of a client or a timer.
+ * A step in which the machine ran a command, which a client sent or a timer fired.
  *
  * @category models
  * @since 0.6.0
  */
 export interface Command<S, C extends Procedure, E = unknown> extends Change<S> {
   readonly _tag: "Command" | "Timer"
-  /** The command, converted to the newest version unless `convert` throws. */
+  /**
+   * The command, converted to the machine's newest version. It stays unconverted if the machine's
+   * `convert` function throws.
+   */
   readonly command: Request<C>
   /**
-   * The result, as `version` defines it. It is `undefined` if the handler threw; see `exception`.
+   * The result, in the form of the machine version that ran this step (`version`). It is
+   * `undefined` if the handler threw; see `exception`.
    */
   readonly result: Outcome<C> | undefined
-  /** The events, as `version` defines them. They are not converted. */
+  /** The events, in the form of `version`. They are not converted to the newest version. */
   readonly events: ReadonlyArray<E>
   readonly exception?: string
   /**
@@ -125,7 +132,7 @@ export interface Command<S, C extends Procedure, E = unknown> extends Change<S> 
 }
 
 /**
- * A switch to the next version.
+ * A step in which the machine switched to its next version.
  *
  * @category models
  * @since 0.6.0
@@ -215,23 +222,24 @@ const explained = (
 }
 
 /**
- * A machine that can't go on throws one of these errors as a defect, which stops a server. A replay
- * turns the defect into an ordinary failure.
+ * Returns true for the errors that a machine throws as defects when it can't continue, for example
+ * at an unreadable command. Such a defect stops a server, but a replay turns it into an ordinary
+ * failure.
  */
 const isRefusal = (defect: unknown): defect is CommandUnreadable | HistoryError | StorageError =>
   [CommandUnreadable, HistoryError, StorageError].some((kind) => defect instanceof kind)
 
 /**
- * Streams each command of a machine with its result, and the states before and after it. A repeated
- * command appears once. The replay only reads its source, and needs none of the cluster's other
- * state machines.
+ * Streams each command of a machine with its result, and the states before and after it. A command
+ * that a client sent again as a retry appears only once. The replay only reads its source, and
+ * needs none of the cluster's other state machines.
  *
  * **Details**
  *
  * Pass the implementation that the servers ran, including every version that was in use between
  * `from` and `to`. Before it emits a step, the replay runs ahead to the next snapshot or checksum,
- * and fails if the state, a kept reply or a kept event differs. Each step says which of its parts
- * these records verify.
+ * and compares itself with that record. It fails if the state differs, or a reply or event that the
+ * servers have kept. The `…Verified` flags of each step say which of its parts were verified.
  *
  * **Example** (The first command that overdrew an account)
  *

@@ -24,15 +24,17 @@ import * as SettingNames from "./settings/SettingNames.ts"
 import type { Description } from "./start/Startup.ts"
 
 /**
- * The options that `Options` declares itself, because they take other types than their flags do.
+ * The options that `Options` declares itself instead of inheriting them from the flags of
+ * `titan serve`, because their types differ from those of the flags.
  */
 type WithOtherTypes = "peers" | "databases" | "backupEvery" | "archive" | "archiveKeep" | "replaceAfter"
 
 /**
  * The options of a server. Only `id`, `directory`, and either `peers` or `join` are needed. Every
  * flag of `titan serve` that configures the server is an option too, in camel case: `heartbeatMs`
- * is `--heartbeat-ms`. A setting may be given under only one of its names. A size is a number of
- * bytes, or text such as `"64MiB"`. A number of milliseconds may also be a `Duration`.
+ * is `--heartbeat-ms`. If a setting has two names, such as `directory` and `dataDir`, give only one
+ * of them. A size is a number of bytes, or text such as `"64MiB"`. A number of milliseconds may
+ * also be a `Duration`.
  *
  * @category options
  * @since 0.2.0
@@ -83,26 +85,31 @@ export interface Options extends Omit<OptionNames.FlagOptions, WithOtherTypes | 
   /** A file with the hashes of the tokens that clients may use. Without it, clients need none. */
   readonly tokens?: string | undefined
   /**
-   * The program's token, which is required if the cluster has `tokens` and other servers. While
-   * this server is a voter, the program that embeds it has all rights. The program has only the
-   * rights of this token while the server joins or is a learner, or while the leader runs Titan 0.6
-   * or older.
+   * The program's token, which is required if `tokens` is set and the cluster has more than one
+   * server. While this server is a voter, the program that embeds it has all rights. The program
+   * has only the rights of this token while the server joins or is a learner, or while the leader
+   * runs Titan 0.6 or older.
    */
   readonly token?: string | Redacted.Redacted | undefined
-  /** A file with that token, instead of `token`. */
+  /** The path of a file with the program's token. Give either this or `token`. */
   readonly tokenFile?: string | undefined
   /** Other host names that clients use for this server, such as the name of a load balancer. */
   readonly allowedHosts?: ReadonlyArray<string> | undefined
-  /** Forwards HTTP requests without a token to the leader too, instead of redirecting them. */
+  /**
+   * Makes a follower forward HTTP requests to the leader even if they have no token. By default, it
+   * forwards requests with a token, and redirects most others.
+   */
   readonly forwardAll?: boolean | undefined
   /**
-   * Keeps the cluster at its present feature levels and machine versions, so that you can still
-   * roll back to the previous program. One member with this option is enough. Default false.
+   * Keeps the cluster from raising its feature levels and from switching state machines to newer
+   * versions, so that you can still roll back to the previous release of your program. One member
+   * with this option is enough. Default false.
    */
   readonly holdUpgrades?: boolean | undefined
   /**
    * The number of voters to keep, at least 3. Further servers wait as spares, and take the place of
-   * a silent voter. Give every server the same value. Default 0, which turns this off.
+   * a voter that has not answered for `replaceAfter`. Give every server the same value. Default 0,
+   * which turns this off.
    *
    * @since 0.7.0
    */
@@ -129,13 +136,14 @@ export interface Options extends Omit<OptionNames.FlagOptions, WithOtherTypes | 
   /** The most watches and other subscriptions. Default: 50,000, or less with little memory. */
   readonly subscriptionsMax?: number | undefined
   /**
-   * The size of the largest backlog of events that a consumer of a state machine may have. Beyond
-   * that, the leader refuses the machine's commands. Default 64 MiB.
+   * The most bytes of a state machine's events that may wait for one consumer. Beyond that, the
+   * leader refuses the machine's commands. Default 64 MiB.
    */
   readonly backlogBytesMax?: number | string | undefined
   /**
-   * Lets Effect's exporters send Titan's metrics, which name all queues and locks, and adds your
-   * program's metrics to `/metrics`. Default false.
+   * Adds Titan's metrics to Effect's registry, so that your program's exporters send them. These
+   * metrics include the names of all queues and locks. Also adds your program's metrics to
+   * `/metrics`. Default false.
    */
   readonly shareMetrics?: boolean | undefined
   /** Keeps accepting requests when memory is short. A large state can then crash the process. */
@@ -262,7 +270,7 @@ const findProblem = (options: Given): string | undefined =>
 export const readToken = (name: string, path: string): Effect.Effect<Redacted.Redacted, SettingsError> =>
   Effect.map(SecretFile.readSecret(name, path), (text) => Redacted.make(Redacted.value(text).trim()))
 
-/** The settings that options describe. */
+/** A server's settings, as `describe` derives them from a program's options. */
 export interface Described {
   readonly description: Description
   readonly token: Options["token"]

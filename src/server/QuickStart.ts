@@ -1,6 +1,7 @@
 /**
- * Speeds up the start of a server with SQL databases. Its snapshot holds all pages of the
- * databases, so the server avoids reading the whole snapshot just to verify it.
+ * Speeds up the start of a server with SQL databases. The snapshot of such a server holds all pages
+ * of the databases, and can be large. So the server avoids reading the whole snapshot just to
+ * verify it.
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"

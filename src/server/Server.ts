@@ -48,7 +48,8 @@ export interface WithRoutes<E, R> {
 export interface WithMachines {
   /**
    * State machines by name, such as the results of `StateMachine.make`. They share the log and the
-   * snapshots of the store. `Orders.on(client, "orders")` reaches the one that is named `orders`.
+   * snapshots of the store. If the machine `Orders` is listed as `orders`, then
+   * `Orders.on(client, "orders")` reaches it.
    */
   readonly machines?: Machines | undefined
   /** SQL databases beside the store, by name. `Database.named` reaches them. */
@@ -56,8 +57,9 @@ export interface WithMachines {
 }
 
 /**
- * Your own storage and transport. Each function gets the id of the server and the standard Layer,
- * which it decorates or ignores. The errors and requirements of its result become the server's.
+ * Your own storage and transport. Each option is a function that gets the id of the server and
+ * Titan's standard Layer. It returns a Layer, which may wrap the standard one or replace it. The
+ * errors and requirements of the returned Layer become the server's.
  *
  * @category options
  * @since 0.3.0
@@ -68,7 +70,7 @@ export interface WithLayers<SE = never, SR = never, TE = never, TR = never> {
   /**
    * Carries the messages between servers, and may use the server's `Storage`. Clients still use the
    * URLs in `peers`. If your transport doesn't use the standard Layer, `tls` doesn't protect these
-   * messages, and a server that has lost its disk is not refused.
+   * messages, and the other servers don't refuse a server that comes back after losing its disk.
    */
   readonly transport?: OwnTransport<TE, TR> | undefined
 }
@@ -135,8 +137,8 @@ interface Untyped extends Embedded.Given, Partial<Options>, StoreLimits, WithMac
 }
 
 /**
- * Picks the services that the layer declares. Any others, such as the router with Titan's API,
- * would replace the program's own services of the same type.
+ * Keeps only the services that the type of `layer` lists. Any others, such as the router with
+ * Titan's API, would replace the program's own services of the same type.
  */
 const declared = Context.pick(Server, RaftNode, RaftClient, KeyValueClient)
 
@@ -166,8 +168,8 @@ const makeLayer = (options: Untyped): Layer.Layer<Server, Failure> => make(optio
  *
  * The layer is ready when the server listens. A new cluster has a leader a moment after all of its
  * servers have started, or after 15 seconds if only most of them have. Requests wait 5 seconds for
- * it. When the layer closes, requests to your `routes` get 5 seconds to finish. Then the server
- * hands over its leadership.
+ * a leader. When the layer closes, requests to your `routes` get 5 seconds to finish. Then the
+ * server hands over its leadership.
  *
  * **Gotchas**
  *
@@ -229,8 +231,8 @@ export const layer: {
  * **Details**
  *
  * By default, these are the environment variables of `titan serve`, such as `TITAN_ID`,
- * `TITAN_PEERS` and `TITAN_DATA_DIR`. Options in the program take precedence over them. Of the
- * other variables, only `TITAN_TOKEN` and `TITAN_TOKEN_FILE` are read.
+ * `TITAN_PEERS` and `TITAN_DATA_DIR`. Options in the program take precedence over them. Besides the
+ * variables for a server's settings, only `TITAN_TOKEN` and `TITAN_TOKEN_FILE` are read.
  *
  * **Gotchas**
  *

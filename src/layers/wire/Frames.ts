@@ -51,7 +51,7 @@ export const encodeJoined = (kind: number, body: ReadonlyArray<Uint8Array>): Buf
   return frame
 }
 
-/** Returns the same bytes as a plain array. Views on a `Buffer` take longer to make. */
+/** Views the same bytes as a plain `Uint8Array`, whose `subarray` is faster than a `Buffer`'s. */
 const plain = (bytes: Uint8Array): Uint8Array => new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length)
 
 /** Reads frames from bytes that arrive in chunks of any size. */

@@ -1,5 +1,5 @@
 /**
- * The bytes of one message while it is written or read.
+ * Writes (`Output`) and reads (`Input`) the bytes of one message.
  *
  * ```
  * number  = 7 bits in each byte, the lowest first; all bytes but the last have bit 8 set
@@ -106,7 +106,10 @@ export class Output {
 /** The maximum depth of nested lists in a message. */
 const depthMax = 200
 
-/** The maximum total number of items in all `shortList`s (`Encoding.ts`) of one message. */
+/**
+ * The maximum total number of items in the "short" lists of one message. A list is short if its
+ * encoding is declared with `shortList` of `Encoding.ts`.
+ */
 const shortItemsMax = 100_000
 
 /** Reads one message. Throws a `RangeError` if it is damaged. */

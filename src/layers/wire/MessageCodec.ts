@@ -1,7 +1,8 @@
 /**
- * Messages between servers in their wire format. Headers have schemas. The entries of an
- * AppendEntries are the block of `EntryCodec.encodeEntries`, which is encoded once for the disk and
- * all peers. A snapshot is sent in the format of its file.
+ * Converts messages between servers to and from their wire format. Schemas describe the fields of
+ * each message. The entries of an AppendEntries travel as one *block* of bytes, which
+ * `EntryCodec.encodeEntries` encodes once for the disk and all peers. A snapshot is sent in the
+ * format of its file.
  *
  * The schemas only define the types of the fields. `fromWire` checks the values of each message, so
  * that one bad message is dropped without affecting the others in its batch.
@@ -17,8 +18,8 @@ import * as ConfigurationCodec from "./ConfigurationCodec.ts"
 import { BlockError, decodeEntries, encodeEntries } from "./EntryCodec.ts"
 
 /**
- * A term, an index, a round or a size. The schema accepts any number; `fromWire` rejects invalid
- * ones with the name of the field.
+ * A term, an index, the number of a heartbeat round, or a size. The schema accepts any number;
+ * `fromWire` rejects an invalid one, and says which field has it.
  */
 const Counter = Schema.Number
 
@@ -272,7 +273,10 @@ const fromWireResponse = (wire: typeof WireAppendEntriesResponse.Type): AppendEn
   return { ...wire, result: { ...result, conflict: { term, index } } }
 }
 
-/** Decodes and checks one message. The payloads of its entries are views of their block. */
+/**
+ * Decodes and checks one message. The payloads of its entries are views of `wire.entries`, not
+ * copies.
+ */
 export const fromWire = (wire: WireMessage): Decoded => {
   const problem = headerProblem(wire)
   if (problem !== undefined) return { problem }

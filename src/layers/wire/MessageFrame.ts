@@ -1,5 +1,5 @@
 /**
- * Encodes a batch of messages between servers as bytes.
+ * Encodes a batch of messages between servers as one sequence of bytes, called a *frame*.
  *
  * ```
  * frame   = message × as many as there are                                     (big-endian)
@@ -10,8 +10,8 @@
  * ```
  *
  * Nearly all messages are of the last two kinds. They are encoded by hand because Schema processes
- * each field several times. Titan's own encodings, here and in `ByteLists.ts`, together save 25 of
- * 83 µs of CPU time per put, with 1,000 puts in flight.
+ * each field several times. With 1,000 puts in flight, the hand-written encodings here and in
+ * `ByteLists.ts` together save 25 of the 83 µs of CPU time that a put would take.
  *
  * Numbers are f64, which holds any number that the schema accepts, so that `MessageCodec.fromWire`
  * performs the same checks for all kinds.
@@ -60,7 +60,10 @@ const toPart = (message: WireMessage): Part => {
   return { kind: kinds.any, numbers: [], bytes: [anyMessage().encode(message)] }
 }
 
-/** The maximum size of entries that are copied into the frame, in bytes. */
+/**
+ * The largest `Part.bytes`, in bytes, that is copied into the frame's buffer. Larger ones stay
+ * separate pieces.
+ */
 const copiedBytesMax = 4096
 
 const encodeParts = (parts: ReadonlyArray<Part>): ReadonlyArray<Uint8Array> => {
@@ -95,8 +98,7 @@ const encodeParts = (parts: ReadonlyArray<Part>): ReadonlyArray<Uint8Array> => {
 
 /**
  * Encodes a frame as several consecutive pieces. Large blocks of entries, and large commands in
- * them, become separate pieces, because a leader sends them to every follower, and this avoids a
- * copy for each.
+ * those blocks, stay separate pieces, so that the leader need not copy them for each follower.
  */
 export const pieces = (messages: ReadonlyArray<PeerMessage>): ReadonlyArray<Uint8Array> =>
   encodeParts(messages.map((message) =>

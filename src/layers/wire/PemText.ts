@@ -1,4 +1,4 @@
-/** Options that are PEM text or the path of a PEM file. */
+/** Reads TLS options, each of which may be either PEM text or the path of a PEM file. */
 import * as TextFile from "./TextFile.ts"
 
 /**

@@ -1,7 +1,8 @@
 /**
  * The ids of clusters that were restored with a restore time (`--restored-at`), such as
- * `restored-2026-12-21T03:00:00Z-b2b724baf0598940`. All servers of such a cluster need the same
- * time. If two servers were given different times, their cluster ids reveal the mistake.
+ * `restored-2026-12-21T03:00:00Z-b2b724baf0598940`. The operator must give the same time to all
+ * servers of such a cluster. If two servers were given different times, their cluster ids reveal
+ * the mistake.
  */
 
 /** Example: 2026-12-21T03:00:00Z. */

@@ -9,12 +9,14 @@
  * ```
  *
  * The version is 1 until the cluster has raised its feature level, and 2 from then on. Both have
- * the same layout. The new number keeps older programs from loading state that they may not
- * understand. Version 3 exists only on a server's disk (`storage/pages/SharedSnapshot.ts`).
+ * the same layout. Version 2 keeps older releases of Titan from loading state that they may not
+ * understand. Version 3 marks a *shared* snapshot, whose SQL database pages are in a separate file
+ * that other snapshots use too. It exists only on a server's disk
+ * (`storage/pages/SharedSnapshot.ts`).
  *
  * The length of the content is in the trailer, because it is known only at the end. Magic, version,
  * CRC and length of the head are at the same offsets in every version, so that an unknown version
- * can be told from damage. The JSON may get more optional fields; earlier programs ignore them.
+ * can be told from damage. The JSON may get more optional fields; older releases ignore them.
  *
  * The last four bytes are a checksum of all others, so an incomplete or changed file is never
  * accepted as a snapshot. Encoding and checking work piece by piece, and keep none of the content
@@ -37,7 +39,7 @@ const magic = "TITANSNP"
 const versionWithoutLevel = 1
 /** The latest version of a complete snapshot that this program reads. */
 export const version = 2
-/** The version of a file that shares its pages with other snapshots. */
+/** The version of a snapshot file that shares its SQL database pages with other snapshots. */
 export const sharedVersion = 3
 const fixedBytes = 20
 /**
@@ -113,7 +115,7 @@ export const asShared = (begun: Buffer): Uint8Array => {
   return head.subarray(0, 16)
 }
 
-/** Returns true if a file that begins with these bytes shares its pages with other snapshots. */
+/** Returns true if the file that begins with these bytes is a shared snapshot (version 3). */
 export const isShared = (begun: Buffer): boolean => begun.length >= 12 && begun.readUInt32BE(8) === sharedVersion
 
 /** Encodes the trailer. `crc` is the CRC of all bytes before it. */
@@ -263,8 +265,9 @@ export const checker = (sizeBytes: number, versionMax: number = version): Checke
 const name = ({ index, term }: EntryId): string => `index ${index} of term ${term}`
 
 /**
- * Compares a received snapshot with the announced one, for a server of cluster `clusterId`. Returns
- * a description of the difference, or `undefined` if they match.
+ * Compares a received snapshot with the description that the leader has sent (`announced`), and
+ * with this server's `clusterId`. Returns a description of the difference, or `undefined` if they
+ * match.
  */
 export const mismatch = (checked: Checked, announced: Snapshot, clusterId: string): string | undefined => {
   if (checked._tag === "Unsupported") {

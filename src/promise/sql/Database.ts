@@ -28,7 +28,8 @@ import * as OutsideWrites from "./OutsideWrites.ts"
 export type AnyRow = Record<string, any>
 
 /**
- * Runs single statements. Each function takes both reads and writes, such as `insert … returning`.
+ * Runs single statements. Each function accepts both statements that read and statements that
+ * write, such as `insert … returning`.
  *
  * @category models
  * @since 0.2.0
@@ -43,7 +44,8 @@ export interface Statements<O> {
 }
 
 /**
- * A transaction. Its statements, jobs and keys take effect together, or not at all.
+ * A transaction. Its SQL statements, the jobs that it adds and its writes to the key-value store
+ * take effect together, or not at all.
  *
  * @category models
  * @since 0.2.0
@@ -147,8 +149,9 @@ const statementsOf = <O extends Abortable, P>(
 }
 
 /**
- * The promise of a call of `tx`, which notes whether the program has used it. Overriding `then` is
- * enough for that, because `await` and `catch` both call it.
+ * The promise of a call of `tx`, which notes in `isUsed` whether the program has awaited it or
+ * attached a handler. Overriding `then` is enough for that, because `await` and `catch` both call
+ * it.
  */
 class Call<A> extends Promise<A> {
   static override get [Symbol.species](): PromiseConstructor {
@@ -167,8 +170,9 @@ class Call<A> extends Promise<A> {
 }
 
 /**
- * Tracks the calls of a transaction. `settled` waits for all of them and rejects if one has failed
- * unnoticed, so that a missing `await` doesn't commit only a part of the transaction.
+ * Wraps `given` to track the calls of `tx` in one transaction. `settled` waits for all of these
+ * calls, and rejects if one has failed and the program has not awaited it. Otherwise, a missing
+ * `await` could commit only a part of the transaction.
  */
 const following = (given: Run): readonly [Run, settled: () => Promise<void>] => {
   const open = new Set<Promise<unknown>>()

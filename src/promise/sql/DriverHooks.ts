@@ -1,6 +1,7 @@
 /**
- * The private options of `Database.begin`, for drivers that load no Effect. The keys use
- * `Symbol.for`, because a program may load two copies of Titan.
+ * Private additions to the options and the result of `Database.begin`. They serve Titan's drivers
+ * for Kysely and Drizzle, which don't load Effect. The keys use `Symbol.for`, because a program may
+ * load two copies of Titan.
  */
 import type { Mode } from "../../features/sql/client/Transactions.ts"
 
@@ -13,7 +14,8 @@ export const enterKey: unique symbol = Symbol.for("titan-raft/sql/enter")
 export interface BeginOptions {
   /**
    * For drivers that can't pass the transaction's callback to Titan. The rest of the async function
-   * that calls `begin` then counts as running inside the transaction (`NestedCalls.ts`).
+   * that calls `begin` then counts as running inside the transaction, so that nested calls don't
+   * wait for its lock (`NestedCalls.ts`).
    */
   readonly [enterKey]?: boolean
   readonly deferred?: boolean | undefined

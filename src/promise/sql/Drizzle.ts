@@ -39,7 +39,7 @@ type Schema = Record<string, unknown>
 export interface TitanTransaction<S extends Schema = Record<string, never>>
   extends SQLiteTransaction<"async", Changed, S, ExtractTablesWithRelations<S>>
 {
-  /** Adds jobs and keys to this transaction. */
+  /** Titan's own transaction. Use it to add jobs and writes to the key-value store. */
   readonly $titan: Transaction
   /** Runs `body` after a savepoint. If it throws, its statements, jobs and keys are taken back. */
   transaction<A>(body: (tx: TitanTransaction<S>) => Promise<A>): Promise<A>
@@ -55,7 +55,7 @@ export interface TitanDatabase<S extends Schema = Record<string, never>>
   extends BaseSQLiteDatabase<"async", Changed, S>
 {
   readonly $client: Database
-  /** Runs queries as one transaction, in one command. */
+  /** Runs queries as one transaction, which is sent to the cluster as a single command. */
   batch<U extends BatchItem<"sqlite">, T extends Readonly<[U, ...Array<U>]>>(batch: T): Promise<BatchResponse<T>>
   /**
    * Waits for the write lock, and runs `body` once, as a serializable transaction. A separate
@@ -85,8 +85,8 @@ interface Setup {
 }
 
 /**
- * The answer that Drizzle's remote session expects. `named` returns the rows as objects, for plain
- * SQL, where Drizzle has no list of fields to map them with.
+ * The answer that Drizzle's remote session expects. `named` returns the rows as objects keyed by
+ * column name. Queries in plain SQL need that, because Drizzle doesn't know their columns.
  */
 interface Answer {
   readonly rows: Array<unknown>
@@ -217,8 +217,8 @@ const runOnce = async <A>(database: Database, config: Config, body: (tx: Transac
 }
 
 /**
- * Rethrows the error that a `DrizzleQueryError` wraps. A job's step needs Titan's own error to tell
- * an outage from a failure.
+ * Rethrows the error that a `DrizzleQueryError` wraps. `job.transaction` needs Titan's own error to
+ * tell an outage of the cluster from a failed query.
  */
 const throwUnwrapped = (error: unknown): never => {
   throw error instanceof DrizzleQueryError ? error.cause ?? error : error
@@ -283,8 +283,8 @@ export const drizzle = <S extends Schema = Record<string, never>>(
  * Applies the migrations of `drizzle-kit generate` that the database lacks, each as one
  * transaction. Several programs may call it at the same time.
  *
- * Generate them with `dialect: "sqlite"`. Apply them either with this function or as the servers'
- * `migrations`.
+ * Generate them with `dialect: "sqlite"`. Apply them either with this function or through the
+ * database's option `migrations` on the servers.
  *
  * **Example** (Migrating at the start of a program)
  *

@@ -44,8 +44,9 @@ const withAdvice = (error: unknown): never => {
 class Connection implements Kysely.DatabaseConnection {
   readonly config: TitanDialectConfig
   /**
-   * The transaction that the function `transaction` below has begun. That function commits it, so
-   * Kysely's own commit and rollback do nothing.
+   * Titan's transaction, while this module's exported function `transaction(db, …)` uses the
+   * connection. That function begins and commits the transaction, so Kysely's own commit and
+   * rollback do nothing.
    */
   lent: Transaction | undefined
   open: Omit<OpenTransaction, keyof AsyncDisposable> | undefined
@@ -141,7 +142,8 @@ class Introspector extends Kysely.SqliteIntrospector {
 /**
  * Lets Kysely use a database of the cluster. `db.destroy()` leaves the client of Titan open.
  *
- * Kysely's `Migrator` runs all pending migrations as one transaction, and a second program waits.
+ * Kysely's `Migrator` runs all pending migrations as one transaction, and a second program that
+ * migrates at the same time waits for it.
  *
  * **Example** (Selecting orders)
  *
@@ -193,7 +195,8 @@ const connectionOf = <DB>(db: Kysely.Kysely<DB>): Promise<Connection> =>
 
 /**
  * Runs `body` as a serializable transaction. If other writes change what it has read, `body` runs
- * again, so it must have no other effects. `tx` adds jobs and keys to the transaction.
+ * again, so it must have no other effects. `body` gets Kysely's transaction `trx` for queries, and
+ * Titan's `tx` for adding jobs and writes to the key-value store.
  *
  * **Example** (Adding an order together with its job)
  *

@@ -50,7 +50,10 @@ export const enter = (node: string = process.versions.node): Entered | undefined
   }
 }
 
-/** Returns a function that gives an effect the transactions that enclose the present caller. */
+/**
+ * Captures the transactions that enclose the caller. Returns a function that provides them to an
+ * effect, as `Nesting.Enclosing`.
+ */
 export const capture = (): <A, E>(effect: Effect.Effect<A, E>) => Effect.Effect<A, E> => {
   const outers = enclosing.getStore()
   return (effect) => outers === undefined ? effect : Effect.provideService(effect, Nesting.Enclosing, outers)

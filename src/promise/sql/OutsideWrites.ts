@@ -25,8 +25,8 @@ let observed = 0
 const repeatsMax = 3
 
 /**
- * Records a call that uses the database instead of `tx`, if it writes. A call without `sql` counts
- * as a write.
+ * Records an outside write, if this call on the database object comes from a callback that `guard`
+ * is checking, and `sql` changes rows. A call without `sql`, such as `batch`, counts as a write.
  */
 export const note = (database: string, sql?: string): void => {
   const names = observed === 0 ? undefined : written.getStore()

@@ -48,7 +48,8 @@ export type Transact<D> = (
 ) => Promise<void>
 
 /**
- * The key of a driver's `Transact`. It uses `Symbol.for`, because a program may load Titan twice.
+ * The property under which the drivers for Kysely and Drizzle store their `Transact` function. It
+ * uses `Symbol.for`, because a program may load Titan twice.
  */
 export const transactKey: unique symbol = Symbol.for("titan-raft/sql/transact")
 
@@ -69,8 +70,9 @@ interface Candidate<D extends StepDatabase> {
 export const transactOf = <D extends StepDatabase>(database: D): Transact<D> | undefined => {
   const given = propertiesOf(database) as Candidate<D>
   const has = (method: string): boolean => typeof propertiesOf(database)[method] === "function"
-  // A `Kysely` exposes only its dialect's adapter, so the function is stored there. Open
-  // transactions have the same adapter, and must be refused.
+  // A `Kysely` exposes only its dialect's adapter, so the `Transact` function is stored on the
+  // adapter. An open transaction of Kysely has the same adapter, but is no database, so it must be
+  // refused.
   if (has("getExecutor")) return given.isTransaction ? undefined : given.getExecutor?.()?.adapter?.[transactKey]
   return given[transactKey] ?? (["transaction", "begin", "migrate"].every(has) ? ofTitan as never : undefined)
 }
