@@ -1,4 +1,4 @@
-/** The errors with which a server can't start, or has to stop, besides those of its disk. */
+/** The errors that keep a server from starting, or make it stop. Disk errors are not here. */
 import * as Schema from "effect/Schema"
 import * as ErrorIdentity from "../services/errors/ErrorIdentity.ts"
 import { SettingsError } from "../services/errors/RaftErrors.ts"

@@ -82,7 +82,10 @@ export interface Options extends Assembly.Options {
   readonly peerProtocol: PeerProtocol
   readonly limits: OpenFileLimit.Limits
   readonly security: Pick<Security.Open, "tls" | "tokens">
-  /** The program's own HTTP servers, which pass Titan's requests on to this server. */
+  /**
+   * HTTP servers of the program that embeds Titan. They pass requests for Titan's routes on to this
+   * server.
+   */
   readonly programServers?: ProgramServers | undefined
   /** Adds the server's metrics to Effect's registry, for the exporters of the program. */
   readonly shareMetrics?: boolean
@@ -114,8 +117,8 @@ const warnOfUnknownAddresses = (urls: ReadonlyMap<NodeId, string>) =>
   }))
 
 /**
- * Returns a function that recognizes the host names of this server: those in its flags, those in
- * the configuration in force, and its machine's.
+ * Returns a function that recognizes the host names of the cluster's servers. It knows the names in
+ * this server's flags, those in the current Raft configuration, and this machine's host name.
  */
 const ownHosts = (
   { allowedHosts, cluster: { etcd, listen, urls } }: Options,
@@ -200,8 +203,8 @@ const makeListener = (
 }
 
 /**
- * A separate router for Titan. With some versions of Effect, `HttpRouter.serve` would otherwise
- * share the router of the program.
+ * A separate router for Titan. With some versions of Effect, `HttpRouter.serve` would otherwise add
+ * Titan's routes to the router of the program that embeds the server.
  */
 const ownRouter: Layer.Layer<HttpRouter.HttpRouter> = Layer.provide(
   Layer.fresh(HttpRouter.layer),
@@ -281,9 +284,10 @@ export const served = <E, R>(
 }
 
 /**
- * Returns the store, with the machines beside it. Warns if the store's size limit is below the
- * limit for a single value, because it is then probably in the wrong unit. The server starts
- * anyway, as earlier versions do.
+ * Returns the key-value store, together with the additional state machines in `machines`. Warns if
+ * the store's size limit is below the limit for a single value, because the size limit is then
+ * probably in the wrong unit. The server starts anyway, so that settings that work with earlier
+ * versions of Titan keep working.
  */
 export const store = (
   { cluster: { id }, storeLimits, valueBytesMax }: StoreOptions,

@@ -1,9 +1,9 @@
 /**
- * Opens the storage of a server, which its program may decorate or replace.
+ * Opens the storage of a server. The program that embeds the server may decorate or replace it.
  *
- * If a program's own storage keeps the log elsewhere, the server writes the log's identity to the
- * file `own-storage` in the data directory. The file tells a later start that the server is not
- * new, and to which log the directory's databases belong.
+ * If the program's storage keeps the log outside the data directory, the server writes the log's
+ * identity to the file `own-storage` in the data directory. That file tells a later start that the
+ * server is not new, and to which log the SQL databases in the directory belong.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"

@@ -1,4 +1,6 @@
-/** Opens the transport of a server, which its program may decorate or replace. */
+/**
+ * Opens the transport of a server. The program that embeds the server may decorate or replace it.
+ */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -29,7 +31,7 @@ export class Peers extends Context.Service<Peers, {
 export const findUrl = (urls: ReadonlyMap<NodeId, string>, { status }: RaftNode["Service"]): UrlOf => (id) =>
   urls.get(id) ?? Effect.runSync(status).configuration.addresses.get(id)
 
-/** Returns the function that finds the URL of a server, for clients. */
+/** Returns the function that looks up a server's URL, for example to redirect a client there. */
 export const urlOf: Effect.Effect<UrlOf, never, Peers | RaftNode> = Effect.gen(function*() {
   const { inbox, urls } = yield* Peers
   return inbox === undefined

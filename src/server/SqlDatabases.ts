@@ -44,9 +44,9 @@ const none: SqlDatabases = {
 }
 
 /**
- * The deadline for the migrations' requests to this server, in milliseconds. It is shorter than the
- * usual one, so that a statement that waits for the migrations can report the cause of the delay
- * before its own deadline passes.
+ * The deadline for the requests that the migration code sends to this server, in milliseconds. It
+ * is shorter than a client's default deadline. So a SQL statement that waits for the migrations can
+ * still report why they are delayed before the statement's own deadline passes.
  */
 const localDeadlineMs = 3000
 

@@ -1,12 +1,12 @@
 /**
  * Access control of the HTTP API: decides which role a request needs, and refuses requests of web
- * pages. A request needs the role `admin` unless this module names a lower one. The routes for
- * servers and for `/rpc` have their own access control.
+ * pages. A request needs the role `admin` unless this module names a lower one. The routes that
+ * servers call on each other, and `/rpc`, have their own access control.
  *
  * A malicious web page could make its visitor's browser send requests to this server. Two signs
- * reveal such a request: an `Origin` header, which browsers always send and programs do not; and a
- * `Host` header that is not a server's name, if the page's own name was made to resolve to this
- * server.
+ * reveal such a request. One is an `Origin` header, which browsers send and other programs do not.
+ * The other is a `Host` header that names none of the cluster's servers. It appears when an
+ * attacker makes the page's host name resolve to this server (DNS rebinding).
  */
 import * as Effect from "effect/Effect"
 import { isIP } from "node:net"
@@ -33,11 +33,11 @@ const isOpen = (path: string): boolean => publicPaths.has(path) || RpcPaths.all.
  *
  * "all": the route needs the role for all data, so a limited token is refused.
  *
- * "part": a limited token is allowed, because the route uses the function `nodes` below, whose node
- * checks each access.
+ * "part": a limited token is allowed, because the route gets its Raft node from `nodes` or
+ * `guardedNodes` below. That node checks each access against the token's limits.
  *
  * "status": a limited token is allowed, because the route reveals no data. Unlike "part", this also
- * holds on a server without the store.
+ * holds on a server without the key-value store (see `refuseRoute`).
  */
 type Reach = "all" | "part" | "status"
 
@@ -66,8 +66,9 @@ const routes: ReadonlyArray<Route> = [
   [["POST"], /^\/v1\/sql\//, "read", "all"],
   [["POST"], /^\/v1\/compaction$/, "write", "all"],
   [reading, /^\/v1\/(?:status|members)$/, "read", "status"],
-  // A backup needs `admin`, because it has all keys and the results stored for sessions.
-  // `UrlCheck.ts` refuses other spellings of this path, which would match the next row instead.
+  // A backup needs `admin`, because it contains all keys, and the results stored for sessions.
+  // Another spelling of this path, such as one with percent escapes, would match the next row,
+  // which needs only `read`. `UrlCheck.ts` therefore refuses such spellings.
   [reading, /^\/v1\/snapshot$/, "admin", "all"],
   [reading, /^/, "read", "all"]
 ]
@@ -156,9 +157,9 @@ const guarded = (node: Service, grant: Tokens.Grant | undefined): Node => ({
 })
 
 /**
- * Returns a function that gives each request a node that enforces the limits of its token. The
- * routes of the store have no other access to the node. A token without limits gets the plain node,
- * because `refuseRole` has already checked its role.
+ * Returns a function that gives each request a Raft node that enforces the limits of the request's
+ * token. The routes of the key-value store must reach the node only through this function. A token
+ * without limits gets the plain node, because `refuseRole` has already checked its role.
  */
 export const nodes = (tokens: Tokens.Tokens | undefined): Effect.Effect<(request: Request) => Node, never, RaftNode> =>
   Effect.map(RaftNode, (node) => (request: Request): Node => {

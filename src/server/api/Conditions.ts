@@ -73,7 +73,8 @@ export const refusal = (
 }
 
 /**
- * Returns all revisions that satisfy the condition, or `undefined` if infinitely many do.
+ * Returns all revisions that satisfy the condition. Returns `undefined` if the condition allows any
+ * number of revisions, as `If-Match: *` does.
  */
 export const candidates = (condition: Condition): ReadonlyArray<number> | undefined => {
   const { ifMatch, ifNoneMatch, ifRevision } = condition
@@ -130,7 +131,8 @@ export const statusOfRead = ({ headers }: Request, revision: number): 200 | 304 
 const conditional = ["if-match", "if-none-match", "if-unmodified-since", "content-range"] as const
 
 /**
- * Refuses conditional headers on a route that can't check them, because it writes no single key.
+ * Refuses conditional headers such as `If-Match`. It is for routes that don't write a single key,
+ * and so have no revision to compare them with.
  */
 export const refuseAll = ({ headers }: Request): Effect.Effect<void, Api.BadRequest> => {
   const name = conditional.find((one) => headers[one] !== undefined)

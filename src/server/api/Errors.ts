@@ -88,9 +88,10 @@ export class NotReady extends Schema.TaggedError<NotReady>()("NotReady", { messa
 export class NotAlive extends Schema.TaggedError<NotAlive>()("NotAlive", { message }, status("NotAlive")) {}
 
 /**
- * Declares, for OpenAPI, the body of an error of the node or the store. Such an error writes its
- * response itself (`ErrorResponse.ts`). The decoding step only serves to give the schema the name
- * that an error class would have, such as `NoLeaderEncoded`. Generated clients use that name.
+ * Declares, for OpenAPI, the body of an error of the node or the store. Such an error builds its
+ * HTTP response itself (`ErrorResponse.ts`). The call of `decodeTo` changes no value. It only makes
+ * OpenAPI name the schema as it names an error class, such as `NoLeaderEncoded`. Generated clients
+ * use that name.
  */
 const body = <Tag extends ErrorTable.Tag, Fields extends Schema.Struct.Fields>(tag: Tag, fields: Fields) => {
   const json = Schema.TaggedStruct(tag, fields)
@@ -120,7 +121,8 @@ export const Stopped = body("Stopped", refused)
 export const Behind = body("Behind", { minIndex: Schema.Int, ...notApplied })
 export const OutcomeUnknown = body("OutcomeUnknown", { outcome: Schema.tag("unknown") })
 /**
- * The command was not executed by this request. Whether an earlier attempt was executed is unknown.
+ * The request's session has expired, so this request did not execute the command. An earlier
+ * attempt with the same sequence number may have executed it.
  */
 export const SessionExpired = body("SessionExpired", { message, outcome: Schema.Literals(["not-applied", "unknown"]) })
 /**

@@ -27,7 +27,10 @@ import { type Answer, errorAnswer, isRead, type Request } from "./Responses.ts"
 interface Options {
   readonly node: RaftNode.Service
   readonly urlOf: UrlOf
-  /** The longest body of any route of the API. The leader applies the limit of each route. */
+  /**
+   * The longest body that is forwarded, which is the highest limit of any route. The leader then
+   * applies the limit of the request's own route.
+   */
   readonly bodyBytesMax: number
   readonly members: MemberRequests.MemberRequests
 }
@@ -144,7 +147,7 @@ const readBody = Effect.fnUntraced(function*({ bodyBytesMax }: Options, request:
   return { refusal: errorAnswer(new Errors.TooLarge({ message, limitBytes: bodyBytesMax })) }
 })
 
-/** Returns the answer of the API to an error, without a redirect. */
+/** Returns the API's usual response for `error`, except that it never redirects the caller. */
 const respondTo = (request: Request, error: RaftNode.NotLeader | RaftNode.OutcomeUnknown): Effect.Effect<Answer> =>
   ErrorResponse.responseTo(request, () => undefined, error)
 
@@ -157,9 +160,10 @@ const notForwarded = (request: Request, leader: string, { reason }: MemberReques
   })
 
 /**
- * Sends the request to the leader, or answers it with `own` if this server leads. Retries while an
- * election changes the leader, but never repeats a write that the previous leader may have applied.
- * The caller must keep the body (`RequestBody.keeping`), because each attempt reads it.
+ * Sends the request to the leader. If this server leads, it answers with `own`, which runs its own
+ * routes. Retries while an election changes the leader, but never repeats a write that the previous
+ * leader may have applied. Call this inside `RequestBody.keeping`, because each attempt reads the
+ * request's body again.
  */
 const answerAtLeader = <E, R>(
   options: Options,
@@ -216,8 +220,8 @@ const toApi = (request: Request): Request =>
   })
 
 /**
- * Answers the dashboard's `/ui/v1/…` as the leader answers `/v1/…`. `routed` runs this server's own
- * routes.
+ * Answers a request of the web dashboard for `/ui/v1/…` with the leader's response to `/v1/…`.
+ * `routed` runs this server's own routes, and is used if this server answers the request itself.
  */
 export const answerPage = <E, R>(
   options: PageOptions,
@@ -260,8 +264,8 @@ export const layer = ({ forwardAll, node, tls, urlOf }: ApiOptions): Layer.Layer
     yield* router.addGlobalMiddleware((routed) =>
       Effect.flatMap(HttpServerRequest.HttpServerRequest, (request) => {
         if (!mayForward(request, forwardAll)) return routed
-        // The router runs middleware without interruption, but a request to the leader may take
-        // long.
+        // The router runs middleware in an uninterruptible region. Allow interruption here, because
+        // a request to the leader may take long.
         const forwarded = (own: Answer): typeof routed =>
           own.status === 307 ? Effect.interruptible(answerAtLeader(options, request, routed)) : Effect.succeed(own)
         return RequestBody.keeping(request, Effect.flatMap(routed, forwarded))

@@ -33,7 +33,7 @@ export const successorMs = 1000
  */
 export const watchHeartbeat = "15 seconds"
 
-/** The longest request body for a call of a machine's procedure. */
+/** The longest request body for a call of a state machine's procedure (`/v1/machines`). */
 export const payloadBytesMax = 4 << 20
 
 /**

@@ -1,4 +1,7 @@
-/** Declares the routes that describe and call the procedures of a `Machine`. */
+/**
+ * Declares the routes that describe and call procedures. A procedure is a command or a query of a
+ * state machine that a program has defined with `Machine.make`.
+ */
 import * as HttpApiEndpoint from "effect/http-api/HttpApiEndpoint"
 import * as HttpApiGroup from "effect/http-api/HttpApiGroup"
 import * as OpenApi from "effect/http-api/OpenApi"

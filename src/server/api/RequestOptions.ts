@@ -39,7 +39,7 @@ const stalenessHeaders = ({ appliedIndex, leaderContactAgeMs }: Omit<RaftNode.St
   ...(leaderContactAgeMs === undefined ? {} : { "titan-leader-contact-age-ms": String(Math.round(leaderContactAgeMs)) })
 })
 
-/** An answer, and headers that say how stale it may be. */
+/** The answer to a read, and the response headers that say how stale that answer may be. */
 export type Read<A> = readonly [answer: A, headers: Staleness]
 
 export type SessionHeaders = Partial<
@@ -80,20 +80,21 @@ export const parseSession = (headers: SessionHeaders): Effect.Effect<InSession |
 }
 
 /**
- * The error for a sequence number that the client has already used for another kind of write. The
- * store then returns the stored answer of that earlier write (rule R4).
+ * The error for a write whose sequence number the client has already used for another kind of
+ * write. The store doesn't apply the new write, and returns the stored answer of the earlier one.
  */
 export const otherWrite: Effect.Effect<never, Errors.BadRequest> = bad(
   "titan-sequence: another write was applied with this number, and this one was not; use a new number for a new write"
 )
 
 /**
- * Sends a write with its number in a session, if it has one. `send` gets a node whose `propose`
- * attaches that number to the command.
+ * Sends a write with its sequence number in a session, if it has one. `send` gets a node whose
+ * `propose` attaches that number to the command.
  *
- * For a repeated sequence number, the store returns its first answer, which may belong to another
- * kind of write. `send` then dies on an answer that it can't decode or doesn't expect. That is the
- * client's mistake, so the defect becomes a `BadRequest`.
+ * If the client reuses a sequence number, the store returns the answer to the first write with that
+ * number, which may be another kind of write. `send` can't decode that answer or doesn't expect it,
+ * and fails with a defect. The mistake is the client's, so this function turns the defect into a
+ * `BadRequest`.
  */
 export const write = <A, E>(
   node: Node,

@@ -7,9 +7,9 @@ import * as RaftNode from "../../services/RaftNode.ts"
 import { type Answer, isRead, type Request } from "./Responses.ts"
 
 /**
- * Corrects the response of a request that was interrupted because the server stops. Effect answers
- * it with an empty 503, which in this API means that nothing was applied. That is true only for
- * reads. For a write, the outcome is unknown (rule R4).
+ * Corrects the response to a request that was interrupted because the server stops. Effect answers
+ * such a request with an empty 503, but in this API a 503 means that nothing was applied. That is
+ * certain only for a read. A write may have been applied, so it gets `OutcomeUnknown`.
  */
 const reportUnknownOutcome = (
   request: Request,
@@ -20,8 +20,8 @@ const reportUnknownOutcome = (
 }
 
 /**
- * Completes the headers of every response. Caches must not keep responses, because they would then
- * answer with old values.
+ * Adds `Cache-Control: no-store` to every response that doesn't set that header, because a cache
+ * would answer with old values. Also corrects the responses to interrupted requests.
  */
 export const completeHeaders = HttpEffect.appendPreResponseHandler((request, response) =>
   Effect.map(reportUnknownOutcome(request, response), (known) => {

@@ -62,7 +62,10 @@ export const answerErrors = ({ urlOf }: Urls, request: Request) =>
         : ErrorResponse.responseTo(request, urlOf, error)
   ) as Effect.Effect<A | Answer, Exclude<E, Answered>, R>
 
-/** Returns the response for an error of this API outside of a route, or with extra headers. */
+/**
+ * Builds the response for an error of `Errors.ts` by hand. Use it outside a route's handler, or to
+ * add `headers`. Otherwise a handler can just fail with the error.
+ */
 export const errorAnswer = (
   error: Error & { readonly _tag: ErrorTable.Tag },
   headers?: Readonly<Record<string, string>>
@@ -71,8 +74,9 @@ export const errorAnswer = (
   ErrorResponse.json(error.message === "" ? { ...error } : { ...error, message: error.message }, headers)
 
 /**
- * Discards the body of a request that needs none. Fails if the body is incomplete, because the
- * request may then be incomplete too.
+ * Reads and discards the body of a request that needs none. Fails with `BadRequest` if the body is
+ * too long. Call this before executing the request, so that a request whose body breaks off has no
+ * effect.
  */
 export const discardBody = (request: Request): Effect.Effect<void, Api.BadRequest> =>
   Effect.flatMap(

@@ -9,7 +9,10 @@ const formatIssue = SchemaIssue.makeFormatterStandardSchemaV1({
   }
 })
 
-/** Returns a message that begins with the place, such as `then.0.put.key: must not be empty`. */
+/**
+ * Returns a message that begins with the path of the invalid value, such as `then.0.put.key: must
+ * not be empty`.
+ */
 export const describeSchemaError = ({ issue }: Schema.SchemaError): string => {
   const [first] = formatIssue(issue).issues
   const path = first?.path?.map((part) => String(typeof part === "object" ? part.key : part)) ?? []

@@ -1,12 +1,15 @@
 /**
  * Checks the URL of a request before it is routed. The router is lenient: it cuts a path at `;`,
- * reads a broken escape as text and ignores unknown parameters. In a store, any of these would
- * write another key than the requested one.
+ * reads a broken percent escape as text and ignores unknown parameters. In a key-value store, a
+ * request could then change another key than the client meant, or lose one of its conditions.
  */
 import { deletionQuery, listQuery } from "./store/KeysApi.ts"
 
 const keys = "/v1/kv/"
-/** The query parameters that every route of keys accepts, even where they have no effect. */
+/**
+ * The query parameters that the routes under `/v1/kv` accept even where they have no effect. The
+ * deletion of a range is the exception (see `ofList`).
+ */
 const ofKeys = ["prefix", "limit", "after", "if-revision", "consistency", "min-index"]
 const ofRanges = ["key", "prefix", "start", "end"].flatMap((name) => [name, `${name}Base64`])
 
@@ -33,10 +36,13 @@ const ofChanges: ReadonlySet<string> = new Set(["dry-run"])
 const none: ReadonlySet<string> = new Set()
 
 /**
- * The allowed parameters of paths where ignoring an unknown one would do harm. A misspelled
- * `?dryrun=true` would make a change instead of previewing it, and `?form=7` would start a watch
- * that misses changes. `/v1/snapshot` is here because it returns all data, and needs a higher role
- * than other reads.
+ * The allowed query parameters of paths where ignoring an unknown one would do harm. `?dryrun=true`
+ * instead of `?dry-run=true` would make a change instead of previewing it. `?form=7` instead of
+ * `?from=7` would start a watch that misses changes.
+ *
+ * A path in this table is also refused if it is written with percent escapes. `/v1/snapshot` is
+ * here for that reason: it needs a higher role than other reads, and another spelling would evade
+ * that check.
  */
 const parameters: Readonly<Record<string, ReadonlySet<string>>> = {
   members: ofChanges,

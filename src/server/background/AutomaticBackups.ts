@@ -68,7 +68,10 @@ export const parse = (values: Complete, name: Name): Effect.Effect<Options | und
     : refuse(`${name("backupEvery")} ${backupEvery}: expected a duration of at least 1s, such as 15min, 6h or 1d`)
 }
 
-/** The backoff after failed backups. It grows because each attempt may take a snapshot. */
+/**
+ * The backoff after failed backups. The pause grows because an attempt is costly: each one may take
+ * a snapshot.
+ */
 const pauses: Backoff.Growth = { firstMs: 10_000, longestMs: 600_000 }
 
 type Node = Pick<RaftNode["Service"], "read" | "takeSnapshot" | "openSnapshot">
@@ -95,8 +98,9 @@ export const run = Effect.fnUntraced(function*(
   let dueMs = -Infinity
   let failures = 0
   /**
-   * Schedules the next backup from the time of the latest one. If every start saved a backup, a
-   * server in a crash loop would soon replace all the older backups.
+   * Runs once at the server's start, and schedules the next backup from the time of the latest one
+   * on disk. If every start saved a backup instead, a server in a crash loop would soon replace all
+   * the older backups.
    */
   const resume = Effect.gen(function*() {
     latest = yield* BackupDirectory.findLatest(place)

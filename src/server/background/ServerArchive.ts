@@ -1,4 +1,7 @@
-/** Connects a server to its archive. A server without one loads none of the archive's code. */
+/**
+ * Connects a server to its archive, the external storage to which it uploads snapshots and the
+ * committed log. A server without an archive doesn't load the code for uploads.
+ */
 import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"

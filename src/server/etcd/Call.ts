@@ -23,7 +23,8 @@ export type Description = Extract<StoreAnswer, { readonly _tag: "Description" }>
 export type Need = Role | {
   readonly role: Role
   /**
-   * Says whether a limited token needs the role for at least some of the data, or for all of it.
+   * Applies to a limited token, which has rights to only a part of the data. With "some", the role
+   * for any part is enough. With "all", the token needs the role for all data.
    */
   readonly scope: "some" | "all"
   /**
@@ -62,9 +63,12 @@ export interface Here {
 
 /** One call. It reaches the data only with the permissions of its caller. */
 export interface Call extends Omit<Here, "node"> {
-  /** `undefined` on a server without tokens, and for a caller that has sent none. */
+  /**
+   * The rights of the caller's token. `undefined` on a server without tokens, and for a caller that
+   * has sent no token.
+   */
   readonly grant: Grant | undefined
-  /** This server, with the caller's permissions. Every caller may learn its status. */
+  /** This server's Raft node, limited to the caller's permissions. Its `status` needs none. */
   readonly node: Omit<GuardedNode, "status"> & Pick<Here["node"], "status">
   /**
    * Returns the node without permission checks. Fails unless the caller has the role for all data.
@@ -86,8 +90,9 @@ export interface Call extends Omit<Here, "node"> {
   /** Fails if the caller does not have the permission. */
   readonly require: (needed: Need) => Effect.Effect<void, EtcdError>
   /**
-   * Fails when this server has lost the leader. Present only if the caller has sent
-   * `hasleader: true`, so that its streams must end then (`RequireLeader.ts`).
+   * Fails once this server has had no leader for several election timeouts. It is present only if
+   * the caller has sent the header `hasleader: true`, which asks the server to end the caller's
+   * streams in that case (`RequireLeader.ts`).
    */
   readonly lostLeader?: Effect.Effect<never, EtcdError>
 }

@@ -70,7 +70,10 @@ export const userEmpty = error(invalidArgument, "user name is empty")
 export const invalidToken = error(codes.unauthenticated, "invalid auth token")
 export const permissionDenied = error(codes.permissionDenied, "permission denied")
 
-/** The transaction needs a higher feature level than the cluster has. etcd has no such error. */
+/**
+ * The transaction needs feature level 3, which a cluster reaches only when all its servers run a
+ * version of Titan that supports that level. etcd has no such error.
+ */
 export const needsLevel3 = error(
   unavailable,
   "not applied: this transaction needs feature level 3, because a nested condition follows a change of its key, " +
@@ -104,8 +107,8 @@ export const counterparts: Readonly<Record<string, () => EtcdError>> = {
 }
 
 /**
- * Returns true for the errors that occur while a cluster is being upgraded. `from` gives them the
- * code `unavailable`, so that clients send the request again.
+ * Returns true for the errors that occur while a cluster is being upgraded. The function `from`
+ * below gives them the code `unavailable`, so that clients send the request again.
  */
 export const isTooNew = (error: object): boolean =>
   "reason" in error && (error.reason === "TooNew" || error.reason === "Unreadable")

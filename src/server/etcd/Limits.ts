@@ -40,10 +40,10 @@ export const progressInterval = "10 minutes"
 export const fragmentBytes = 1 << 20
 
 /**
- * Streams end once the server has had no leader for this many times the longest election timeout,
- * as in etcd. If the server has extended its election timeout because of observed delays, that
- * extension is added. An ordinary election is over sooner, so it doesn't force all clients to open
- * their streams again.
+ * The streams of callers that sent `hasleader: true` end once the server has had no leader for this
+ * many times the longest election timeout, as in etcd. If the server has extended its election
+ * timeout because of observed delays, that extension is added. An ordinary election is over sooner,
+ * so it doesn't force all clients to open their streams again.
  */
 export const leaderlessElectionsMax = 3
 

@@ -1,4 +1,7 @@
-/** The state of this server itself, for methods that report about one server. */
+/**
+ * Reads the local copy of the store, for the etcd methods that answer from this server's own state
+ * instead of the leader's.
+ */
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 import * as Schedule from "effect/Schedule"
@@ -18,7 +21,10 @@ const notReady = new EtcdError({
     + "try again, or run titan status to see which ones to start or to upgrade"
 })
 
-/** Runs a read of this server's store. Retries while the store of a new cluster is not ready. */
+/**
+ * Runs a read of this server's store. Retries briefly while the store is not ready. A new cluster's
+ * store becomes ready once its servers have agreed on a feature level.
+ */
 export const read = <A, E extends { readonly _tag: string; readonly message: string }>(
   asked: Effect.Effect<{ readonly answer: A }, E>
 ): Effect.Effect<A, EtcdError> =>
@@ -35,10 +41,10 @@ export const read = <A, E extends { readonly _tag: string; readonly message: str
 const patience = "1 second"
 
 /**
- * Returns an effect that waits until this server has caught up with a leader since its start. It
- * fails after `patience`. A server that has just started can't tell which entries of its log are
- * committed, and its store may lack keys that clients have read here before. An etcd server
- * likewise answers no request until it has caught up.
+ * Returns an effect that waits until this server has caught up with a leader at least once since
+ * its start. That effect fails if it has to wait longer than `patience`. A server that has just
+ * started can't tell which entries of its log are committed, so its store may lack keys that
+ * clients have read here before. An etcd server likewise answers no request until it has caught up.
  */
 export const untilCaughtUp = (
   node: Pick<Node, "read">
@@ -81,9 +87,10 @@ export const readTold = <
   })
 
 /**
- * Reads this server's store at a past revision. If this server has already sent that revision in a
- * response, the store waits for it instead of refusing it as a future one. If the wait is too long,
- * the error is "request timed out", after which clients retry.
+ * Reads this server's store at a past revision. This server may have sent that revision in a
+ * response from the leader before applying it locally. The read then waits for the revision,
+ * instead of refusing it as a future one. If the wait is too long, the error is "request timed
+ * out", after which clients retry.
  */
 export const readAt = <A, E extends { readonly _tag: string; readonly message: string }>(
   { caughtUp, told }: Pick<Call, "caughtUp" | "told">,

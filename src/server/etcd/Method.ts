@@ -29,8 +29,8 @@ export const json: Form<Protobuf.JsonValue> = {
 }
 
 /**
- * Requires the role for at least a part of the data, so that limited tokens are admitted too.
- * `GuardedNode` then checks each request against the token's rights.
+ * Requires the role for at least a part of the data. This also admits a limited token, which has
+ * rights to only some keys. `GuardedNode` then checks each request against the token's rights.
  */
 export const somewhere = (role: Role, refusal = permissionDenied): Need => ({ role, scope: "some", refusal })
 

@@ -154,7 +154,10 @@ const describeMessage = ({ fields, name }: Message<unknown>) => {
   }
 }
 
-/** Created when the first message is encoded or decoded, because all are declared by then. */
+/**
+ * The descriptors of all messages. They are built on first use, because all messages are declared
+ * by then.
+ */
 let registry: ReturnType<typeof createFileRegistry> | undefined
 
 const descriptorOf = ({ name }: Message<unknown>): DescMessage => {
@@ -259,7 +262,7 @@ const messageToJson = ({ fields }: DescMessage, message: Readonly<Record<string,
   return json
 }
 
-/** Returns the message as JSON, in which fields have the names of the declaration. */
+/** Returns the message as JSON. Fields keep their declared names, such as `range_end`. */
 export const encodeJson = <T>(of: Message<T>, value: Given<T>): JsonValue =>
   messageToJson(descriptor(of), value as Readonly<Record<string, unknown>>)
 
@@ -313,8 +316,9 @@ const withCurrentName = (field: DescField, value: JsonValue): JsonValue =>
   value === "NO_ALARM" && field.enum?.name === "AlarmType" ? "NONE" : value
 
 /**
- * Removes the fields that a message does not have, because etcd ignores them. `fromJson` has an
- * option for this, but that option would also accept unknown values of an enum.
+ * Removes the properties of `json` that the message doesn't declare, because etcd ignores them. The
+ * library's `fromJson` has an option for this, but that option would also accept unknown values of
+ * an enum.
  */
 const withoutUnknown = ({ fields }: DescMessage, json: JsonValue): JsonValue => {
   if (typeof json !== "object" || json === null || Array.isArray(json)) return json

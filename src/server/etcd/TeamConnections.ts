@@ -1,7 +1,7 @@
 /**
- * Counts each connection of the etcd port for the team whose token it sends. A team is all clients
- * that use the same limited token (`Teams.ts`). A team's share of connections covers this port and
- * the main port together.
+ * Counts each connection of the etcd port against the connection quota of its team. A team is all
+ * clients that use the same limited token, a token with rights to only some of the data
+ * (`Teams.ts`). A team's quota covers the etcd port and Titan's main port together.
  */
 import type { IncomingMessage, Server } from "node:http"
 import type { Socket } from "node:net"
@@ -12,7 +12,7 @@ import { headOf } from "./protocol/WebSocketExchange.ts"
 
 /**
  * Assigns the connections of `http1` to teams as their requests arrive, and closes those beyond a
- * team's share. Returns the same check for HTTP/2.
+ * team's quota. Returns the functions with which the gRPC server does the same for HTTP/2.
  */
 export const guard = (connections: Pick<Connections, "claim" | "teamOf">, http1: Server): Teams => {
   const claim = (socket: Socket, header: (name: string) => string | undefined): boolean => {

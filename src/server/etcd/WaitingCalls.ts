@@ -10,7 +10,7 @@ import * as Latch from "effect/Latch"
 const patience = "1 second"
 
 export interface Places {
-  /** Counts an effect until it has ended, with its finalizers. */
+  /** Runs `waiting`, and counts it as a waiting call until it and its finalizers have ended. */
   readonly hold: <A, E>(waiting: Effect.Effect<A, E>) => Effect.Effect<A, E>
   /** Waits until all counted calls have ended, or for `patience` at most. */
   readonly left: Effect.Effect<void>

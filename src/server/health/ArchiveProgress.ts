@@ -1,4 +1,7 @@
-/** Combines what the servers report about their archive, for `titan status` and the dashboard. */
+/**
+ * Combines what the servers report about their archive, for `titan status` and the dashboard. The
+ * archive is the external storage to which servers upload snapshots and the committed log.
+ */
 import type { ServerStatus } from "../../services/status/ServerStatus.ts"
 import { duration } from "../../services/text/Wording.ts"
 
@@ -18,9 +21,10 @@ type Report = NonNullable<ServerStatus["archive"]>
 const marginMs = 10_000
 
 /**
- * Returns true if the server of the first report doesn't see the same archive as `other`. The sign
- * is that it has listed the archive's files, and missed a snapshot that `other` knew before then.
- * Servers never delete the latest snapshot, so the same archive would have that snapshot or a later
+ * Returns true if two servers name the same archive location but see different contents, as with a
+ * directory that is local to each. The sign is that the first server has listed the archive's
+ * files, and found only snapshots older than one that `other` already knew at that time. Servers
+ * never delete the latest snapshot, so a shared archive would have had that snapshot or a later
  * one.
  */
 const misses = ({ listAgeMs, location, snapshot: own }: Report, other: Report): boolean => {
@@ -35,9 +39,9 @@ export const findUnshared = (statuses: ReadonlyArray<ServerStatus>): ReadonlyArr
   statuses.filter(({ archive }) => statuses.some((other) => archive && other.archive && misses(archive, other.archive)))
 
 /**
- * Returns one result for each archive. Its lag is the longest one among the servers that know the
- * latest upload. The longest is used because followers understate the lag: they subtract two
- * minutes, since they learn of the leader's uploads late.
+ * Returns one result for each archive. Its lag is the longest lag reported by the servers that know
+ * the latest upload. The longest is used because followers understate the lag. They learn of the
+ * leader's uploads late, and subtract two minutes to allow for that.
  */
 export const measure = (statuses: ReadonlyArray<ServerStatus>): ReadonlyArray<ArchiveProgress> => {
   const reports = statuses.flatMap(({ archive }) => archive ?? [])

@@ -33,8 +33,8 @@ const isoDate =
 
 /**
  * Accepts only unambiguous dates. JavaScript guesses the meaning of `01/02/2024`, moves 30 February
- * to March, and reads a time without an offset in the server's zone. If a space stands for the `T`,
- * it reads the year 0001 as 2001.
+ * to March, and reads a time without an offset in the server's zone. If a space instead of `T`
+ * separates the date from the time, JavaScript also reads the year 0001 as 2001.
  */
 const clearDate = Schema.makeFilter((text: string) => {
   const day = isoDate.exec(text)?.[1]
@@ -108,9 +108,9 @@ interface Rule {
 
 /**
  * Returns the checks that a JSON value must pass before `link` converts it to the type `ast`, such
- * as a text to a date. The checks assume the type's standard format. To see whether `link` uses
- * that format, this first tries it on a sample. A program's own format, such as `31.01.2024` or
- * `12%`, gets no checks.
+ * as a text to a date. The checks assume the type's standard text format. To see whether `link`
+ * uses that format, this function decodes and encodes a sample text with it. If a program has
+ * defined its own format, such as `31.01.2024` or `12%`, the value gets no checks.
  */
 const ruleOf = (ast: SchemaAST.AST, { to, transformation }: SchemaAST.Link): Rule | undefined => {
   const type = findRepresentation(ast)?.id?.replace("effect/schema/", "") ?? ast._tag

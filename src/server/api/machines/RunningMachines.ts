@@ -1,4 +1,8 @@
-/** Finds the machines of a server, each with the procedures of its running version. */
+/**
+ * Finds the state machines that this server runs, each with its procedures (commands and queries).
+ * A program may contain several versions of a machine. The running version is the one that the
+ * machine currently uses.
+ */
 import * as Arr from "effect/Array"
 import * as Effect from "effect/Effect"
 import type * as GuardedNode from "../../../layers/teams/GuardedNode.ts"
@@ -41,8 +45,9 @@ const make = (hosted: Hosted, { all }: ServedSchemas, running: VersionSchema): R
   const catalog = Catalog.find(running)
   if (catalog === undefined) return undefined
   const [earlier, later] = Arr.splitAt(all, all.indexOf(running))
-  // Report the highest role that this or a later version requires. The node demands the same,
-  // because a request may still be waiting when the machine switches to a later version.
+  // Report the highest role that the running version or a later one requires for the procedure. The
+  // node enforces that same role, because the machine may switch to a later version before a
+  // request is executed.
   const roleOf = (tag: string, usual: Role): Role =>
     later.reduce((role, one) => higher(Catalog.find(one)?.roles?.[tag], role), usual)
   const callable = (kind: Callable["kind"], usual: Role) => (procedure: Procedure): Callable => ({

@@ -1,6 +1,7 @@
 /**
- * `POST /v1/archive/snapshot`: uploads a new snapshot to the archive, for example to replace a
- * damaged one.
+ * `POST /v1/archive/snapshot`: uploads a new snapshot to the archive, the external storage from
+ * which an operator can restore the cluster. An operator uses it, for example, to replace a damaged
+ * snapshot there.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"

@@ -1,6 +1,6 @@
 /**
- * `/v1/machines`: describes and calls procedures. A server loads this module at the first such
- * request.
+ * `/v1/machines`: describes and calls the procedures (commands and queries) of a program's state
+ * machines. A server loads this module at the first such request.
  */
 import * as Effect from "effect/Effect"
 import * as HttpServerResponse from "effect/http/HttpServerResponse"
@@ -165,9 +165,9 @@ const run = Effect.fnUntraced(function*(caller: Caller, node: Node, asked: Asked
 })
 
 /**
- * Answers a reused idempotency key or a failed handler with the error's reason and message. The
- * default error response hides those details, because a program's own routes use it too, and their
- * clients must not see them.
+ * Responds with the error's reason and message if an idempotency key was reused, or if the
+ * procedure's handler failed. The default error response hides those details, because a program's
+ * own routes use that response too, and the clients of those routes must not see the details.
  */
 const explain = (error: Malformed): Effect.Effect<Answer, Malformed> => {
   const { _tag, message, outcome, reason } = error
@@ -179,7 +179,7 @@ const explain = (error: Malformed): Effect.Effect<Answer, Malformed> => {
 export const call = (caller: Caller, node: Node, asked: Asked) =>
   Effect.catchTags(run(caller, node, asked), {
     Malformed: explain,
-    // An `OutcomeUnknown` with a custom message means that the command ran, but its result is
-    // unreadable.
+    // An `OutcomeUnknown` with a custom message, as from `unreadableReply`, means that the command
+    // has a stored result that can't be read. Pass that message on to the client.
     OutcomeUnknown: (error) => Object.hasOwn(error, "message") ? hasRun(error.message) : Effect.fail(error)
   })

@@ -66,7 +66,10 @@ const change = (node: Node, urls: Responses.Urls) =>
     return report(yield* node.status, urls)
   }).pipe(Responses.answerErrors(urls, request))
 
-/** Returns the next leader as soon as this server knows it. */
+/**
+ * After a leadership transfer, returns the new leader as soon as this server knows it. `leader` is
+ * `null` if none is known after `successorMs`.
+ */
 const successor = (node: Node, { urlOf }: Responses.Urls) =>
   node.status.pipe(
     Effect.repeat({ until: ({ leaderId }) => leaderId !== undefined, schedule: Schedule.spaced(10) }),

@@ -77,7 +77,7 @@ export const list = Effect.fnUntraced(function*(node: Node, query: typeof listQu
 
 export const getPresent = (node: Node, key: string, mode: Mode) => readText(node, mode, { _tag: "Get", key })
 
-/** Reads one key as it was after a revision. */
+/** Reads one key as it was at an earlier `revision`, including that revision's changes. */
 export const getPast = Effect.fnUntraced(function*(node: Node, key: string, revision: number, mode: Mode) {
   const [done, headers] = yield* readOperation(node, mode, { _tag: "Get", keys: toKeys({ key }), revision })
   const [found] = done.result._tag === "Got" ? done.result.items : []

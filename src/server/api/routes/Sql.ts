@@ -80,8 +80,9 @@ const refusals = {
 }
 
 /**
- * Lets `Database` use the node as its client. The cast is needed because a node has other errors
- * than a client. `Database` passes them on to the response.
+ * Lets `Database` use the node in place of a `RaftClient`. The cast is needed because the node
+ * fails with other error types than a client. That is harmless, because `Database` passes those
+ * errors through, and they become the HTTP response.
  */
 const asClient = (target: Target): SqlAccess.Client => ({ ...target, status: undefined }) as unknown as SqlAccess.Client
 

@@ -52,7 +52,8 @@ const keyOverheadBytes = 32
 /**
  * Reads the keys attached to `leases`. A stale read is enough, because the local state is at least
  * as new as the list `leases`. Leaves out leases that have ended since, and those with too many
- * keys.
+ * keys for one answer of the store. Once the keys take `listedBytesMax`, it also leaves out the
+ * remaining leases.
  */
 const readKeys = Effect.fnUntraced(function*(node: Node, leases: ReadonlyArray<LeaseStatus>) {
   const store = StoreAccess.direct(node)
@@ -103,7 +104,10 @@ const keepAlive = Effect.fnUntraced(function*(node: Node, lease: number) {
   return { ...formatLease({ lease, ttlMs: found.ttlMs }), remainingMs: found.ttlMs, clockDriftPercent }
 })
 
-/** Describes the store and its timeline. */
+/**
+ * Returns the store's size and revisions, and its timeline. A timeline is the cluster's history
+ * since it was created, restored or recovered.
+ */
 const describe = Effect.fnUntraced(function*(node: Node) {
   const store = StoreAccess.direct(node)
   const { _tag, ...description } = yield* store.read({ _tag: "Describe" }, ["Description"])

@@ -19,8 +19,8 @@ export interface Options {
 }
 
 /**
- * The longest body of a transaction. It exceeds the limit for values, because base64 makes them a
- * third longer, and keys may have escapes.
+ * The longest body of a transaction. It is about twice the limit for one value, because base64
+ * makes values a third longer, and keys may have JSON escapes.
  */
 export const bodyBytesMax = ({ valueBytesMax }: Options): number => 2 * valueBytesMax + (64 << 10)
 

@@ -17,8 +17,9 @@ export const smallBytesMax = 2 << 20
 const budget = Semaphore.makeUnsafe(2 * sqlBodyBytesMax)
 
 /**
- * The longest wait for room in the budget. The requests that hold the budget may be waiting for the
- * transaction that this request belongs to, so an unlimited wait could deadlock.
+ * The longest wait for room in the budget. An unlimited wait could deadlock: this request may
+ * belong to an open SQL transaction, and the requests that hold the budget may be waiting for that
+ * transaction to end.
  */
 const waitMsMax = 10_000
 

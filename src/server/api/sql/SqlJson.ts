@@ -49,7 +49,10 @@ export const parseValue = (json: unknown): Result.Result<Sql.Value | boolean, st
     : Result.succeed(value)
 }
 
-/** Returns the values of a statement, or a problem that begins with its place in the JSON. */
+/**
+ * Parses the values of a statement. A failure's message begins with the path of the invalid value,
+ * such as `values.2`.
+ */
 export const parseValues = (json: unknown = []): Result.Result<Sql.Values, string> => {
   if (typeof json !== "object" || json === null) return Result.fail("values: must be a list or an object")
   if (Array.isArray(json) && json.length > valuesMax) return Result.fail(`values: a statement has at most ${valuesMax}`)

@@ -1,4 +1,4 @@
-/** Keys with their values as JSON, and the schemas of the numbers in requests. */
+/** The JSON form of a key with its value, and the schemas of the numbers in requests. */
 import * as Schema from "effect/Schema"
 import { Revision } from "../../../layers/kv/model/Limits.ts"
 import type { KeyValue } from "../../../layers/kv/v2/Operations.ts"

@@ -81,7 +81,8 @@ const keyProblem = (given: Given, name: Name, key: Key): string | undefined => {
 }
 
 /**
- * Checks the fields of a range, and names the one that has a problem. The store checks the lengths.
+ * Checks the fields of a range, and names the field that has a problem. It doesn't check the
+ * lengths of keys, because the store does that.
  */
 export const check = Schema.makeFilter((given: Given) => {
   for (const name of names) {

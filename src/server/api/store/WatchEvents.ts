@@ -6,10 +6,13 @@
  * data: {"revision":9,"changes":[…]}
  * ```
  *
- * An `EventSource` that loses its connection sends the last position as `Last-Event-ID`. After the
- * event `compacted`, that position is `compacted@REVISION`. The server refuses a request with that
- * position, which makes the `EventSource` stop. Otherwise the client would reconnect for ever, and
- * get the same event each time.
+ * A position is a revision with the id of its timeline, which is the cluster's history since it was
+ * created, restored or recovered. An `EventSource` that loses its connection reconnects, and sends
+ * the last position as `Last-Event-ID`.
+ *
+ * The event `compacted` ends a watch whose next changes no longer exist. Its position is
+ * `compacted@REVISION`. The server refuses a request with that position, which makes the
+ * `EventSource` stop. Otherwise the client would reconnect for ever, and get that event each time.
  */
 import * as Schema from "effect/Schema"
 import { Compacted } from "../../../layers/kv/client/StoreErrors.ts"

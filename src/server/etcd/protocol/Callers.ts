@@ -56,9 +56,10 @@ const permissionsOf = ({ node, tokens }: Here, grant: Tokens.Grant | undefined):
 }
 
 /**
- * Returns the error that ends a call when its token's line in the tokens file changes. If the
- * rights have changed, the code is `unavailable`. Clients then open their watches and renewals
- * again, and these are checked against the new rights.
+ * Returns the error that ends a call when its token's line in the tokens file is changed or
+ * removed. If the token is still valid, and is or was limited to some keys, the code is
+ * `unavailable`. Clients then open their watches and lease renewals again, and these are checked
+ * against the new rights. Otherwise the error is "invalid auth token".
  */
 const revocation = (before: Tokens.Grant, now: Tokens.Grant | undefined): EtcdError =>
   now !== undefined && (before.rights ?? now.rights) !== undefined ? Errors.rightsChanged() : Errors.invalidToken()

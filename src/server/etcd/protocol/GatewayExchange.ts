@@ -25,11 +25,11 @@ export interface Exchange {
   readonly request: Effect.Effect<JsonValue, EtcdError>
   /** The request messages, for a method that takes a stream of them. */
   readonly requests: Stream.Stream<JsonValue, EtcdError>
-  /** Sends one message of a series, and waits while the client does not read. */
+  /** Sends one message of a streamed response. Waits while the client does not read. */
   readonly write: (line: string) => Effect.Effect<void>
   /** Ends the response. The status and the headers count only if nothing was written. */
   readonly end: (status: number, text: string, headers?: Headers) => void
-  /** Breaks off a response that has begun. Returns false if none has. */
+  /** Breaks off the response if it has begun, and returns true. Otherwise returns false. */
   readonly abort: () => boolean
 }
 

@@ -113,8 +113,8 @@ const answerStream = ({ kind, needs, open }: Streaming, admit: Admit, exchange: 
   )
 
 /**
- * The paths of Titan's own API that are not below `/v1/`. A request for one has come to the wrong
- * port, and its error says so.
+ * The paths of Titan's own API, besides those below `/v1/`. A client that requests one of them here
+ * has used the etcd port by mistake, and `adviceFor` tells it so.
  */
 const ownPaths: ReadonlySet<string> = new Set(["/livez", "/readyz", "/openapi.json", "/rpc"])
 

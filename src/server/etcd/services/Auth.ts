@@ -38,8 +38,8 @@ const status = unary({
   Effect.map(LocalState.header(call), (header) => ({
     header,
     enabled: call.tokens !== undefined,
-    // A constant is enough, because clients only compare this number with an earlier one. 0 stands
-    // for a server that has no users.
+    // `authRevision` can be a constant, because clients only compare it with an earlier value. 0
+    // stands for a server that has no users.
     authRevision: call.tokens === undefined ? 0n : 1n
   })))
 
@@ -90,8 +90,8 @@ const getUser = unary({
 })
 
 /**
- * Lists the roles. This needs only `read`, because the general roles are no secret, and programs
- * list them to see whether the server answers.
+ * Lists the roles. This needs only `read`, because the built-in roles such as `admin` are no
+ * secret, and some programs call this method to see whether the server answers.
  */
 const listRoles = unary(
   {

@@ -63,8 +63,8 @@ const checkUrls = (urls: ReadonlyArray<string>): Effect.Effect<ReadonlyArray<str
 }
 
 /**
- * Adds no server, because etcd's request lacks the id that a server of Titan needs. A new server
- * asks the cluster to add it when it starts with `--join`.
+ * Always fails, because etcd's request lacks the id that a Titan server needs. The error tells the
+ * operator to start the new server with `--join`, so that it asks the cluster to add it.
  */
 const memberAdd = unary({
   path: "/etcdserverpb.Cluster/MemberAdd",

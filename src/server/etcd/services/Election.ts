@@ -18,7 +18,10 @@ const noLeader = LockQueue.unknown("election: no leader")
 const notLeader = LockQueue.unknown("election: not leader")
 const missingLeader = LockQueue.unknown("\"leader\" field must be provided")
 
-/** Changes the value of a leader, or of a candidate. Returns the revision. */
+/**
+ * Writes a new value to the key of the election's leader or of a waiting candidate. Fails if that
+ * key has lost its place in the queue. Returns the revision of the write.
+ */
 const proclaimAs = (
   call: Call,
   place: LockQueue.Place,

@@ -13,7 +13,10 @@ import * as DuplicateKeys from "./DuplicateKeys.ts"
 import * as Operations from "./Operations.ts"
 import * as RangePages from "./RangePages.ts"
 
-/** Runs a check or a translation, which throws `EtcdError` for an invalid request. */
+/**
+ * Runs a function that validates or converts a request. An `EtcdError` that it throws becomes a
+ * failure, and any other exception a defect.
+ */
 const checked = <A>(run: () => A): Effect.Effect<A, EtcdError> =>
   Effect.suspend(() => {
     try {
@@ -55,9 +58,10 @@ export const run = <Tag extends OperationResult["_tag"]>(
 }
 
 /**
- * Runs a transaction for which etcd's rules and the store's own rules differ, and applies etcd's.
- * That needs feature level 3. At a lower level the request fails, because the store's rules could
- * choose the wrong branch of the transaction.
+ * Runs a transaction under etcd's rules where they differ from the store's. For example, etcd's
+ * nested conditions see the state before the transaction, whereas the store's see its earlier
+ * operations. etcd's rules need feature level 3, which all servers must support. At a lower level
+ * the request fails, because the store's rules could choose the wrong branch.
  */
 const runAsEtcd = ({ client, store }: Call, operation: Operation): Done => {
   const done = mayWrite(operation)

@@ -87,8 +87,9 @@ const renew = ({ store }: Call, leases: ReadonlyArray<number>) =>
 type KeepAlive = { readonly ID: bigint }
 
 const renewAll = Effect.fnUntraced(function*(call: Call, requests: Arr.NonEmptyReadonlyArray<KeepAlive>) {
-  // Read the revision before the renewal, so that the lease can only end after the revision in the
-  // header.
+  // Read the revision before the renewal. The header's revision is then from a time at which the
+  // renewed leases still existed, so a client that watches from there sees the deletion of their
+  // keys.
   const { revision } = yield* call.described
   const leases = requests.flatMap(({ ID }) => isId(ID) ? [Number(ID)] : [])
   const renewed = yield* renew(call, leases)

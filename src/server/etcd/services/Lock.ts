@@ -1,4 +1,7 @@
-/** The service `Lock` of the etcd v3 protocol, for clients that have no locks of their own. */
+/**
+ * The service `Lock` of the etcd v3 protocol, for client libraries that don't implement locks
+ * themselves.
+ */
 import * as Effect from "effect/Effect"
 import * as Errors from "../Errors.ts"
 import * as Messages from "../Messages.ts"

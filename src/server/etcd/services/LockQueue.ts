@@ -1,7 +1,8 @@
 /**
  * The queue of callers that wait for a lock or an election. Each caller has a key `NAME/LEASE`,
- * with the lease in hexadecimal digits, and the oldest key is the owner's. Go's package
- * `concurrency` uses the same keys, so programs with that package wait in the same queue.
+ * with the lease id in hexadecimal digits. The caller with the oldest key is the owner: it holds
+ * the lock, or leads the election. The package `concurrency` of etcd's Go client uses the same
+ * keys, so programs with that package wait in the same queue.
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -86,9 +87,10 @@ interface Entered {
 }
 
 /**
- * Takes a place in the queue. If an earlier call with the same lease has a place, this call shares
- * it and writes the key again. If the earlier call is then cancelled, it sees that write and leaves
- * the key in place (see `leave`). If the request has no value, the key keeps its value.
+ * Takes a place in the queue. If an earlier call with the same lease already has a place, this call
+ * shares it and writes the key again. That write keeps the earlier call from deleting the shared
+ * key if it is cancelled (see `touched` in `leave`). If the request has no value, an existing key
+ * keeps its value.
  */
 const enter = (call: Call, { lease, name, value }: Request): Effect.Effect<Entered, EtcdError> => {
   const key = withSuffix(name, `/${lease.toString(16)}`)
@@ -129,8 +131,9 @@ export const leave = (call: Call, place: Owned, touched?: number): Effect.Effect
 }
 
 /**
- * Waits for the next change of `keys` after `revision`. Also returns if that part of the history is
- * compacted, so the caller must read the keys again.
+ * Waits for the next change of `keys` after `revision`. Also returns if the changes after
+ * `revision` have been compacted. The keys may then be unchanged, so the caller must read them
+ * again.
  */
 export const changed = (
   call: Call,

@@ -204,14 +204,17 @@ const healthMessages = { request: Messages.HealthCheckRequest, response: Message
 
 /**
  * gRPC's own health check, which load balancers, probes and some clients use. As in etcd, a server
- * that answers is healthy. The empty name stands for the whole server.
+ * that answers is healthy. An empty `service` in the request stands for the whole server.
  */
 const healthCheck = unary(
   { path: "/grpc.health.v1.Health/Check", routes: [], ...healthMessages, needs: undefined },
   ({ service }) => service === "" ? Effect.succeed(serving) : Effect.fail(unknownService)
 )
 
-/** The stream stays open, because clients take its end for a failure. */
+/**
+ * The streaming form of the health check. It sends one status and then stays open, because clients
+ * take the end of the stream for a failure.
+ */
 const healthWatch = streaming(
   { kind: "serverStream", path: "/grpc.health.v1.Health/Watch", routes: [], ...healthMessages, needs: undefined },
   (requests) =>

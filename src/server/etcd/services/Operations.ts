@@ -64,9 +64,9 @@ const positive = <Name extends string>(name: Name, value: bigint): { readonly [K
 
 /**
  * The revision that responses report while the store is empty. Clients then read at revision 1 and
- * watch from revision 2. The store would refuse both as compacted, so the etcd services handle them
- * specially. They may assume that the store was empty at revision 1, because the first entry of a
- * log never changes a key.
+ * watch from revision 2. The store would refuse both requests as compacted, so the etcd services
+ * handle them specially. The store is always empty at revision 1, because a revision is a log
+ * index, and the first entry of a log never changes a key.
  */
 export const emptyRevision = 1n
 
@@ -123,8 +123,9 @@ const relations: ReadonlyArray<StoreCompare["is"]> = ["=", ">", "<", "!="]
 
 /**
  * Replaces `relations` when a request compares with a negative number, which the store can't
- * represent. `expected` substitutes the largest number. A key's version, revisions and lease are
- * above any negative number but below the largest, so `<` and `>` are swapped.
+ * represent. The function `expected` below sends `MAX_SAFE_INTEGER` instead. A key's version,
+ * revisions and lease are above any negative number, but below that substitute. So `<` and `>` are
+ * swapped: `version > -1` becomes `version < MAX_SAFE_INTEGER`.
  */
 const relationsToNegative: ReadonlyArray<StoreCompare["is"]> = ["=", "<", ">", "!="]
 

@@ -15,10 +15,10 @@ import { after, emptyRevision } from "./Operations.ts"
 const itemsPerPage = 1000
 const noBytes = new Uint8Array(0)
 
-/** The hash of an empty store. Clients take 0 for a hash that is missing. */
+/** The hash of an empty store. It is not 0, because clients take 0 for a missing hash. */
 const emptyHash = 1
 
-/** Hashes the state of this server after `revision`, or its present state if that is 0. */
+/** Hashes this server's keys as they were at `revision`, or as they are now if `revision` is 0. */
 export const compute = Effect.fnUntraced(function*(
   node: RaftNode["Service"],
   revision: number

@@ -1,11 +1,12 @@
 /**
  * The service `Watch` of the etcd v3 protocol: several watches in one stream.
  *
- * Each watch is a subscription of this server, which survives a change of the leader. If this
- * server hears no leader any more, the stream ends, and the client goes on at another server.
+ * Each watch subscribes to this server's own store, so it survives a change of the leader. If this
+ * server loses contact with the leader for long, the stream ends, and the client continues at
+ * another server.
  *
- * A client that reads slowly delays only its own subscriptions. Each of them keeps at most one
- * message in memory. If it falls too far behind, it ends because its changes are compacted.
+ * A client that reads slowly delays only its own watches. Each watch keeps at most one message in
+ * memory. A watch that falls too far behind ends, because the changes it needs have been compacted.
  */
 import * as Effect from "effect/Effect"
 import * as Queue from "effect/Queue"

@@ -1,7 +1,8 @@
 /**
- * Finds the revision to report as the progress of a stream: each of its watches has delivered all
- * events up to that revision, and none has delivered a later event. Clients continue there after a
- * reconnect, and Kubernetes answers consistent reads from its cache once it has that revision.
+ * Finds the revision to report as the progress of a client's stream of watches. Each watch of the
+ * stream has delivered all events up to that revision, and none has delivered a later event. A
+ * client resumes from that revision after a reconnect. Kubernetes also uses it to tell when its
+ * cache is fresh enough for a consistent read.
  */
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
@@ -39,7 +40,10 @@ export class WatchProgress {
   /** The highest revision of an event that any of the watches has delivered. */
   #latest = 0
 
-  /** `group` is the id of the subscription group that the stream's watches belong to. */
+  /**
+   * `group` is an id that the stream's watches share. With it, one request asks the store for the
+   * progress of all of them.
+   */
   constructor(node: Call["node"], group: string, watches: () => Iterable<Reached>) {
     this.#node = node
     this.#group = group

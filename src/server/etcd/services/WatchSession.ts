@@ -1,4 +1,10 @@
-/** The watches of one stream of an etcd client. */
+/**
+ * Runs the watches that an etcd client has opened on one stream.
+ *
+ * Two terms recur. A progress response has no events, and tells the client the revision up to which
+ * it has received all events. The compacted revision is the revision of the latest compaction: the
+ * store has dropped the changes up to and including it.
+ */
 import * as Cause from "effect/Cause"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -73,14 +79,17 @@ interface Watch extends Reached {
   /** Done when the client knows whether the watch has started. */
   readonly isAnswered: Deferred.Deferred<void>
   fiber: Fiber.Fiber<unknown> | undefined
-  /** The events of the compacted revision, if the watch begins there. See `WatchStart.ts`. */
+  /**
+   * If the watch begins at the compacted revision, the events of that revision. The subscription
+   * can't deliver them, so they are reconstructed (`WatchStart.ts`) and sent first.
+   */
   kept: ReadonlyArray<EtcdEvent>
 }
 
 /**
- * Returns true if a watch begins later than the revision after `revision`, because its client knows
- * a later revision than this server. Reporting `revision` as progress would move that watch back.
- * etcd leaves a request for progress unanswered in this case too.
+ * Returns true if the watch's start revision is above `revision + 1`. That happens if the client
+ * knows a later revision than this server. Reporting `revision` as progress would make the client
+ * resume too early. etcd leaves a request for progress unanswered in this case too.
  */
 const beginsAfter = ({ request }: Watch, revision: number): boolean =>
   request.startRevision > 0n && toFirstRevision(request.startRevision) > revision + 1
@@ -152,7 +161,8 @@ export class WatchSession {
       const idle = [...this.#watches.values()].filter(({ isActive, request }) => request.progressNotify && !isActive)
       for (const watch of this.#watches.values()) watch.isActive = false
       if (!isAsked && idle.length === 0) return
-      // The answer must cover what the client has written before, also through another server.
+      // Catch up with the leader, because the reported revision must include the client's earlier
+      // writes, even those made through another server.
       if (isAsked) yield* this.#call.catchUp
       const revision = yield* this.#progress.find
       if (isAsked && [...this.#watches.values()].some((watch) => beginsAfter(watch, revision))) return
@@ -295,15 +305,17 @@ export class WatchSession {
         return this.#send(revision, { watchId: id, events, fragment: isFragment })
       }
       case "Progress":
-        // Skip this while a request for progress is pending, whose answer covers all watches.
+        // Send no progress for a single watch while the progress of all watches is being
+        // determined, because that answer covers this watch too.
         if (this.#progress.isAsked || !request.progressNotify) return Effect.void
         watch.isActive = true
         return this.#send(update.revision, { watchId: id })
       case "Compacted": {
-        // `compactRevision` tells the client from which revision to watch again. That is the
-        // compacted revision itself (see `WatchStart.ts`), unless this watch has already failed to
-        // start there, or a restore has skipped revisions. In those cases it is the revision after
-        // the missing ones.
+        // `compactRevision` tells the client from which revision to watch again. Normally that is
+        // the compacted revision itself, whose events can be reconstructed (`WatchStart.ts`). There
+        // are two exceptions: this watch has already failed to start there, or a restore from a
+        // backup has skipped revisions. The client must then begin after `update.revision`, the
+        // last revision whose changes are missing.
         const ended = Effect.flatMap(this.#described, ({ compactedRevision, revision }) => {
           const canBegin = update.revision === compactedRevision && request.startRevision !== BigInt(compactedRevision)
           const first = canBegin ? compactedRevision : update.revision + 1

@@ -1,4 +1,7 @@
-/** Turns the messages of a subscription into the responses of a watch of an etcd client. */
+/**
+ * Turns the messages of a subscription to the store into the updates that an etcd client's watch
+ * receives.
+ */
 import * as WatchFrames from "../../../layers/kv/v2/WatchFrames.ts"
 import { fragmentBytes } from "../Limits.ts"
 import type { Event } from "../Messages.ts"
@@ -58,7 +61,7 @@ export class WatchUpdates {
   readonly #hasFragments: boolean
   /** Events that are not returned yet. */
   #events: Array<EtcdEvent> = []
-  /** The number of these events whose revision is complete. */
+  /** The number of events at the start of `#events` whose revisions have arrived completely. */
   #complete = 0
   /** The revision of the latest event. */
   #revision = 0
@@ -70,8 +73,9 @@ export class WatchUpdates {
   }
 
   /**
-   * Decodes one message of the subscription, and returns the updates to send. A message has either
-   * changes or one other event, so returning the changes first keeps the order.
+   * Decodes one message of the subscription, and returns the updates to send. A message holds
+   * either changes, or a single notice such as `Progress`, and never both. So putting the changes
+   * first in the result doesn't reorder anything.
    */
   take(message: Uint8Array): ReadonlyArray<Update> {
     const updates: Array<Update> = []
