@@ -1,6 +1,6 @@
 /**
- * Finds out why a cluster has no leader and why servers don't answer. The same silence has several
- * causes, and each has its own remedy.
+ * Finds out why a cluster has no leader and why servers don't answer. A server can be silent for
+ * several reasons, such as a crash or an expired certificate, and each needs different advice.
  */
 import { majority } from "../../domain/Quorum.ts"
 import { type Explanation, isRefusal, type Obstacle } from "../../services/errors/Obstacle.ts"
@@ -47,9 +47,9 @@ export const leadership = (answers: ClusterAnswers): ReadonlyArray<Finding> => {
     .flatMap(({ leaderlessMs }) => leaderlessMs ?? []).toSorted((a, b) => b - a)
   const forMs = times[majority(all) - 1] ?? times[0] ?? 0
   const values = { all, up: countUp(answers), needed: majority(all), for: forTime(forMs) }
-  // `failuresTolerated` counts voters that run but store no entries as failed, so add them back.
-  // Otherwise the operator could be told to recover a cluster whose servers still run. `notStoring`
-  // reports those voters separately.
+  // A voter that runs but doesn't store entries is a failed one to `failuresTolerated`. Count such
+  // voters as up here, or the operator could be told to recover a cluster whose servers still run.
+  // `notStoring` reports them separately.
   if (failuresTolerated(answers) + findNotStoring(answers).filter(hasVote).length < 0) {
     return [finding(answers.leader === undefined ? "noMajority" : "leaderWithoutMajority", [], values)]
   }
@@ -76,8 +76,9 @@ const causes: ReadonlyArray<readonly [Name, (failure: Explanation, found: Found,
     ["otherCa", is("OtherCa")],
     ["withoutTls", is("WithoutTls")],
     ["refused", isRefusal],
-    // The endpoint belongs to no member. It may be a server that `titan recover` has replaced, so
-    // it is not reported as down, which would invite the operator to start it again.
+    // The URL that the CLI command has asked belongs to no member. It may be that of a server which
+    // `titan recover` has replaced. Reporting it as down would invite the operator to start that
+    // server again.
     ["unknownEndpoint", (_, { member }, { leader }) => leader !== undefined && member === undefined],
     ["outOfReach", (_, found, answers) => isUp(answers, found)],
     ["hangs", is("Timeout")],
@@ -150,8 +151,8 @@ export const refusals = (answers: ClusterAnswers): ReadonlyArray<Finding> => {
 }
 
 /**
- * Finds the servers that don't answer: either the command or dashboard can't reach them, or the
- * leader can't.
+ * Finds the servers that don't answer the leader, or the CLI command or dashboard that has asked
+ * for their status.
  */
 export const silence = (answers: ClusterAnswers): ReadonlyArray<Finding> =>
   [...new Set(answers.servers.flatMap((one) => causeOf(answers, one) ?? []))].map((name) => {

@@ -13,7 +13,7 @@ export const problems = {
   },
   backupLate: {
     ...ofBackups,
-    // A multiple of the interval between backups.
+    // The age above which the latest backup is late, as a multiple of the interval between backups.
     threshold: 2,
     text: "the automatic backups of {servers} are late, and {latest}",
     advice: "a backup waits for a leader. If the server has one, check whether the file system of --backup-dir hangs",
@@ -53,7 +53,8 @@ export const problems = {
   },
   archiveForked: {
     ...ofArchive,
-    // How long a new archive history is reported, in milliseconds.
+    // How long the problem is reported after a server has begun a new history, in milliseconds. A
+    // history is a folder in the archive with the snapshots and the log of one cluster.
     threshold: 86_400_000,
     text: "{servers} began a new archive history {time} ago, because the log doesn't continue the old one",
     advice:

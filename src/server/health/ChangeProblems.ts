@@ -1,4 +1,4 @@
-/** The problems of changes of members that are under way, a part of `Problems.ts`. */
+/** The problems that a membership change in progress can cause, a part of `Problems.ts`. */
 
 export const problems = {
   joinWaits: {

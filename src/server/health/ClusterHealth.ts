@@ -11,9 +11,9 @@ import { findPairs, spareDespite } from "./RefusedPairs.ts"
 
 /** One server of the cluster, with its status or the reason why it didn't answer. */
 export interface Found {
-  /** `undefined` for an endpoint that doesn't answer and isn't the URL of a member. */
+  /** The server's id. It is `undefined` for a URL that doesn't answer and belongs to no member. */
   readonly id: string | undefined
-  /** The URL where the server answered or, if it didn't, where it should. */
+  /** The URL at which the server has answered, or at which it was expected to answer. */
   readonly url: string | undefined
   /** `undefined` if the server isn't a known member of the cluster. */
   readonly member: Member["role"] | undefined
@@ -106,8 +106,9 @@ export const describeHealth = (found: Found): string => {
 const silentMax = 2
 
 /**
- * Returns true if the leader has heard from a server lately. Without the leader's answer, a server
- * is up if it answers, or if a server that follows a leader is connected to it.
+ * Returns true if the leader has heard from the server `found` lately. If the leader's status is
+ * missing, `found` is up if it has answered itself, or if a server that knows a leader is connected
+ * to it.
  */
 export const isUp = ({ leader, servers }: ClusterAnswers, found: Found): boolean => {
   if (leader === undefined || found.id === undefined) {
@@ -130,14 +131,16 @@ export const isUp = ({ leader, servers }: ClusterAnswers, found: Found): boolean
 export const isStoring = (leader: Pick<ServerStatus, "notStoring"> | undefined, id: string | undefined): boolean =>
   leader?.notStoring?.some((one) => one.id === id) !== true
 
-/** Returns the members that answer the leader and have room, but don't store its entries. */
+/**
+ * Returns the members that answer the leader and have free disk space, but don't store its entries.
+ */
 export const findNotStoring = (answers: ClusterAnswers): ReadonlyArray<Found> =>
   answers.servers.filter((one) => isUp(answers, one) && !isFull(one) && !isStoring(answers.leader, one.id))
 
 /**
  * Returns true if a server can count toward a majority. The leader normally reports which servers
- * don't store entries, but it may not answer, or may run an earlier version. So a server is also
- * ruled out if it reports itself that its disk is full and its log is behind.
+ * don't store entries, but the leader may not answer, or may run an earlier version. So a server is
+ * also ruled out if its own status shows a full disk and a log that is behind.
  */
 const takesPart = (answers: ClusterAnswers, one: Found): boolean =>
   isUp(answers, one) && isStoring(answers.leader, one.id) && !isRemoved(answeredStatus(one)) &&
@@ -151,15 +154,15 @@ export const countUp = (answers: ClusterAnswers): number => {
 
 /**
  * Returns how many more voters may fail. A negative number says how many are missing for a quorum.
- * During a joint change both majorities are needed.
+ * During joint consensus, both the old and the new voters need a majority.
  */
 export const failuresTolerated = (survey: ClusterAnswers): number => {
   const { configuration: { outgoing, voters } } = findConfiguration(survey)
   const up = new Set(survey.servers.filter((one) => takesPart(survey, one)).map(({ id }) => id))
   const left = (ids: ReadonlyArray<string>): number => {
     const spare = ids.filter((id) => up.has(id)).length - majority(ids.length)
-    // A server that is out of memory still votes, so it counts for the present quorum (`spare`). It
-    // can't make up for a further failure, so it is left out of `able`.
+    // A server whose memory is full still votes, so it counts for the present quorum (`spare`). But
+    // it can't make up for the failure of another voter, so `able` leaves it out.
     const able = ids.filter((id) => up.has(id) && survey.leader?.withoutMemory?.includes(id) !== true)
     const pairs = findPairs(currentStatuses(survey), able)
     return Math.min(spare, Math.max(0, spareDespite(pairs, able.length - majority(ids.length))))
@@ -169,7 +172,10 @@ export const failuresTolerated = (survey: ClusterAnswers): number => {
 
 const isFull = (one: Found): boolean => answeredStatus(one)?.disk === "full"
 
-/** Returns true if the leader's disk is full, or too few other disks have room for a majority. */
+/**
+ * Returns true if full disks stop writes: the leader's disk is full, or a majority of the voters is
+ * up but no majority has free disk space.
+ */
 export const areWritesOutOfRoom = (answers: ClusterAnswers): boolean => {
   const { voters } = findConfiguration(answers).configuration
   const up = answers.servers.filter((one) => voters.includes(one.id ?? "") && isUp(answers, one))

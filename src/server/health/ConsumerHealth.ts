@@ -1,4 +1,7 @@
-/** Finds the consumers of events that wait, keep failing or are far behind. */
+/**
+ * Finds the consumers that wait, keep failing or are far behind. A consumer is a handler that the
+ * leader runs for the events of a user's state machine.
+ */
 import type { ConsumerStatus } from "../../services/status/OwnMachine.ts"
 import type { ServerStatus } from "../../services/status/ServerStatus.ts"
 import { visible } from "../../services/text/VisibleText.ts"
@@ -15,7 +18,8 @@ export const latestStatus = (answers: ClusterAnswers): ServerStatus | undefined 
 
 /**
  * Names a consumer in messages, such as "mail of shop" for the consumer `mail` of the machine
- * `shop`. `machine` is `undefined` for a state machine that runs without Titan's store.
+ * `shop`. `machine` is `undefined` if the servers run only that state machine, without Titan's
+ * key-value store.
  */
 export const describeConsumer = (machine: string | undefined, name: string): string =>
   visible(machine === undefined ? name : `${name} of ${machine}`)

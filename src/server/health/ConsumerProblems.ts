@@ -8,7 +8,7 @@ export const problems = {
   consumerFails: {
     ...ofConsumers,
     // The number of failed attempts at one event. Fewer failures span only seconds, and may just
-    // mean that the receiver is restarting.
+    // mean that the system to which the consumer sends its events is restarting.
     threshold: 5,
     text: "the consumer {consumer} has failed {value} times in a row{detail}",
     advice: `repair its handler or the receiver. The leader keeps the events, and tries again by itself. ${giveUp}`,

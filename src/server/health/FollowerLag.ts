@@ -2,7 +2,7 @@
 import type { LogIndex } from "../../domain/Entry.ts"
 import { entriesAfter } from "../../domain/Numbering.ts"
 
-/** From this many missing entries on, operators are warned. */
+/** Operators are warned if a follower lacks at least this many entries. */
 export const lagEntriesWarn = 10_000
 
 interface Follower {
@@ -16,8 +16,8 @@ interface Leader {
 }
 
 /**
- * Returns how many entries of the leader's log a follower lacks. Returns `undefined` until it has
- * answered this leader, because a new leader doesn't know what its followers hold.
+ * Returns how many entries of the leader's log a follower lacks. Returns `undefined` until the
+ * follower has answered this leader, because a new leader doesn't know what its followers hold.
  */
 export const measureLag = (
   { contactAgeMs, matchIndex }: Follower,

@@ -1,7 +1,7 @@
 /**
- * Judges a cluster by the answers of its servers. The status of a server with an earlier version
- * lacks some fields, and a missing field is never reported as a problem. `Problems.ts` has the
- * thresholds and the messages.
+ * Finds the problems of a cluster from the statuses that its servers report. `Problems.ts` has the
+ * thresholds and the messages. A server that runs an earlier version of Titan omits some fields of
+ * the status, and a missing field is never reported as a problem.
  */
 import { partLimitedBy } from "../../layers/teams/QuotaLimits.ts"
 import { isReached, usedShare, withParts } from "../../services/status/Limit.ts"
@@ -38,8 +38,8 @@ const oldLeaders = (statuses: Statuses, { clusterId, id, term }: ServerStatus): 
 }
 
 /**
- * Finds stalled commits. It reads the followers' reports too, because the leader may not answer, or
- * may run an earlier version.
+ * Finds out whether the leader has stopped committing entries. Reads the followers' reports too,
+ * because the leader may not answer, or may run an earlier version.
  */
 const stalledCommits = (statuses: Statuses): Findings => {
   const stalled = statuses.filter(({ commitStalledMs }) => commitStalledMs !== undefined)
@@ -84,7 +84,8 @@ const ownTrouble = (status: ServerStatus, isLed: boolean): Findings => {
   const work = stalled ? describeStalledWork(stalled) : undefined
   const isLong = (stalled?.ms ?? 0) >= problems.stalledLong.threshold
   const stall = work === undefined ? [] : [finding(isLong ? "stalledLong" : "stalled", [id], { work })]
-  // Stalls, divergence, full disks, failing databases and a missing leader have their own findings.
+  // Don't report a server as not ready if another finding already names the cause: a stall, a
+  // diverged state, a full disk, a failing database or a missing leader.
   if (failedCheck === "comparison" || isFullAndBehind(status)) return stall
   if (failedCheck === "commits" || (failedCheck === "databases" && stuckDatabases(status).length > 0)) return stall
   if (!notReady || (work !== undefined && notReady.endsWith(work)) || (!isLed && typeof leaderlessMs === "number")) {
@@ -105,8 +106,8 @@ const limits = (statuses: Statuses): Findings => {
     // follower may use just as much without reporting that.
     const worst = all.find(isReached) ??
       all.reduce((a, b) => usedShare(b) > usedShare(a) ? b : a)
-    // A full quota is only a warning, because it limits just one part of the store, and is there to
-    // protect the rest of the cluster.
+    // A full quota is only a warning, because it stops writes to just one part of the key-value
+    // store, such as one queue. Its purpose is to protect the rest of the cluster.
     const isFailure = isReached(worst) && partLimitedBy(worst) === undefined
     return finding(isFailure ? "limitReached" : "limitNear", idsOf(found), {
       usage: Limits.describe(worst),
@@ -200,8 +201,8 @@ const clocks = (statuses: Statuses): Findings => {
 }
 
 /**
- * A backup counts as late only if it is overdue by at least this much, however short the interval,
- * because saving it takes time.
+ * The time allowed for saving a backup. However short the interval between backups, a backup is
+ * late only once it is overdue by more than this.
  */
 const savingMs = 60_000
 
@@ -254,8 +255,9 @@ const unsharedArchives = (statuses: Statuses): Findings =>
 const describeKeep = ({ archive }: ServerStatus): string => `--archive-keep ${exactDuration(archive?.keepMs ?? 0)}`
 
 /**
- * Finds servers whose archive settings differ. A status that was read with a limited token hides
- * the archive's location. Locations are then not compared, only whether each server has an archive.
+ * Finds servers whose archive settings differ. A status omits the archive's location if the
+ * caller's token has rights to only some of the data. In that case, this compares only whether each
+ * server has an archive, and not the locations.
  */
 const archives = (statuses: Statuses): Findings => {
   const isHidden = statuses.some(({ archive }) => archive !== undefined && archive.location === undefined)
@@ -275,8 +277,8 @@ const count = (name: Counted) => ({ recent }: ServerStatus): number => recent?.[
  */
 const measures: ReadonlyArray<readonly [Name, (status: ServerStatus) => number]> = [
   ["elections", count("leaderChanges")],
-  // Ignore fewer than three slow writes. On a quiet server they would make a high percentage by
-  // chance.
+  // Ignore fewer than three slow writes. On a server with few writes, one or two slow ones would
+  // already be a high percentage.
   ["slowDisk", (status) => {
     const slow = count("slowLogWrites")(status)
     return slow < 3 ? 0 : 100 * slow / Math.max(slow, count("logWrites")(status))

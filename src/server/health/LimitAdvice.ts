@@ -1,6 +1,7 @@
 /**
- * The names and the advice for the limits of a server. `docs/reference/limits.md` says what happens
- * beyond them. `titan status`, `titan doctor` and the log all warn at the thresholds defined here.
+ * Describes each limit of a server for operators: its name in messages, the usage at which warnings
+ * begin, and the advice. `titan status`, `titan doctor` and the log all warn at these thresholds.
+ * `docs/reference/limits.md` says what happens when a limit is reached.
  */
 import { partLimitedBy, quotaWarnFrom } from "../../layers/teams/QuotaLimits.ts"
 import {
@@ -55,7 +56,8 @@ const kinds: Readonly<Record<string, Kind>> = {
         name("storeBytesMax")
       } and Node's heap on every server`
   },
-  // Never warn. The store makes room by deleting the oldest changes, so a full history is normal.
+  // Never warn. The key-value store deletes the oldest changes from its history of revisions to
+  // make room, so a full history is normal.
   "history-bytes": { of: "the history", warnFrom: Infinity, advice: () => "" },
   "log-entries": {
     of: "the log",
@@ -157,7 +159,7 @@ const quota = (part: string): Kind => ({
 /** The fallback for a limit that a later version reports and this one doesn't know. */
 const unknown = (name: string): Kind => ({ of: name, warnFrom: usual, advice: () => "see docs/reference/limits.md" })
 
-/** Returns the name of the SQL database, if this is the limit of one. */
+/** Returns the name of the SQL database whose size is limited, or `undefined` for other limits. */
 export const databaseLimitedBy = ({ name }: Limit): string | undefined => /^sql\.(.+)-bytes$/.exec(name)?.[1]
 
 export const findKind = (limit: Limit): Kind => {

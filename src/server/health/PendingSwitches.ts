@@ -1,6 +1,6 @@
 /**
- * Finds the state machines that don't run their newest version yet, and those with a version whose
- * definition lacks the `version` number.
+ * Finds problems with the versions of users' state machines: a machine that doesn't run its newest
+ * version yet, and a version whose definition doesn't state its number in the field `version`.
  */
 import type { ServerStatus } from "../../services/status/ServerStatus.ts"
 import { type Finding, finding } from "./Problems.ts"

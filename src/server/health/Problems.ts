@@ -24,8 +24,8 @@ import * as VersionProblems from "./VersionProblems.ts"
 
 export interface Problem {
   /**
-   * "fail" makes `titan doctor` exit with 1. So a problem that a normal step of an upgrade can
-   * cause must not have that severity.
+   * The severity "fail" makes `titan doctor` exit with code 1. So use "warn" for any problem that a
+   * normal step of an upgrade can cause.
    */
   readonly severity: "warn" | "fail"
   /** The name of the check in `titan doctor`. */
@@ -33,7 +33,10 @@ export interface Problem {
   /** The topic in the dashboard's help, which in turn names a page of the documentation. */
   readonly topic: string
   readonly threshold?: number
-  /** The message. `finding` fills in the names in braces, here and in `advice`. */
+  /**
+   * The message. The function `finding` replaces placeholders such as `{servers}`, here and in
+   * `advice`.
+   */
   readonly text: string
   readonly advice: string
   /**
@@ -49,8 +52,8 @@ export interface Problem {
 }
 
 /**
- * Maps each kind of event that a server counts for its status to the number of recent minutes that
- * the count covers.
+ * A server's status has counts of recent events, such as changes of leader. This table says how
+ * many minutes each count covers.
  */
 export const windowMinutes = {
   leaderChanges: 15,
@@ -91,7 +94,7 @@ const distrust = ({ advice, text }: Pick<Problem, "advice" | "text">) => ({
   text: `the certificate of {servers} ${text}`,
   advice
 })
-/** `LimitAdvice.ts` has the threshold, the words and the advice of each limit. */
+/** The message for any limit. `LimitAdvice.ts` has each limit's threshold, name and advice. */
 const limit = { text: "{usage} on {servers}", advice: "{advice}" }
 
 export const problems = {
@@ -294,8 +297,8 @@ export const problems = {
   },
   certificateExpires: {
     ...warn("certificates", "certificates"),
-    // The days before the expiry from which this is reported. The server's log warns from the same
-    // day. Prometheus alerts later, to let automatic renewals happen first.
+    // The problem is reported from this many days before the expiry, when the server's log begins
+    // to warn too. Prometheus alerts later, to let automatic renewals happen first.
     threshold: 30,
     text: "the {certificate} of {servers} expires in {time}",
     advice: "renew it: {how}",
@@ -421,7 +424,10 @@ export interface Finding extends Pick<Problem, "severity" | "check" | "text" | "
   readonly ids: ReadonlyArray<string>
 }
 
-/** Puts a problem into words. `{servers}` and `{have}` come from `ids`, the rest from `values`. */
+/**
+ * Builds a finding by filling in the placeholders of a problem's text and advice. `{servers}` and
+ * `{have}` ("has" or "have") come from `ids`, and the others from `values`.
+ */
 export const finding = (
   name: Name,
   ids: ReadonlyArray<string>,

@@ -22,8 +22,8 @@ export interface Witness {
 export type Pair = readonly [string, string]
 
 /**
- * Returns the pairs among `ids` in which one server refuses the other, each pair once. One refused
- * direction is enough, because Raft needs both.
+ * Returns the pairs among `ids` in which one server refuses the other, each pair once. A refusal in
+ * one direction is enough, because Raft needs messages to pass in both directions.
  */
 export const findPairs = (witnesses: ReadonlyArray<Witness>, ids: ReadonlyArray<string>): ReadonlyArray<Pair> => {
   const calls = witnesses.flatMap(({ id, peers = [], refusals = [] }) => [
@@ -38,9 +38,11 @@ export const findPairs = (witnesses: ReadonlyArray<Witness>, ids: ReadonlyArray<
 
 /**
  * Returns how many more voters may fail, given that the servers of each pair refuse each other.
- * `spare` is that number without any refusals. One server of each pair counts as failed, because
- * only voters that all accept each other are sure to elect a leader. A third server that reaches
- * both servers of a pair is no guarantee, because it can't be elected if it lacks entries.
+ * `spare` is the number that could fail if there were no refusals.
+ *
+ * One server of each pair counts as failed, because only voters that all accept each other are sure
+ * to elect a leader. A third server that reaches both servers of a pair could lead them, but it
+ * can't be elected if it lacks entries.
  */
 export const spareDespite = (pairs: ReadonlyArray<Pair>, spare: number): number => {
   const [first] = pairs

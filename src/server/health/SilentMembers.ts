@@ -48,8 +48,9 @@ export const describeFate = (leader: ServerStatus, { id, leftMs, spare }: Silent
 }
 
 /**
- * Finds the silent members that also seem down. The leader lists a member as silent after one
- * election timeout, which a member that is merely busy can exceed.
+ * Finds the members that the leader lists as silent, and that are also down according to `isUp`.
+ * The leader's list alone isn't enough: it names a member after one election timeout without an
+ * answer, which can happen to a member that is merely busy.
  */
 export const silentMembers = (answers: ClusterAnswers): ReadonlyArray<Finding> => {
   const { leader, servers } = answers
@@ -69,7 +70,10 @@ const keepingAdvice: Partial<Record<Name, string>> = {
     "that is fine if a new server has taken over the address of a dead one. Otherwise give each server a URL of its own, and check their ids"
 }
 
-/** Keeps an operator from repairing by hand what a leader with `keepVoters` is about to repair. */
+/**
+ * Replaces a finding's advice with `keepingAdvice` if the leader has `keepVoters` set. Otherwise
+ * the operator would be told to repair by hand what the leader is about to repair.
+ */
 export const withKeepingAdvice = ({ leader }: ClusterAnswers, found: Finding): Finding =>
   leader?.keptVoters === undefined ? found : { ...found, advice: keepingAdvice[found.name] ?? found.advice }
 

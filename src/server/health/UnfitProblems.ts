@@ -1,4 +1,7 @@
-/** The problems of states that don't fit their schemas, a part of `Problems.ts`. */
+/**
+ * The problems of users' state machines whose state doesn't fit its schema or can't be stored, a
+ * part of `Problems.ts`.
+ */
 
 export const problems = {
   stateUnfit: {

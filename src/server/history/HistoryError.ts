@@ -1,14 +1,20 @@
-/** The error of a replay. */
+/**
+ * The error of a replay, which runs a state machine's past commands again from an archive or a data
+ * directory.
+ */
 import * as Schema from "effect/Schema"
 import * as ErrorIdentity from "../../services/errors/ErrorIdentity.ts"
 
 /**
- * A replay can't give the history that was asked for. It has changed nothing.
+ * A replay of a state machine's past commands has failed. It has changed no data. Its source is the
+ * archive or data directory that it reads.
  *
  * **Details**
  *
- * - `NotKept`: the source lacks a part of the range, or has no command of the machine in it.
- * - `Differs`: the handlers compute something else than the servers did.
+ * - `NotKept`: the source lacks a part of the requested range of entries, or that range has no
+ *   command of the machine.
+ * - `Differs`: this program's handlers compute other states, results or events than the servers
+ *   did.
  * - `Unreadable`: the source is damaged or doesn't answer, or this program can't run its commands.
  *
  * @category errors

@@ -1,4 +1,7 @@
-/** Runs one machine of a cluster on that cluster's snapshot and log, and skips all others. */
+/**
+ * Replays a cluster's snapshot and log for one of the users' state machines, and skips the data and
+ * commands of all others.
+ */
 import * as Effect from "effect/Effect"
 import * as NamedRequests from "../../services/machine/encoding/NamedRequests.ts"
 import * as Reply from "../../services/machine/encoding/Reply.ts"

@@ -1,7 +1,10 @@
 /**
- * Applies the entries of one machine during a replay of its history, and records each run of a
- * handler as a step. With `upgrade`, a second copy of the machine runs the same commands in its
- * newest version, and each step compares the two runs.
+ * Applies the log entries of one state machine during a replay of its history. Each run of a
+ * command handler is recorded as a step, which shows the command, its result and the states before
+ * and after it.
+ *
+ * With the option `upgrade`, a second copy of the machine runs the same commands in the newest
+ * version of the machine, and each step compares the two runs.
  */
 import * as Arr from "effect/Array"
 import * as Effect from "effect/Effect"
@@ -66,8 +69,9 @@ class Traced {
   }
 
   /**
-   * Applies an entry whose states the caller of the replay will see, and fails if a handler has
-   * modified the old state. A large state uses up the budget, and so is checked less often.
+   * Applies an entry whose states the caller of the replay will see. Fails if a handler has
+   * modified the state that it was given. That check is skipped while the budget `#watchBytes` is
+   * used up, so a large state is checked less often.
    */
   applyShown(entry: Committed): Effect.Effect<Applied> {
     if ((this.#watchBytes += watchBytesPerEntry) < 0) return this.apply(entry)
@@ -87,8 +91,8 @@ class Traced {
 const isTime = (command: Uint8Array): boolean => TimeEntries.decode(command) !== undefined
 
 /**
- * Builds a placeholder for a command that the newest version didn't execute. It leaves the state
- * unchanged, and has `error` as its outcome.
+ * Builds a placeholder run for a command that the newest version didn't execute. The run leaves the
+ * state unchanged, and has `error` as its outcome.
  */
 const skipped = (run: Run, state: unknown, error: string): Run => ({
   ...run,
@@ -177,9 +181,9 @@ export class Recorder {
     const { running, service } = tried
     yield* service.restore(yield* this.#recorded.service.snapshot)
     service.nodeHooks?.onTitanLevel?.(levelMax, index)
-    // This copy needs no idempotency keys, because the recorded machine already drops repeated
-    // commands. It must have no consumers: their positions would never advance, so it would keep
-    // all events.
+    // This copy needs no idempotency keys, because `#recorded` already drops repeated commands. The
+    // copy must have no consumers of events: nothing runs them in a replay, so the copy would keep
+    // every event for them.
     running.keys.clear()
     running.consumers.restore([])
     for (let next = running.number + 1; next <= version; next++) {

@@ -1,9 +1,11 @@
 /**
- * Replays an archive or a data directory for one machine, and yields a step for each run of a
- * handler. A second copy of the machine runs ahead to the next check, which is a snapshot or a
- * checksum that the servers have stored, and is compared with it. Steps are handed out only after
- * that comparison, so even a caller that stops early never gets a step that the servers' data
- * contradicts.
+ * Replays an archive or a data directory for one state machine. Yields a step for each run of a
+ * command handler, with the command, its result and the states before and after it.
+ *
+ * A check is a snapshot or a checksum that the servers have stored. A second copy of the machine
+ * runs ahead to the next check, and its outcome is compared with that check. The steps up to a
+ * check are handed out only after this comparison. So even a caller that stops early never gets a
+ * step that the servers' data contradicts.
  */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
@@ -33,7 +35,10 @@ export interface Options extends RecorderOptions {
   readonly isAlone: boolean
 }
 
-/** The number of entries in a block. Only the steps of one block are in memory at a time. */
+/**
+ * Entries are applied in blocks of at most this many. Only the steps of one block are in memory at
+ * a time.
+ */
 const blockEntries = 32
 
 /** Creates a copy of the machine, and restores it from a snapshot's content. */
@@ -68,7 +73,7 @@ function* tasksOf(entries: ReadonlyArray<Entry>, checks: Array<Check>): Generato
   }
 }
 
-/** Silences the machine's log of failed commands, because the steps already report them. */
+/** Suppresses the machine's log lines about failed commands, because the steps report them. */
 const quietly = Effect.provideService(References.MinimumLogLevel, "None")
 
 const tasksIn = ({ checks, entries }: Source) => {
@@ -79,8 +84,8 @@ const tasksIn = ({ checks, entries }: Source) => {
 type Failure = HistoryError | StorageError
 
 /**
- * Runs the second copy of the machine. It emits a `Verified` at each snapshot, and at the last
- * checksum of a directory.
+ * Runs the second copy of the machine, and compares it with each check. The stream emits a
+ * `Verified`, the outcome of these comparisons, after each snapshot and after the last check.
  */
 const verifying = Effect.fnUntraced(function*(source: Source, given: Options) {
   const options = { ...given, from: Infinity }
@@ -109,9 +114,10 @@ const isDifference = (cause: Cause.Cause<Failure>): boolean =>
   cause.reasons.some((one) => Cause.isFailReason(one) && one.error.reason === "Differs")
 
 /**
- * Returns a function that runs the second copy far enough to verify an index. If that copy meets
- * damaged data or a missing version, the earlier steps are still valid. So the failure is held back
- * until the reader gets there.
+ * Returns a function that runs the second copy far enough to verify the entry at an index. That
+ * copy may fail on the way, at damaged data or at a version that the program lacks. The steps
+ * before that entry are still valid, so such a failure is held back until the first copy gets
+ * there. Only a difference from the servers' data fails at once.
  */
 const verifiedFor = Effect.fnUntraced(function*(source: Source, options: Options) {
   const pull = yield* Stream.toPull(Stream.unwrap(verifying(source, options)))
@@ -180,8 +186,8 @@ export const run = Effect.fnUntraced(function*(
       )
     )
   })
-  // Fail if there was no step. An empty stream would wrongly suggest that the history lacks
-  // whatever the reader is looking for.
+  // Fail if the replay has yielded no step. The cause may be a wrong machine name or range, and an
+  // empty stream would suggest that the commands which the caller looks for never ran.
   const checkFound = Effect.suspend(() => {
     if (hasSteps) return Effect.void
     if (names.has(options.name)) return Effect.fail(notKept(`${range} have no command of the machine ${options.name}`))

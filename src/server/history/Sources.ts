@@ -30,10 +30,13 @@ export type Check =
   & ({ readonly snapshot: Content } | { readonly states: Checksums } | { readonly results: Checksums })
 
 export interface Source {
-  /** The snapshot ends at `base`, and the entries follow it up to `last`. */
+  /** The index of the last entry that the snapshot includes. The entries follow up to `last`. */
   readonly base: LogIndex
   readonly last: LogIndex
-  /** The number of further entries in a directory that are not known to be committed. */
+  /**
+   * The number of entries after `last` that are left out, because they may be uncommitted. Only a
+   * data directory has such entries.
+   */
   readonly omitted: number
   readonly content: Content
   readonly entries: Stream.Stream<ReadonlyArray<Entry>, StorageError>
@@ -102,9 +105,9 @@ export const ofDirectory = Effect.fnUntraced(function*(
   if (damage !== undefined) return yield* unreadable(`${damage.path} is damaged: ${damage.problem}`)
   const notes = (file: MachineFile.Name) =>
     identity && { path: file, read: MachineFile.read(directory, identity, file) }
-  // The end of the log may be uncommitted. The server's notes of its checksums, and of their
-  // comparison with other servers (the verdict), show up to which index the log is known to be
-  // committed.
+  // The end of the log may be uncommitted. The server's file `checksums` names an index that it has
+  // applied, so the log is committed up to there. The file `verdict` says whether the server's
+  // state has diverged from the others'. If it has, the checksums are ignored.
   const noted = yield* findExpected(
     { checksumNotes: notes("checksums"), verdictNotes: notes("verdict") },
     { entries, prev: snapshot.last, snapshot, ...(movesTo !== undefined && { movesTo }) }

@@ -1,6 +1,7 @@
 /**
- * Builds the steps of a replay. Converts the commands and states of earlier versions of a machine
- * to the types of the newest one.
+ * Builds the steps that a replay of a state machine's history yields. A step describes one run of a
+ * command handler, or a switch to the machine's next version. Commands and states of earlier
+ * versions are converted to the types of the newest one.
  */
 import * as Arr from "effect/Array"
 import * as Redacted from "effect/Redacted"
@@ -38,7 +39,8 @@ type Decode = (error: unknown) => unknown
 
 /** Returns the decoders of the declared errors, by version and tag. */
 function* decodersOf(machine: Previous<never> | undefined): Generator<[string, Decode]> {
-  // The previous version may be an implementation, which holds its definition in this field.
+  // `machine` is a machine's definition or its implementation. An implementation holds the
+  // definition in the field `definition`.
   const definition: Previous<never> | undefined = propertiesOf(machine).definition ?? machine
   const options = definition?.["~versions"]?.options
   if (options === undefined) return
@@ -51,7 +53,8 @@ function* decodersOf(machine: Previous<never> | undefined): Generator<[string, D
 type ConvertEvent = (old: Uint8Array) => Uint8Array
 
 /**
- * Returns, for each later version, the function that converts an event of the version before it.
+ * Returns, for each version but the first, the function that converts an event of the preceding
+ * version to that version.
  */
 const eventConvertersOf = (chain: Chain): ReadonlyArray<readonly [number, ConvertEvent | undefined]> =>
   Arr.zipWith(chain, chain.slice(1), (from, { conversions, schemas, version }) => [
@@ -127,8 +130,9 @@ export class Steps {
   }
 
   /**
-   * Returns a step's result, with a declared error decoded. The encoded form would reveal
-   * `Redacted` values, so an error that doesn't decode is redacted as a whole.
+   * Returns a step's result. If the result is an error that the command declares, the error is
+   * decoded with its schema. An error that doesn't decode is redacted as a whole, because its
+   * encoded form would reveal `Redacted` values.
    */
   resultOf({ outcome, version }: Run): unknown {
     if (!("result" in outcome)) return undefined
@@ -143,8 +147,8 @@ export class Steps {
   }
 
   /**
-   * Returns true if the recorded events, converted to the newest version, equal the new ones. An
-   * event that can't be converted counts as changed.
+   * Returns true if the events of the recorded run, converted to the newest version, equal the
+   * events of the newest version's run. An event that can't be converted counts as changed.
    */
   #haveSameEvents({ events: recorded = [], version }: Run, { events = [] }: Run): boolean {
     const converters = this.#eventConverters.flatMap(([to, convert]) => to > version ? [convert] : [])

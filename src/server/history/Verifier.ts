@@ -1,7 +1,8 @@
 /**
- * Compares a replay with the records of the servers. A data directory has a checksum of the state,
- * and one of all results. A snapshot has the state, the latest events, and the replies that
- * sessions and idempotency keys still keep.
+ * Compares a replay of a state machine's history with what the servers have stored, to find out
+ * whether this program computes the same as they did. A data directory has a checksum of the state,
+ * and a checksum of all results. A snapshot has the state, the latest events, and the replies that
+ * are kept for retries, by session or by idempotency key.
  */
 import * as Effect from "effect/Effect"
 import * as Equal from "effect/Equal"
@@ -36,8 +37,8 @@ export const statesOf = (hashing: StateHashing): Effect.Effect<Checksums.Checksu
   )
 
 /**
- * Says which states, results and events are verified, for the entries up to one snapshot or for all
- * entries of a directory.
+ * Says which states, results and events of a replay were found equal to those of the servers. It
+ * covers the entries up to the next snapshot, or all entries of a data directory.
  */
 export class Verified {
   upTo: LogIndex = 0
@@ -106,8 +107,9 @@ export class Verifier {
   #kept: Kept | undefined
   #numbers = new Map<LogIndex, Sequenced>()
   /**
-   * Results and events are comparable only after this index. It rises with each switch of versions,
-   * and while the feature level is too low for the servers to record them.
+   * Results and events can be compared only after this index. The index moves up at each switch of
+   * the machine's version, and at each entry whose feature level is too low for the servers to keep
+   * a checksum of results.
    */
   #comparableAfter: LogIndex
   #version: number
@@ -124,8 +126,8 @@ export class Verifier {
   }
 
   /**
-   * Stores the records of the next snapshot. Call it before applying the entries that lead to that
-   * snapshot, so that their replies can be compared.
+   * Keeps the parts of the next snapshot that the replay will be compared with. Call it before
+   * applying the entries that lead to that snapshot, so that their replies can be compared.
    */
   expect({ hashing, running: { history, keys }, sessions }: Copy): Effect.Effect<void> {
     const answers = sessions.save().sessions.flatMap(({ answers, id }) =>
@@ -206,7 +208,8 @@ export class Verifier {
     this.#kept = undefined
     verified.upTo = index
     verified.lacksSessions = kept !== undefined && kept.sessions !== firstKeptOf(sessions)
-    // Skip a machine whose checksums differ between processes anyway (`UnstableKeys.ts`).
+    // Skip a machine whose checksums can differ between processes even with the same handlers, for
+    // example because the order of a `HashMap` in its state is random (`UnstableKeys.ts`).
     if (hashing.replay?.()?.instability !== undefined) return
     const [what, noted, found] = "results" in check
       ? ["other results", check.results, Checksums.resultsSince(hashing, this.#since)]

@@ -14,7 +14,7 @@ import { Decoder, headerBytesMax, type Headers, InvalidHeaders, noTable } from "
 import { Output } from "./Output.ts"
 import { type Receiver, type Shared, Stream, streamWindow } from "./Streams.ts"
 
-/** Takes a request. */
+/** Handles a new request, and returns the callbacks that receive its body. */
 export type Accept = (headers: Headers, stream: Stream) => Receiver
 
 /** Every client sends this first. */
@@ -61,14 +61,18 @@ const none = Buffer.alloc(0)
 /** The types of frames that belong to no stream. */
 const ofConnection: ReadonlySet<number> = new Set([types.settings, types.ping, types.goAway])
 
-/** The time that a client has to read why its connection ends, in milliseconds. */
+/**
+ * After a protocol error, the socket stays open for this many milliseconds, so that the client can
+ * read the reason in the GOAWAY frame.
+ */
 const lingerMs = 2000
 
 /**
- * Go's gRPC estimates the bandwidth with this ping, which it sends whenever data arrives and no
- * such ping is unanswered. The server defers its answer to the next write, because immediate
- * answers would double the writes for short responses. During a long response the next write comes
- * at once, so the client still measures correctly and enlarges its window.
+ * The payload of the PING with which Go's gRPC client estimates the bandwidth. The client sends
+ * this ping whenever data arrives and its previous one has been answered. The server defers its
+ * answer to the next write, because immediate answers would double the writes for short responses.
+ * During a long response the next write comes at once, so the client still measures correctly and
+ * enlarges its flow control window.
  */
 const bandwidthPing = Uint8Array.of(2, 4, 16, 16, 9, 14, 7, 7)
 
@@ -87,7 +91,10 @@ const checkLength = ({ payload }: Frame, length: number): void => {
   if (payload.length !== length) throw new Violation(errors.frameSize, "a frame has the wrong length")
 }
 
-/** Shares the event loop's time for frames among all connections of this process. */
+/**
+ * Limits the time that one turn of the event loop spends on frames, for all connections of this
+ * process together.
+ */
 const allTurns = new FramePacing()
 
 export class Connection {
@@ -137,8 +144,8 @@ export class Connection {
   }
 
   /**
-   * Lets the client send no further requests, and ends the connection once the running requests
-   * have finished.
+   * Tells the client to send no further requests (GOAWAY), and ends the connection once the running
+   * requests have finished.
    */
   leave(): void {
     if (this.#isLeaving) return
@@ -390,7 +397,8 @@ export class Connection {
   }
 
   /**
-   * Sends the data of blocked streams. A stream that blocks again goes to the end, for fairness.
+   * Sends the data of the streams that wait for the connection's window or socket. A stream that
+   * has to wait again moves to the end of `blocked`, so that the streams take turns.
    */
   #send(): void {
     const { blocked, output } = this.#shared

@@ -23,7 +23,10 @@ export class FramePacing {
     this.#nowMs = nowMs
   }
 
-  /** Returns true if the next frame has to wait. Call it before each one. */
+  /**
+   * Returns true if this turn's time is used up, so that the next frame has to wait. Call it before
+   * each frame.
+   */
   isOver(): boolean {
     if (this.#isOver || --this.#framesLeft > 0) return this.#isOver
     this.#framesLeft = framesPerReading

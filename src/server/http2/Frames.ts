@@ -46,10 +46,10 @@ export const payloadBytesMax = 16_384
 /** The initial flow control window in bytes, of each stream and of the connection. */
 export const initialWindow = 65_535
 
-/** The largest window. */
+/** The largest flow control window, in bytes. */
 export const windowMax = 2 ** 31 - 1
 
-/** Writes the head of a frame, and returns the place after it. */
+/** Writes the head of a frame at the offset `at`, and returns the offset after the head. */
 export const writeHead = (
   bytes: Buffer,
   at: number,

@@ -35,7 +35,7 @@ const fixed: ReadonlyArray<Entry> = [
 /** The size limit of the dynamic table in bytes. It is the default, which clients assume. */
 const tableBytesMax = 4096
 
-/** The bytes that an entry counts in addition to its name and value. */
+/** The overhead in bytes that is added to an entry's name and value to get its size (§4.1). */
 const entryBytes = 32
 
 /** The most bytes of all headers of a request. */
@@ -190,7 +190,7 @@ export const encode = (headers: Readonly<Record<string, string>>): Buffer =>
   )
 
 /**
- * A dynamic table size update to 0. A client that changes its table size expects such an update
- * before the next headers.
+ * The instruction that sets the size of the dynamic table to 0 (§6.3). A client that changes
+ * SETTINGS_HEADER_TABLE_SIZE expects a size update at the start of the server's next header block.
  */
 export const noTable = Buffer.of(0x20)

@@ -19,8 +19,8 @@ const end = lengths.length - 1
 const longest = Math.max(...lengths)
 
 /**
- * A binary tree. The children of node `n` are at `2 * n` and `2 * n + 1`: another node, or a byte
- * as a negative number.
+ * The decoding tree. The children of node `n` are at `2 * n` and `2 * n + 1`. A child is the number
+ * of another node, or a decoded byte, stored as `-byte - 1`.
  */
 const tree = new Int16Array(2 * lengths.length)
 
@@ -47,7 +47,7 @@ const grow = (): void => {
 }
 grow()
 
-/** Returns `undefined` if the bytes are no valid text. */
+/** Decodes a text. Returns `undefined` if the bytes aren't a valid Huffman encoding. */
 export const decode = (bytes: Uint8Array): string | undefined => {
   const text: Array<number> = []
   let node = 0

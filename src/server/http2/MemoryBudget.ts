@@ -1,7 +1,7 @@
 /**
  * Limits the memory for requests that are incomplete, and for responses that clients don't read.
- * Above the limit, it closes the largest connection of the team that holds the most data. A team is
- * all clients that use the same limited token, a token with rights to only some of the data
+ * Above the limit, it finds the team that holds the most data, and closes the team's largest
+ * connection. A team is all clients that use the same token with rights to only some of the data
  * (`Teams.ts`).
  */
 import type { Socket } from "node:net"

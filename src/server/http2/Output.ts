@@ -9,8 +9,9 @@ import * as Keepable from "../../support/Keepable.ts"
 const togetherBytesMax = 64 << 10
 
 /**
- * The server stops reading requests while a client has more than this many bytes left to read.
- * Nothing else limits short answers, because flow control doesn't apply to them.
+ * The server stops reading a client's requests while more than this many bytes wait to be sent to
+ * that client. Flow control limits only DATA frames, so without this limit, headers and answers to
+ * pings could pile up.
  */
 const unreadBytesMax = 4 << 20
 

@@ -1,4 +1,7 @@
-/** The responses of a connection, with the limits that the client sets for them (flow control). */
+/**
+ * The streams of an HTTP/2 connection, each with one request and its response, and their flow
+ * control.
+ */
 import { Buffer } from "node:buffer"
 import { errors, flags, headBytes, make, numbers, payloadBytesMax, types, writeHead } from "./Frames.ts"
 import type { Output } from "./Output.ts"
@@ -33,7 +36,7 @@ export interface Shared {
   window: number
   /** The initial send window of a new stream, in bytes. */
   streamWindow: number
-  /** A table size update (`noTable`) that must precede the next block of headers. */
+  /** An HPACK table size update (`noTable` in `Hpack.ts`) that must start the next header block. */
   prefix: Uint8Array | undefined
   readonly streams: Map<number, Stream>
   /** Streams that wait for the connection's window or socket, and not for their own window. */
@@ -205,7 +208,10 @@ export class Stream {
     this.#close()
   }
 
-  /** The response is complete. A client that is still sending its request is told to stop. */
+  /**
+   * Closes the stream after its complete response. A client that is still sending its request is
+   * told to stop.
+   */
   #close(): void {
     if (!this.isComplete) this.#shared.output.push(make(types.reset, 0, this.id, numbers(errors.none)))
     this.#leave()

@@ -1,9 +1,12 @@
 /**
- * Keeps libSQL streams between their requests. A baton is the text that a response gives the client
- * for the stream's next request. It carries the stream's state, such as `changes()` and
- * `last_insert_rowid()`. So most streams take no memory on a server, never expire, and can continue
- * at any server. Only an open transaction or stored SQL texts tie a stream to one server, which the
- * baton then names.
+ * Keeps libSQL streams between their requests. A stream is the equivalent of one connection to
+ * SQLite, and spans several HTTP requests. Each response has a baton, a text that the client sends
+ * back with the stream's next request.
+ *
+ * The baton carries the stream's state, such as `changes()` and `last_insert_rowid()`. So most
+ * streams take no memory on a server, never expire, and can continue at any server. Only an open
+ * transaction or SQL texts stored with `store_sql` tie a stream to one server, which the baton then
+ * names.
  */
 import * as Effect from "effect/Effect"
 import { randomUUID } from "node:crypto"
@@ -68,9 +71,9 @@ export class Batons {
   }
 
   /**
-   * Keeps the stream if it needs this server, and returns its next baton. If the token already has
-   * `streamsMax` streams, it closes the stream instead, and the next request finds the baton
-   * expired.
+   * Returns the baton for the stream's next request, and keeps the stream if it is tied to this
+   * server. If the caller's token already has `streamsMax` streams here, the stream is closed
+   * instead, and its next request fails because the baton has expired.
    */
   put({ database, token }: Owner, stream: Stream): Effect.Effect<string> {
     const { connection: { close, state: { changes, hasForeignKeys, lastInsertRowid } }, needsServer } = stream

@@ -1,4 +1,7 @@
-/** Makes the transactions of a database behave like one connection to SQLite. */
+/**
+ * Gives a libSQL client the behaviour of one SQLite connection on a replicated database:
+ * autocommit, `begin` and `commit`, savepoints, and counters such as `changes()`.
+ */
 import * as Effect from "effect/Effect"
 import type { Access } from "../../features/sql/client/Access.ts"
 import { fromFailure } from "../../features/sql/client/DatabaseError.ts"
@@ -49,7 +52,7 @@ export class Connection {
   readonly #host: Host
   #transaction: Transaction | undefined
   state: State
-  /** The size of the results in the present response. */
+  /** The bytes of results collected so far for the current HTTP response. */
   responseBytes = 0
 
   constructor(access: Access, state: State, host: Host) {
@@ -79,8 +82,9 @@ export class Connection {
   }
 
   /**
-   * Checks the only statement of a stream that closes right after it. Refuses the statement if it
-   * begins a table rebuild that could not finish (`TableRebuilds.ts`).
+   * Checks a statement that the client sends alone, on a connection that it closes right
+   * afterwards. Refuses the statement if it begins a migration that rebuilds a table and could not
+   * finish (`TableRebuilds.ts`).
    */
   checkOnly(sql: string): Effect.Effect<void, LibsqlError> {
     return Effect.mapErrorEager(TableRebuilds.check(this.#access, sql), fromError)
@@ -104,8 +108,9 @@ export class Connection {
     if (writes(statement.sql) && statement.isDescribed !== true) return write
     const read = Effect.flatMap(this.#access.ask({ _tag: "Read", statement }), (outcome) => {
       if (outcome._tag !== "Failed" || databaseReason(outcome) !== "NeedsWriter") return Effect.succeed(outcome)
-      // The statement may need this stream's `last_insert_rowid()` or `changes()`, which the
-      // database's shared readers don't have. Try it on a snapshot of the stream's own.
+      // The statement may need this connection's `last_insert_rowid()` or `changes()`. The readers
+      // that all clients share don't know these values, so try the statement on a snapshot that is
+      // opened with them.
       const reading = this.#readPhase()
       return Effect.ensuring(reading.read(statement), reading.close)
     })
@@ -129,7 +134,8 @@ export class Connection {
 
   /**
    * Runs a whole transaction in one request to the leader, so that the write lock is not held
-   * across round trips. `inSteps` is the fallback, which runs it as an open transaction.
+   * across round trips. `inSteps` is the fallback: it opens the transaction, and sends the
+   * statements and the commit in separate requests.
    */
   #whole(statements: ReadonlyArray<Statement>, inSteps: Running): Running {
     const options = this.#optionsOfSeveral()
@@ -145,8 +151,8 @@ export class Connection {
       Effect.catchTag("DatabaseError", (cause): Running => {
         if (failed === undefined || cause.reason === "TimeLimit") return Effect.fail(cause)
         // Some failures come only from sending the transaction as one request: its results exceed a
-        // limit, or its only statement is refused when it runs alone. An open transaction has
-        // neither problem, so retry as one.
+        // limit, or its only statement is refused when it runs alone. `inSteps` has neither
+        // problem, so retry with it.
         const mayPass = cause.reason === "Limit" || (cause.reason === "Refused" && statements.length === 1)
         if (mayPass || options.keepsResults !== true) return inSteps
         const { error, results } = failed
@@ -171,8 +177,9 @@ export class Connection {
     }
     const needsLock = kind === "immediate" || (kind === "begin" && statements.some(({ sql }) => writes(sql)))
     if (!needsLock) return inSteps
-    // Send the transaction as one request only if the client would roll it back after a failure.
-    // Otherwise a failed statement must leave the transaction open, with its lock.
+    // Send the transaction as one request only if the client's batch has a `rollback` for the case
+    // of a failure (`rollsBack`). Otherwise a failed statement must leave the transaction open,
+    // with its lock.
     if (rollsBack) return this.#whole(statements, inSteps)
     return kind === "immediate" ? inSteps : this.#begin(pending, "immediate", false)
   }
@@ -182,9 +189,9 @@ export class Connection {
     const rows = [[+this.state.hasForeignKeys]]
     if (isOn === undefined) return Effect.succeed({ results: [{ ...noResult, columns: ["foreign_keys"], rows }] })
     if (open === undefined) this.state = { ...this.state, hasForeignKeys: isOn }
-    // SQLite ignores this pragma inside a transaction. Foreign keys would stay on, and a migration
-    // that rebuilds a table would delete the rows that refer to that table. So unlike SQLite, turn
-    // foreign keys off inside the transaction, if that is still possible.
+    // SQLite ignores this pragma inside a transaction. With foreign keys still on, a migration that
+    // copies a table and drops the old one would delete the rows that refer to that table. So
+    // unlike SQLite, turn foreign keys off inside the transaction, if that is still possible.
     else if (!isOn) return open.migrate()
     return done
   }
@@ -265,8 +272,9 @@ export class Connection {
   }
 
   /**
-   * Runs statements until one fails. It takes only as many from `all` as one request can carry.
-   * With `rollsBack`, the caller promises a rollback after a failure.
+   * Runs the statements of `all` until one fails. Takes them from the iterator in groups that fit
+   * into one request to the leader. `rollsBack` is true if the caller will roll the transaction
+   * back after a failure.
    */
   readonly run = Effect.fnUntraced(
     function*(

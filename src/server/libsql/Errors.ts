@@ -1,4 +1,7 @@
-/** The errors of the protocol. Libraries map SQLite's codes to their own errors. */
+/**
+ * The errors of libSQL's protocol. They use SQLite's codes where possible, because client libraries
+ * map those codes to their own errors.
+ */
 import * as Data from "effect/Data"
 import type { DatabaseError, SqlFailure } from "../../features/sql/client/DatabaseError.ts"
 import { withoutOutcome } from "../../services/errors/OutcomePrefix.ts"
@@ -25,8 +28,8 @@ const ofReason: Readonly<Record<DatabaseError["reason"], string>> = {
 }
 
 /**
- * The codes for Titan's errors, by tag. All others are temporary and become `SQLITE_BUSY`, so that
- * a client may retry them as it would for a locked file.
+ * SQLite's codes for Titan's errors, by the error's tag. Errors that aren't listed are temporary
+ * and become `SQLITE_BUSY`, so that a client may retry them as it would for a locked file.
  */
 const ofTag: Readonly<Record<string, string>> = {
   Forbidden: "AUTH",
@@ -45,8 +48,9 @@ export const unknownOutcome = (cause: string): LibsqlError =>
 export const fromError = (error: SqlFailure | LibsqlError): LibsqlError => {
   if (error._tag === "LibsqlError") return error
   if (error._tag === "DatabaseError") {
-    // Keep SQLite's message as it is, without Titan's note on the outcome, because libraries parse
-    // it for the names of constraints and columns.
+    // Remove the prefix with which Titan states the outcome, such as "not applied". Client
+    // libraries need SQLite's own message, because they parse it for the names of constraints and
+    // columns.
     const message = error.code === undefined ? error.message : withoutOutcome(error.message)
     return problem(`SQLITE_${ofSqlite[(error.code ?? 0) & 0xff] ?? ofReason[error.reason]}`, message)
   }

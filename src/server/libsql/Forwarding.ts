@@ -1,6 +1,7 @@
 /**
- * Forwards a libSQL request to the server that keeps its stream, such as one with an open
- * transaction. A load balancer may send each request of a stream to another server.
+ * Forwards a libSQL request to the server that keeps the request's stream. A stream is the
+ * equivalent of one connection to SQLite, and stays on one server while it has an open transaction
+ * or stored SQL texts. A load balancer may still send each of its requests to a different server.
  */
 import * as Effect from "effect/Effect"
 import * as HttpServerResponse from "effect/http/HttpServerResponse"
@@ -14,8 +15,9 @@ import { probeMs, silenceMs } from "./Limits.ts"
 type Members = Pick<MemberRequests, "send">
 
 /**
- * Probes the stream's server, and fails once it has not answered for `silenceMs`. The request
- * itself has no deadline, because a migration may take minutes.
+ * Keeps sending the request `probe` to the stream's server, and fails once that server has not
+ * answered for `silenceMs`. This replaces a deadline for the forwarded request, which may be a
+ * migration that takes minutes.
  */
 const untilSilent = (members: Members, probe: MemberRequest): Effect.Effect<never, LibsqlError> =>
   Effect.suspend(() => members.send(probe)).pipe(

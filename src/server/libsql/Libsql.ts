@@ -1,4 +1,8 @@
-/** Serves libSQL's protocol Hrana over HTTP, as a client of the cluster with the caller's token. */
+/**
+ * Serves Hrana, the protocol of libSQL, over HTTP. The statements run through a client of the
+ * cluster that uses the caller's token. A stream is Hrana's equivalent of one connection to SQLite,
+ * and a baton is the text with which a client continues a stream in its next request.
+ */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as HttpServerResponse from "effect/http/HttpServerResponse"
@@ -61,7 +65,10 @@ const refusal = ({ code, message }: LibsqlError): Effect.Effect<Answer> =>
     status: code === "OUTCOME_UNKNOWN" ? 504 : code === "SQLITE_TOOBIG" ? 413 : 400
   }))
 
-/** Waits until each of the present streams has ended its transaction, and sent its answer. */
+/**
+ * Waits until each stream that exists at the call has ended its transaction, and has sent its
+ * response.
+ */
 const drain = Effect.fnUntraced(function*(batons: Batons, answering: ReadonlySet<{ readonly stream: Stream }>) {
   const busy = (): Array<Stream> => Array.from(answering, ({ stream }) => stream)
   for (const stream of [...batons.streams, ...busy()]) {

@@ -1,4 +1,7 @@
-/** The limits of libSQL's protocol. Those of statements are in `sql/model/Limits.ts`. */
+/**
+ * The limits of libSQL's protocol, in which a stream is the equivalent of one connection to SQLite.
+ * The limits of statements are in `sql/model/Limits.ts`.
+ */
 
 /**
  * A server closes a stream that has an open transaction or stored SQL texts after it has been idle
@@ -7,7 +10,8 @@
 export const idleMs = 30_000
 
 /**
- * A stream keeps the write lock for this many milliseconds after its HTTP connections have closed.
+ * A client counts as gone this many milliseconds after its HTTP connections have closed
+ * unexpectedly. Its stream then gives up the write lock.
  */
 export const goneMs = 8000
 
@@ -20,7 +24,10 @@ export const streamsMax = 256
 /** A planned stop waits up to this many milliseconds for open transactions to end. */
 export const drainMs = 5000
 
-/** A forwarded request fails when its server has been silent for this many milliseconds. */
+/**
+ * A request that is forwarded to the server that keeps its stream fails once that server has been
+ * silent for this many milliseconds.
+ */
 export const silenceMs = 15_000
 /**
  * The pause between two checks that the server of a forwarded request still answers, in

@@ -1,6 +1,7 @@
 /**
- * Distinguishes a client that has gone from one that is slow. The protocol has no heartbeat, so the
- * only sign is that the client's keep-alive connections close earlier than expected.
+ * Distinguishes a libSQL client that has gone from one that is slow, so that a dead client's
+ * transaction doesn't keep the write lock. The protocol has no heartbeat, so the only sign is that
+ * the client's keep-alive connections close earlier than expected.
  */
 import { type Server, ServerResponse } from "node:http"
 import * as NodeHttpServerRequest from "../../layers/http/platform/NodeHttpServerRequest.ts"
@@ -34,8 +35,8 @@ export const linkOf = (request: Request): Link | undefined => {
 
 export class Presence {
   /**
-   * Maps each HTTP connection of the stream's requests to the milliseconds for which a running
-   * client would still keep it open.
+   * Maps each HTTP connection that the client has used to the remaining milliseconds for which a
+   * running client would keep it open.
    */
   readonly #links = new Map<Link["socket"], number>()
   #absentMs = 0

@@ -1,7 +1,8 @@
 /**
- * The part of a transaction before its first write. It reads from a snapshot of this server's
- * database file, and keeps a hash of each result. If the snapshot ends, the transaction can
- * continue on a later state, provided that the same reads give the same results there.
+ * The part of a transaction before its first write. The transaction reads from a snapshot of this
+ * server's database file, and keeps a hash of each result. A snapshot can end early, for example
+ * when it gets too old. The transaction can then continue on a newer snapshot, provided that its
+ * earlier reads give the same results there.
  */
 import * as Effect from "effect/Effect"
 import { type Access, unexpected } from "../../features/sql/client/Access.ts"
@@ -18,8 +19,8 @@ import { keptBytesMax } from "./Limits.ts"
 type Reading<A> = Effect.Effect<A, SqlFailure | LibsqlError>
 
 /**
- * The most attempts at one read. A read is repeated if its snapshot is lost meanwhile. Without a
- * limit, a statement that itself crashes the process that runs it would be repeated for ever.
+ * The most attempts at one read. A read is repeated if its snapshot is lost while it runs. Without
+ * a limit, a statement that crashes the SQLite process would be repeated for ever.
  */
 const attemptsMax = 3
 

@@ -1,4 +1,7 @@
-/** The requests of Hrana 2 and 3 as JSON. Clients may send further fields, which are ignored. */
+/**
+ * The JSON requests of libSQL's protocol Hrana, versions 2 and 3. Clients may send further fields,
+ * which are ignored.
+ */
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import { Buffer } from "node:buffer"
@@ -14,8 +17,8 @@ const typed = <const T extends string, F extends Schema.Struct.Fields>(type: T, 
 const pieceLength = 64 << 10
 
 /**
- * Checks a long text piece by piece, because a regular expression over all of it would block for
- * long enough to delay heartbeats.
+ * Returns true if a text is base64. Checks it piece by piece, because one regular expression over a
+ * long text would block the event loop and delay heartbeats.
  */
 const isBase64 = (text: string): boolean => {
   let at = 0

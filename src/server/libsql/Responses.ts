@@ -22,9 +22,9 @@ const valueText = (value: Value, isReal: boolean): string => {
 }
 
 /**
- * Returns a function that formats a row. Call it with the rows in order, because `wholeReals`
- * counts positions across all rows. That list marks the values that are of type REAL although they
- * are whole numbers.
+ * Returns a function that formats a row. `wholeReals` lists the positions of REAL values that look
+ * like integers, such as 2.0. The positions count the values of all rows, so call the function with
+ * the rows in order.
  */
 const rowText = ({ wholeReals = [] }: StatementResult): (row: ReadonlyArray<Value>) => Text => {
   let position = 0

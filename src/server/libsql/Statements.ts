@@ -1,4 +1,7 @@
-/** Binds the values of a statement, and recognizes the statements that change a connection. */
+/**
+ * Binds the parameters of a statement, and recognizes the control statements, which change the
+ * state of a connection: `begin`, `commit`, `rollback`, savepoints and `pragma foreign_keys`.
+ */
 import { Buffer } from "node:buffer"
 import { orUndefined, type Statement } from "../../features/sql/model/Messages.ts"
 import { DatabaseSync } from "../../features/sql/model/Sqlite.ts"
@@ -35,8 +38,8 @@ export const toControl = (sql: string): Control | undefined => {
 }
 
 /**
- * Returns true if the first word shows that a statement writes. False is no proof of a read: only
- * SQLite can tell for other statements.
+ * Returns true if a statement's first word shows that it writes. Other statements may write too,
+ * such as one that begins with `with`, but only SQLite can tell.
  */
 export const writes = (sql: string): boolean =>
   /^(?:insert|update|delete|replace|create|alter|drop|analyze|reindex|vacuum)$/.test(keywordOf(sql))

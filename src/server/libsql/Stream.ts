@@ -1,4 +1,7 @@
-/** Answers the requests of one libSQL stream: a connection, and the SQL texts stored on it. */
+/**
+ * Answers the requests of one libSQL stream. A stream spans several HTTP requests, and consists of
+ * a SQL connection and the SQL texts that the client has stored with `store_sql`.
+ */
 import * as Effect from "effect/Effect"
 import { noResult } from "../../features/sql/model/Messages.ts"
 import { keywordOf } from "../../features/sql/model/SqlText.ts"
@@ -69,8 +72,8 @@ export class Stream {
   }
 
   /**
-   * Runs the steps of a batch. Consecutive steps whose only condition is the success of the step
-   * before go to the connection together.
+   * Runs the steps of a batch. If a step's only condition is that the step before it has succeeded,
+   * the two are passed to the connection together, so that they can share a request to the leader.
    */
   readonly batch = Effect.fnUntraced(function*(this: Stream, steps: ReadonlyArray<Step>) {
     const endings: Array<Ending> = steps.map(() => undefined)

@@ -1,8 +1,8 @@
 /**
  * Refuses the first statement of a table rebuild that could not finish. A rebuild is a migration
- * that copies a table and drops the old one. Some tools send each statement on a libSQL stream of
- * its own, so their `pragma foreign_keys = off` has no effect on the later statements. The old
- * table then can't be dropped while rows refer to it.
+ * that copies a table and drops the old one. Some tools send each statement on a new libSQL stream,
+ * the equivalent of a new connection to SQLite. Their `pragma foreign_keys = off` then has no
+ * effect on the later statements, and the old table can't be dropped while rows refer to it.
  */
 import * as Effect from "effect/Effect"
 import type { Access } from "../../features/sql/client/Access.ts"
@@ -30,8 +30,8 @@ const rowsOf = (access: Access, sql: string, values: ReadonlyArray<Value> = []) 
   )
 
 /**
- * Selects foreign keys by the SQL `condition`, and fails if any row refers to another through one
- * of them.
+ * Fails if a foreign key that matches the SQL `condition` is in use, which means that some row has
+ * a value other than null in the key's column.
  */
 const checkKeys = Effect.fnUntraced(function*(access: Access, condition: string, values?: ReadonlyArray<Value>) {
   for (const [name, from, table] of yield* rowsOf(access, `${foreignKeys} and ${condition}`, values)) {

@@ -1,4 +1,8 @@
-/** One transaction of a stream. It reads a snapshot until it needs the write lock. */
+/**
+ * One transaction of a libSQL client. It reads from a local snapshot until it needs the write lock,
+ * and then runs at the leader. Its transcript records the statements and their results, so that a
+ * new leader can repeat the transaction and check that the results are the same.
+ */
 import * as Effect from "effect/Effect"
 import { type Access, unexpected } from "../../features/sql/client/Access.ts"
 import { fromFailure, lostLock, type SqlFailure } from "../../features/sql/client/DatabaseError.ts"
@@ -42,8 +46,9 @@ const mayCascade = ({ sql }: Statement): boolean =>
 const readOnly = (): LibsqlError => problem("SQLITE_READONLY", "attempt to write a readonly database")
 
 /**
- * The error for an outdated snapshot. Clients retry on the primary code `SQLITE_BUSY`, so the
- * extended code appears only in the message.
+ * The error for a write in a transaction whose earlier reads are outdated. SQLite's extended code
+ * for it, `SQLITE_BUSY_SNAPSHOT`, appears only in the message, because clients retry on the primary
+ * code `SQLITE_BUSY`.
  */
 const outdated = (): LibsqlError =>
   problem(
@@ -60,9 +65,8 @@ const outdated = (): LibsqlError =>
 const unrepeatable: Statement = { sql: "select randomblob(16)", values: [] }
 
 /**
- * Stands in for a failed statement in the transcript, the record from which a new leader repeats
- * the transaction. It is used when a request had several statements, and their results together
- * exceeded the size limit. The failed statement is then sent again in the next request.
+ * Replaces a statement in the transcript if that statement failed only because the results of its
+ * request were too large together. The statement is then sent again in the next request.
  */
 const placeholder: Statement = { sql: "select 1", values: [] }
 
@@ -87,8 +91,8 @@ export class Transaction {
   /** True if a `savepoint` statement has begun the transaction, instead of `begin`. */
   isOfSavepoint = false
   /**
-   * The reason why the transaction was rolled back. Its later statements are then refused, because
-   * they must not commit one by one.
+   * The reason why the transaction was rolled back after an error. The client's later statements
+   * are then refused, because each would otherwise commit on its own.
    */
   failure: string | undefined
 
@@ -141,8 +145,8 @@ export class Transaction {
       // `Failed` or `Stopped`, SQLite has rolled the transaction back, so abort it here too.
       if (outcome.reason === "TimeLimit" || isCatchable(outcome)) return this.abort(error, results)
       this.#addResults(steps, given, results)
-      // If earlier statements had results, the limit may apply only to their sum. Report no error,
-      // so that the caller sends the failed statement again.
+      // If earlier statements of this request had results, the size limit may be exceeded only by
+      // all results together. Report no error, so that the caller sends the failed statement again.
       return Effect.succeed(outcome.reason === "Limit" && results.length > 0 ? { results } : { results, error })
     }
     if (outcome._tag !== "Open") return this.abort(lostLock())
@@ -200,8 +204,9 @@ export class Transaction {
       if (outcome._tag !== "Conflict") return yield* this.#note(steps, given, outcome)
       yield* this.#unlock
     }
-    // The earlier reads can't be repeated at the leader, or gave different results there, as reads
-    // of the clock always do. They are still valid if nobody has written since the snapshot.
+    // The transaction's earlier reads were too large to keep for the leader to check, or gave
+    // different results there, as reads of the clock do. They are still valid if nothing was
+    // committed since the snapshot.
     if (!(yield* isCurrent)) return yield* this.#refuseOutdated(given)
     const steps = this.#newSteps()
     const { error } = yield* this.#underLock(steps, [unrepeatable])
@@ -218,8 +223,9 @@ export class Transaction {
   }
 
   /**
-   * Returns the statements that can go in one request. At feature level 4 that is only the first,
-   * because such a leader doesn't always tell which of several statements has failed.
+   * Returns the statements that can go in one request. Without `keepsResults`, as at feature level
+   * 4, that is only the first one, because the leader might not report which of several statements
+   * has failed.
    */
   #together(given: Statements): Statements {
     return this.#circumstances.keepsResults === true ? given : given.slice(0, 1)
@@ -253,9 +259,9 @@ export class Transaction {
   }
 
   /**
-   * Turns foreign keys off for this transaction, by running its earlier statements again without
-   * them. Does nothing if a foreign key's action may have run, or if the statements can't be
-   * repeated.
+   * Turns foreign keys off for this transaction, and runs its earlier statements again with foreign
+   * keys off. Does nothing if a foreign key's action, such as a cascade, may have run, or if the
+   * statements can't be repeated.
    */
   migrate(): Running {
     const steps = this.#steps

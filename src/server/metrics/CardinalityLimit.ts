@@ -8,8 +8,8 @@ import { createHash } from "node:crypto"
 import type { Row } from "./Workload.ts"
 
 /**
- * The number of names that get their own series because they appeared first. At most as many again
- * get one because they need attention.
+ * The first `namesMax` names that appear get their own series. Up to `namesMax` later names get one
+ * while they need attention.
  */
 export const namesMax = 100
 

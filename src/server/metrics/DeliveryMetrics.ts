@@ -1,4 +1,4 @@
-/** Metrics of the idempotency keys and the consumers of users' machines. */
+/** Metrics of users' state machines: their idempotency keys, and the consumers of their events. */
 import type { ConsumerStatus } from "../../services/status/OwnMachine.ts"
 import { unnamed } from "../../services/status/StateComparison.ts"
 import { gauge, type Metric } from "./Metric.ts"

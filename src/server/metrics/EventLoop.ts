@@ -19,8 +19,8 @@ import { monotonicMs } from "../../services/time/MonotonicClock.ts"
 const resolutionMs = 50
 const lookMs = 1000
 /**
- * The length of a measurement window. `delay` returns the worse of the last complete window and the
- * current one.
+ * The length of a measurement window. `EventLoop.delay` returns the higher values of the last
+ * complete window and the current one.
  */
 const windowMs = 30_000
 const lineMs = 5000
@@ -55,9 +55,10 @@ export interface EventLoop {
 const lateSeconds = (nanos: number): number => Math.max(0, nanos / 1e6 - resolutionMs) / 1000
 
 /**
- * Sleeps, and returns by how much the sleep was too long, in seconds. This covers two delays that
- * Node's monitor misses. After a reset, the monitor records nothing until its timer next fires. And
- * after a long delay, this module may read the monitor before it has recorded that delay.
+ * Sleeps, and returns by how many seconds the sleep overran. This catches delays that Node's
+ * monitor misses in two cases. After a reset, the monitor records nothing until its timer next
+ * fires. And right after a long delay, this module may read the monitor before the monitor has
+ * recorded that delay.
  */
 const sleepLateSeconds = (ms: number): Effect.Effect<number> =>
   Effect.suspend(() => {
@@ -93,7 +94,10 @@ export interface Options {
   readonly node: string
   /** The shortest election timeout. */
   readonly electionMs: number
-  /** Returns whether this server is the only member. It then logs only long pauses. */
+  /**
+   * Returns whether this server is the cluster's only member. If so, only pauses above
+   * `longPauseSeconds` are logged.
+   */
   readonly isAlone?: Effect.Effect<boolean>
 }
 
@@ -117,9 +121,9 @@ export const make = (options: Options): Effect.Effect<EventLoop, never, Scope.Sc
     let windowBeganMs = yield* Clock.currentTimeMillis
     let last = summarizeDelays(window)
     /**
-     * True after the histogram `recent` was reset. It then misses delays at first, so the next
-     * check needs an extra sleep to cover them. To avoid that sleep, `recent` is reset only after
-     * the event loop was blocked.
+     * True if the monitor `recent` has just been reset. A monitor misses delays right after a
+     * reset, so the next check covers that time with an extra, short sleep. To make the extra sleep
+     * rare, `recent` is reset only after the event loop was blocked.
      */
     let isReset = true
     const clock = yield* Clock.Clock

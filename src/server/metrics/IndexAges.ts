@@ -1,7 +1,9 @@
 /**
- * Tells how long ago a log index was applied. Keys have revisions, which are log indices, but no
- * times. Every server remembers when it had reached which index, so a new leader knows the ages,
- * too. It keeps these pairs of an index and a time as marks. An age is never overestimated, and all
+ * Estimates how long ago a log index was applied. That gives the age of a key in the store, which
+ * has a revision (a log index) but no timestamp.
+ *
+ * Each server records marks, which pair an index with the time at which the server had applied it.
+ * Followers do so too, so that a new leader knows the ages. An age is never overestimated, and all
  * ages begin at 0 when the server starts.
  */
 import { firstAfter } from "../../layers/kv/store/History.ts"

@@ -1,6 +1,7 @@
 /**
- * Measures how long jobs wait and run, from the changes of their keys and the clock of this server.
- * So it covers workers of all versions, whatever their clocks say.
+ * Measures how long the jobs of queues wait and run. A job has a key below `waiting/` in the store
+ * while it waits, and one below `running/` while it runs. This module times the changes of those
+ * keys with this server's clock, so it doesn't depend on the workers' versions or clocks.
  */
 import { nameIn, prefixOf } from "../../layers/kv/ReservedPrefixes.ts"
 import * as ByteKeys from "../../layers/kv/store/ByteKeys.ts"
@@ -36,7 +37,7 @@ export class JobDurations {
     this.#ages = ages
   }
 
-  /** Measures the changes from now on. Returns a function that ends this. */
+  /** Starts measuring the store's changes. Returns a function that stops the measuring. */
   follow(changes: ChangeLog, now: () => number): () => void {
     let position = changes.endPosition
     return changes.onChanged((isRestored) => {

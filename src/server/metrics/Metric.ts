@@ -37,7 +37,8 @@ export interface Seen extends Omit<Sources, "workload"> {
 export interface Metric extends Omit<Family, "samples"> {
   readonly labels: ReadonlyArray<string>
   /**
-   * Reads the metric. Returns `undefined` if this server has no value for it, and leaves it out.
+   * Reads the metric. Returns `undefined` if this server has no value for it, and the metric is
+   * then left out of the output.
    */
   readonly read: (seen: Seen) => number | Family["samples"] | undefined
 }

@@ -53,8 +53,8 @@ export const text = (sources: Sources = {}): Effect.Effect<string, never, RaftNo
   })
 
 /**
- * The route `GET /metrics`, for an `HttpRouter`. With `shareMetrics`, it also has your program's
- * `Metric`s.
+ * The route `GET /metrics`, for an `HttpRouter`. With `shareMetrics`, the response also includes
+ * the metrics that your program defines with Effect's `Metric` module.
  *
  * **Gotchas**
  *

@@ -1,4 +1,8 @@
-/** Connects Titan's metrics with Effect's registry, which holds the metrics of the program. */
+/**
+ * Connects Titan's metrics with Effect's metric registry, which holds the metrics of the program
+ * that embeds Titan. `format` prints the program's metrics for `/metrics`, and `register` copies
+ * Titan's metrics into the registry for the program's exporters.
+ */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import { constVoid } from "effect/Function"
@@ -82,8 +86,8 @@ export const register = Effect.fnUntraced(function*(
   const refresh = Effect.gen(function*() {
     // Reading queues and locks takes time, so skip them until an exporter has read the registry.
     const families = yield* Reading.take(isExported ? sources : { ...sources, workload: Effect.undefined })
-    // Skip the names that the program already uses, because an exporter fails if one name has two
-    // types.
+    // Skip the metric names that the program already uses, because an exporter fails if one name
+    // has two types.
     const taken = new Set(ofProgram(registry).map(([, { id }]) => id))
     clear()
     for (const series of families.flatMap((family) => seriesOf(family, { cluster, node }, onRead))) {

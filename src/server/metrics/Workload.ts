@@ -6,8 +6,8 @@ import type { Histogram } from "../../services/observation/Histogram.ts"
  */
 export type Row<Field extends string> = {
   /**
-   * The values of its labels. The row with the name "" sums up all names that have no row of their
-   * own (`CardinalityLimit.ts`).
+   * The values of the row's Prometheus labels. The row with the name "" sums up all names that have
+   * no row of their own (`CardinalityLimit.ts`).
    */
   readonly labels: { readonly name: string; readonly kind?: string }
   readonly values: { readonly [F in Field]?: number }
@@ -26,7 +26,10 @@ export type QueueField =
 export type CronField = "failed" | "overdueMs" | "runningMs" | "succeededAtMs" | "programs" | "paused"
 export type LockField = "holders" | "waiters" | "heldMs" | "waitedMs"
 
-/** The durations of the attempts in one queue, in seconds. */
+/**
+ * Histograms for one queue, in seconds: how long its jobs waited before an attempt, and how long
+ * the attempts ran.
+ */
 export interface Durations {
   readonly name: string
   readonly waited: Histogram

@@ -2,7 +2,10 @@
 import { gauge, type Metric } from "./Metric.ts"
 import type { Row, Workload } from "./Workload.ts"
 
-/** Returns a function that declares a gauge with one field of these rows. */
+/**
+ * Returns a function that declares a gauge. The gauge has a sample for each row that `rows`
+ * selects, with the value of that row's `field`.
+ */
 const gaugesOf =
   <Field extends string>(rows: (workload: Workload) => ReadonlyArray<Row<Field>>, ...labels: ReadonlyArray<string>) =>
   (name: string, field: Field, help: string): Metric =>

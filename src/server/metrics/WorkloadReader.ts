@@ -1,6 +1,7 @@
 /**
- * Reads queues, scheduled jobs and locks from the store. Each read is small, so that heartbeats and
- * clients get their turns in between. Counting a range does not visit its keys.
+ * Reads queues, scheduled jobs and locks from the key-value store, for their metrics. Each read is
+ * small, so that heartbeats and clients' requests can run in between. Counting the keys of a range
+ * is cheap too, because the store doesn't visit them.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -69,8 +70,9 @@ const readQueue = Effect.fnUntraced(function*(store: Service, name: string, ageO
     yield* oldestFirst(store, keys.waiting, behindPriority),
     yield* oldestFirst(store, keys.waitingInGroups, behindPart)
   )
-  // Without workers, jobs that still have a running key belong to dead workers, and stay there
-  // until a new worker starts. Include them in the age of the oldest waiting job.
+  // If the queue has no workers, the jobs that are still stored as running belong to dead workers,
+  // and stay in that state until a new worker starts. Include them in the age of the oldest waiting
+  // job.
   const isAbandoned = counts.workers === 0 && counts.waiting > 0
   const abandoned = isAbandoned ? yield* oldestFirst(store, keys.running, behindPart) : Infinity
   const oldestMs = Math.max(
@@ -152,9 +154,9 @@ const readContenders = Effect.fnUntraced(function*(store: Service, prefix: strin
 })
 
 /**
- * Returns a function that reads all locks, and how long each has been held. A holder's key shows
- * only when it asked for the lock, not when it got it. So the function remembers the last revision
- * at which it saw each key still waiting.
+ * Returns an effect that reads all locks, and how long each has been held. A holder's key shows
+ * only when the holder asked for the lock, not when it got the lock. So the effect remembers,
+ * between its runs, the last revision at which it saw each key still waiting.
  */
 const makeLockReader = (store: Service, ageOf: AgeOf) => {
   let waitedUntil = new Map<string, number>()
@@ -182,12 +184,16 @@ const makeLockReader = (store: Service, ageOf: AgeOf) => {
 }
 
 /**
- * A queue, scheduled job or lock that has waited this long counts as urgent, and gets its own
- * series (see `CardinalityLimit.ts`).
+ * A wait of this length, by a queue's oldest job, an overdue scheduled job or a lock's first
+ * waiter, is urgent. An urgent name can get its own metric series even if there are too many names
+ * (`CardinalityLimit.ts`).
  */
 const longMs = 60_000
 
-/** Returns an effect that reads the workload. It must not run twice at the same time. */
+/**
+ * Returns an effect that reads all queues, scheduled jobs and locks. The effect must not run twice
+ * at the same time.
+ */
 export const make = (store: Service, ageOf: AgeOf): Effect.Effect<Workload, { readonly _tag: string }> => {
   const readLocks = makeLockReader(store, ageOf)
   const limitQueues = CardinalityLimit.make<QueueField>(({ failed = 0, oldestMs = 0, paused, stuck = 0 }) =>

@@ -29,13 +29,14 @@ const markEveryMs = 1000
 const waitMs = 1000
 
 /**
- * Sets the pause after a slow reading: the reading's duration minus `shortMs`, times this factor.
+ * A slow reading is followed by a pause without readings, to limit the load on the leader. The
+ * pause lasts `pauseFactor * (duration - shortMs)`.
  */
 const pauseFactor = 20
 
 /**
- * The longest pause. A busy machine or a paused process can make one reading very slow, and that
- * must not freeze the values for long.
+ * The longest pause between two readings. A busy machine or a suspended process can make one
+ * reading very slow, and that must not freeze the metrics for long.
  */
 const pauseMsMax = 120_000
 
@@ -63,7 +64,8 @@ const load = Effect.fnUntraced(function*(node: RaftNode["Service"], ageOf: AgeOf
 })
 
 /**
- * Measures jobs only while this server leads, so that a sum over all servers counts each job once.
+ * Measures how long jobs wait and run, but only while this server leads, so that a sum over all
+ * servers counts each job once.
  */
 const measureJobs = (node: RaftNode["Service"], durations: JobDurations, now: () => number) =>
   node.changes === undefined ?

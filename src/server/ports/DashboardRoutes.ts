@@ -43,8 +43,8 @@ const load = Effect.fnUntraced(function*(
 })
 
 /**
- * Answers requests below `/ui`. It runs before the API's access control, which would refuse
- * requests that come from a web page.
+ * Adds a middleware that answers requests below `/ui`. It runs before the API's access control,
+ * which would refuse requests that come from a web page.
  */
 export const layer = (options: Options, urlOf: UrlOf): Layer.Layer<never, never, HttpRouter.HttpRouter | RaftNode> =>
   Layer.effectDiscard(Effect.gen(function*() {
@@ -52,8 +52,8 @@ export const layer = (options: Options, urlOf: UrlOf): Layer.Layer<never, never,
     const scope = yield* Effect.scope
     const own = { node: yield* RaftNode, recentEvents: yield* RecentEvents, urlOf }
     const loaded = Scope.provide(load(options, own), scope)
-    // Load in a fiber of its own. Several requests may wait for it, and an interruption of the
-    // first must not fail the others.
+    // Load the dashboard in a separate fiber. Several requests may wait for the load, and an
+    // interruption of the first request must not fail the others.
     const loading = yield* Effect.cached(Effect.forkIn(loaded, scope))
     yield* router.addGlobalMiddleware((titan) =>
       Effect.flatMap(HttpServerRequest.HttpServerRequest, ({ url }) =>

@@ -39,7 +39,10 @@ export const layer = (
     tls: authorities(tls)
   })
 
-/** Returns the client for the requests of a caller, who has only the permissions of its token. */
+/**
+ * Provides a client that makes requests on behalf of an outside caller, such as a client of etcd.
+ * It has only the permissions of that caller's token.
+ */
 export const ofCaller = (
   cluster: Cluster,
   { tls, tokens }: Pick<Security.Open, "tls" | "tokens">,
@@ -51,8 +54,8 @@ export const ofCaller = (
     Layer.succeed(OwnGuard, (node) => {
       if (tokens === undefined) return node
       let grant: Grant | undefined
-      // Look the token up again once its grant is revoked, because this client stays in use after
-      // the token's rights change.
+      // Cache the token's permissions (its grant), and look them up again once they are revoked.
+      // This client stays in use when the operator changes the token's rights.
       return GuardedNode.make(
         node,
         () => grant?.isRevoked() === false ? grant : grant = tokens.grantOf(`Bearer ${token ?? ""}`)

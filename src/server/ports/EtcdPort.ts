@@ -1,4 +1,4 @@
-/** The port for clients of etcd. Loads the code for it only if there is one. */
+/** The port for clients of etcd. Loads the etcd code only if such a port is configured. */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { Connections } from "../../layers/http/ConnectionLimits.ts"

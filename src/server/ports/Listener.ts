@@ -22,8 +22,8 @@ export const answerEarly = ({ headers }: IncomingMessage, response: ServerRespon
     "retry-after": "1",
     connection: "close"
   })
-  // This request was not applied. But in a session it may be a retry, and an earlier attempt may
-  // have been applied, so the outcome is then unknown.
+  // This request was not applied. But a request with a session header may be a retry of an attempt
+  // that was applied, so its outcome is reported as unknown.
   const outcome = headers["titan-session"] === undefined ? "not-applied" : "unknown"
   response.end(JSON.stringify({ _tag: "NoLeader", outcome }))
 }
@@ -77,7 +77,7 @@ export const listener = (
   return server
 }
 
-/** The address that stands for all addresses of a machine, of IPv6 and IPv4. */
+/** The wildcard address, which listens on all IPv6 and IPv4 addresses of a machine. */
 const everywhere = "::"
 
 /** Replaces the server's `listen` with a stub that reports success without opening a port. */
@@ -91,7 +91,8 @@ const withoutPort = (server: Server): Server =>
   })
 
 /**
- * An HTTP server without a port of its own. The program's HTTP servers pass requests on to it.
+ * An HTTP server that opens no port. A program that embeds Titan passes requests to it from the
+ * program's own HTTP servers.
  */
 export const withoutListening = (make: () => Server) =>
   NodeHttpServer.layer(() => withoutPort(make()), { websocket: RaftHttp.websocket })
@@ -113,7 +114,7 @@ export const listening = ({ host, port }: Place, make: () => Server) => {
   return Layer.provideMerge(first, Layer.effectDiscard(second))
 }
 
-/** Returns why the address cannot be used. */
+/** Returns the error message, with advice, for a failure to listen on `place`. */
 export const listenProblem = (
   place: Place,
   cause: unknown,

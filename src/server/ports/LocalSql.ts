@@ -1,4 +1,7 @@
-/** Connects the libSQL streams of a server with its databases, and with its planned stop. */
+/**
+ * Gives a server's libSQL routes access to its SQL databases, and lets a planned stop wait for the
+ * transactions of libSQL clients.
+ */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"

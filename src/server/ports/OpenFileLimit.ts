@@ -23,8 +23,8 @@ export const openFilesMax = (): number | undefined => {
 }
 
 /**
- * Lowers the connection limit so that this process can still open its own files. The server would
- * stop if it couldn't open its log.
+ * Lowers the limit of client connections so that this process can still open its own files. The
+ * server would stop if it couldn't open a file of its Raft log.
  */
 export const withinFileLimit = Effect.fnUntraced(function*(given: Limits, node: string, filesMax = openFilesMax()) {
   const connectionsMax = ConnectionLimits.limitClients(given.connectionsMax, filesMax ?? Infinity)

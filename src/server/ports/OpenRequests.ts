@@ -1,4 +1,7 @@
-/** Lets the requests to a program's routes finish before its server stops. */
+/**
+ * Lets running requests finish before a server stops. It covers the routes that a program which
+ * embeds Titan has added to the server's port.
+ */
 import * as Effect from "effect/Effect"
 import { HttpServerRequest } from "effect/http/HttpServerRequest"
 import * as HttpServerResponse from "effect/http/HttpServerResponse"
@@ -44,8 +47,8 @@ export class OpenRequests {
       if (request.headers.upgrade?.toLowerCase() === "websocket") return yield* answer
       const remove = (): Effect.Effect<void> => Effect.sync(() => this.#remove(request))
       yield* Effect.acquireRelease(Effect.sync(() => this.#add(request)), remove)
-      // Stop counting a request that has no route here. It may go on to the dashboard, whose
-      // streams never end.
+      // Stop counting a request that fails, as it does if none of the program's routes matches.
+      // Such a request may go on to Titan's dashboard, whose streams never end.
       const response = yield* Effect.tapError(answer, remove)
       if (response.headers["content-type"]?.startsWith("text/event-stream")) this.#remove(request)
       return response

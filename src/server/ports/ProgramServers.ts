@@ -46,9 +46,9 @@ const opensConnection = (request: IncomingMessage): boolean =>
   request.headers.upgrade !== undefined && ConnectionLimits.serverOptions.shouldUpgradeCallback(request)
 
 /**
- * Serves a request for another protocol as an ordinary one, as Node does if nobody listens for
- * upgrades. Node has already consumed the request's head, so this writes it back into the socket
- * and lets the server parse it again.
+ * Serves an upgrade request as an ordinary request, as Node does if nobody listens for upgrades.
+ * Node has already consumed the request's head. So this writes the head back into the socket,
+ * without its `Upgrade` header, and lets the server parse it again.
  */
 const ignoreUpgrade = (server: Server, request: IncomingMessage, stream: Socket, rest: Buffer): void => {
   const { httpVersion, method, rawHeaders, url } = request
@@ -79,7 +79,7 @@ export class ProgramServers {
     this.options = options
   }
 
-  /** Passes requests to `server` from now on. It need not listen. */
+  /** Passes Titan's requests to `server` from now on. `server` doesn't need a port of its own. */
   answerWith(server: Server, connections: ConnectionLimits.Connections): void {
     this.#titan = { server, connections }
   }
@@ -96,7 +96,7 @@ export class ProgramServers {
     else this.#answer("request", [request, response])
   }
 
-  /** Takes all requests for Titan from a server of the program. */
+  /** Intercepts all requests for Titan's paths on one of the program's HTTP servers. */
   readonly attach = (server: Server): void => {
     if (!(server instanceof NetServer)) {
       throw new TypeError("attach needs an HTTP server, such as the result of app.listen() or createServer()")

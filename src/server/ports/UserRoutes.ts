@@ -35,7 +35,10 @@ const dashboardPath = /^\/ui(?:[/?]|$)/
 
 export const isDashboardPath = (url: string): boolean => dashboardPath.test(url)
 
-/** Lets requests for the program's own paths open WebSockets. */
+/**
+ * Returns true if a request may upgrade its connection: either to one of Titan's protocols, or to a
+ * WebSocket on one of the program's paths.
+ */
 export const upgrades = (request: IncomingMessage): boolean =>
   ConnectionLimits.serverOptions.shouldUpgradeCallback(request) ||
   (request.method === "GET" && !isOwnPath(request.url ?? "") &&
@@ -91,15 +94,15 @@ export type Needs<R> = Exclude<
 >
 
 /**
- * The handler of a request. It has no requirements in its type, because a request gets the services
- * of the layer in which the HTTP server was built.
+ * The handler of a request. Its type lists no required services, because each request gets the
+ * services of the layer in which the HTTP server was built.
  */
 type Served = Effect.Effect<HttpServerResponse.HttpServerResponse, Types.unhandled>
 
 /**
- * Builds the program's routes on a router of their own. Fails if one of them has a path that
- * belongs to Titan. It creates the router itself, because `HttpRouter.toHttpEffect` would reuse
- * Titan's router with some versions of Effect.
+ * Builds the program's routes on a separate router. Fails if a route has a path that belongs to
+ * Titan. This doesn't use `HttpRouter.toHttpEffect`, which would reuse Titan's router with some
+ * versions of Effect.
  */
 const build = <E, R>(routes: Routes<E, R>, guarding: Routes<never, HttpRouter.HttpRouter>, requests: OpenRequests) =>
   Effect.gen(function*() {

@@ -23,7 +23,10 @@ export interface Loaded {
   readonly options: SecureContextOptions
   readonly context: SecureContext
   readonly validUntil: Date
-  /** The earliest expiry among the issuers, from the server's own up to the root CA. */
+  /**
+   * The earliest expiry among the CAs that vouch for the server's certificate, from its direct
+   * issuer up to the root CA.
+   */
   readonly caValidUntil: Date
 }
 
@@ -52,8 +55,8 @@ const trustedUntil = (
   chain: ReadonlyArray<X509Certificate>,
   given: ReadonlyArray<X509Certificate>
 ): Date | undefined => {
-  // Try the CAs in descending order of expiry. A renewed CA has the same key, and the file may have
-  // both certificates.
+  // Prefer the CA with the latest expiry. A renewed CA keeps its key, so if the CA file has both
+  // the old and the new certificate, both match.
   const cas = given.toSorted((a, b) => b.validToDate.getTime() - a.validToDate.getTime())
   let one = chain[0]
   let until = Infinity

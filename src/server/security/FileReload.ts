@@ -38,7 +38,8 @@ const hangUps: Effect.Effect<Latch.Latch, never, Scope.Scope> = Effect.gen(funct
 })
 
 /**
- * Reloads the files whenever they change. `seen` is their fingerprint from before the first load.
+ * Reloads the files whenever they change. `seen` is the result of `SecretFile.fingerprint` for the
+ * files, taken before the caller first loaded them.
  */
 export const follow = <A>(
   { always = Effect.void, apply, load, paths, what }: Renewable<A>,

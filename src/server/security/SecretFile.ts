@@ -18,8 +18,8 @@ const reading = <A>(name: string, path: string, read: () => Promise<A>): Effect.
   })
 
 /**
- * Returns the start of a message about the file of the setting `name`. It contains no PEM text,
- * which may be secret.
+ * Names a setting and its file for an error message, such as "--tls-key key.pem". If `given` is PEM
+ * text instead of a path, returns only `name`, because the text may be secret.
  */
 export const named = (name: string, given: string): string =>
   PemText.textIn(given) === undefined ? `${name} ${given}` : name

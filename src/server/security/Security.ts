@@ -1,7 +1,7 @@
 /**
- * Secures a server with TLS and tokens, and checks the address where it listens without them. The
- * content of the files is checked before anything is opened, and reloaded while the server runs
- * (`FileReload.ts`).
+ * Secures a server with TLS and tokens. Without TLS, it refuses an address that other machines can
+ * reach, unless the operator allows it. The files with certificates and tokens are checked before
+ * the server opens its ports, and are reloaded while it runs (`FileReload.ts`).
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -64,8 +64,8 @@ const isLoopback = (host: string): Effect.Effect<boolean> =>
   )
 
 /**
- * Refuses an address that other machines can reach if there is no TLS, unless the operator allows
- * it.
+ * Checks the listening address of a server without TLS. Refuses an address that other machines can
+ * reach, or only warns if the operator has set `allowPlaintext`.
  */
 const checkPlace = Effect.fnUntraced(function*(
   id: NodeId,
@@ -208,9 +208,9 @@ const loadTokens = Effect.fnUntraced(function*(
 })
 
 /**
- * Replaces the tokens. Warns if an edit of the tokens file has deleted the last right of a limited
- * token. That doesn't revoke the token, but widens it: a token without listed rights has its role
- * for all data.
+ * Replaces the tokens after a reload. A token's line can list rights, which limit the token to some
+ * of the data. Deleting the last of those rights doesn't revoke the token, but gives it its role
+ * for all data. So this logs a warning for each token that such an edit has widened.
  */
 const replaceTokens = (tokens: Tokens.Tokens, entries: ReadonlyArray<Tokens.Entry>): Effect.Effect<void> =>
   Effect.suspend(() => {
@@ -237,7 +237,7 @@ const openTokens = Effect.fnUntraced(function*(path: string) {
   return { tokens, follow }
 })
 
-/** Loads and checks the files. */
+/** Loads and checks the certificates and tokens, and checks the addresses to listen on. */
 export const open = Effect.fnUntraced(function*(cluster: Cluster, given: Given): Effect.fn.Return<Open, SettingsError> {
   const files = yield* tlsFiles(given)
   if (files === undefined) {

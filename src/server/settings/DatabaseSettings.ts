@@ -1,4 +1,7 @@
-/** Checks the databases of a server, from its flags, variables or options. Loads no SQLite. */
+/**
+ * Checks the settings of a server's SQL databases, from its flags, variables or options. Importing
+ * this module doesn't load SQLite.
+ */
 import * as Effect from "effect/Effect"
 import { isAbsolute, resolve } from "node:path"
 import { nameProblem, statementBytes, statementMsLongest } from "../../features/sql/model/Limits.ts"
@@ -105,7 +108,8 @@ export const isList = (databases: unknown): boolean => [databases].flat().every(
 /** Returns the reason why the option `databases` of a program is invalid, if there is one. */
 export const problem = (options: { readonly databases?: unknown; readonly database?: unknown }): string | undefined => {
   const { database, databases } = options
-  // `database`, the flag's name, is an option too, but it takes only text, as the flag does.
+  // The option `database` exists too, because every flag has an option of the same name. But like
+  // the flag `--database`, it takes only text.
   if (isPlainObject(database)) return "database: the option is called databases, as in databases: { shop: {} }"
   if (databases === undefined || isList(databases)) return undefined
   if (!isPlainObject(databases)) {
@@ -149,8 +153,9 @@ const isFrom = (version: string, major: number, minor: number): boolean => {
 }
 
 /**
- * Returns the reason why a runtime can't run databases, if there is one. Earlier releases of Node
- * lack limits or the authorizer, or store other values for the same statements.
+ * Returns the reason why a runtime can't run databases, if there is one. In earlier releases of
+ * Node, `node:sqlite` lacks SQLite's limits or its authorizer callback, or stores other values for
+ * the same statements.
  */
 export const runtimeProblem = (versions: Readonly<Record<string, string | undefined>>): string | undefined => {
   const { node = "0", sqlite = "0" } = versions

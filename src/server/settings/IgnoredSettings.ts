@@ -1,6 +1,6 @@
 /**
- * Warns if a server that has data ignores its `peers` or `join`. Operators may expect these
- * settings to change the members.
+ * Warns if a server ignores its settings `peers` or `join` because it already has data. These
+ * settings apply only to a new server, but operators may expect them to change the members.
  */
 import * as Effect from "effect/Effect"
 import * as Configuration from "../../domain/Configuration.ts"
@@ -21,8 +21,8 @@ const peersText = (
   const left = members.filter((id) => !urls.has(id))
   if (added.length + left.length === 0) return undefined
   const ignored = `${name("peers")} differs from the members in force and is ignored, because this server has data`
-  // With `keepVoters`, skip the advice below. It would tell the operator to remove the servers that
-  // have replaced dead ones.
+  // With `keepVoters`, the leader replaces dead servers by itself, so `peers` gets outdated. Skip
+  // the advice below, which would tell the operator to remove the replacements.
   if (keepsVoters) {
     return `${ignored}. With ${name("keepVoters")}, that is normal once a server has joined or was replaced. ` +
       `To add a server, start it with an empty data directory and ${name("join")} ${url}`
@@ -60,7 +60,7 @@ const joinText = (
       `otherwise leave out ${name("join")}`
 }
 
-/** Logs the warning for a server with data in `directory`, if there is one. */
+/** Logs a warning if this server, which already has data, ignores its `peers` or `join`. */
 export const report = Effect.fnUntraced(function*(cluster: Cluster, directory: string) {
   const { configuration, keptVoters } = yield* (yield* RaftNode).status
   if (Configuration.isUnknown(configuration)) return

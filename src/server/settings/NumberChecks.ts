@@ -18,7 +18,7 @@ export interface Description {
   readonly raft?: Partial<Raft.Settings> | undefined
   /** The databases that an embedding program has given. Some of their options exist only there. */
   readonly databases?: Databases | undefined
-  /** The program's own archive, which replaces the one in `values`. */
+  /** The archive that an embedding program has given. It replaces the setting `values.archive`. */
   readonly archive?: Layer.Layer<Archive, ArchiveError> | undefined
 }
 

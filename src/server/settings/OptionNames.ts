@@ -1,6 +1,7 @@
 /**
- * The names under which a program can give a setting: its flag in camel case, its name in
- * `ServerSettings.ts`, and its place in `tls` or `settings`.
+ * Finds a server's settings among the options of a program that embeds Titan. A setting can have
+ * several option names: its flag in camel case, its key in `ServerSettings.ts`, or a field of the
+ * option `tls` or `settings`.
  */
 import * as Raft from "../../domain/Settings.ts"
 import { shown } from "../../layers/kv/Arguments.ts"
@@ -63,7 +64,10 @@ export type SharedFlagOptions = Omit<FlagOptions, NamesOf<typeof realKeys[number
 
 const camelCase = (flag: string): string => flag.replaceAll(/-(.)/g, (_, letter: string) => letter.toUpperCase())
 
-/** Maps the settings that are given as text to the numeric fields of `settings` that they fill. */
+/**
+ * Maps each setting that is given as text, such as "150-300", to the numeric Raft settings that are
+ * parsed from that text.
+ */
 const parsedAs: { readonly [K in Key]?: ReadonlyArray<keyof Raft.Settings> } = {
   electionTimeoutMs: ["electionTimeoutMsMin", "electionTimeoutMsMax"],
   replaceAfter: ["replaceAfterMs"]

@@ -29,7 +29,9 @@ export interface Setting {
   readonly flag: string
   /** The plural of a flag that may be repeated. Variables and settings files use this name. */
   readonly plural?: string
-  /** The option of `Server.layer` if it differs from the name in this table. */
+  /**
+   * The name of the option of `Server.layer`, if it differs from the setting's key in this table.
+   */
   readonly option?: string
   readonly type: Type
   readonly default?: string | number | boolean
@@ -389,7 +391,7 @@ export type Complete = Values & { readonly [K in WithDefault]: NonNullable<Value
 
 export const keys = Object.keys(settings) as ReadonlyArray<Key>
 
-/** Returns the values that are given, without other properties of the object. */
+/** Returns only the settings that have a value. Drops properties that aren't settings. */
 export const givenIn = (values: Values): Values =>
   Object.fromEntries(keys.flatMap((key) => values[key] === undefined ? [] : [[key, values[key]]]))
 

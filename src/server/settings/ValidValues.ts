@@ -12,8 +12,8 @@ export const oneOf = (words: ReadonlyArray<string>): string => `one of ${words.j
 export const unixLines = "text without a carriage return at its end; save the environment file with Unix line endings"
 
 /**
- * Returns the unit of a number from the end of its setting's name, before "max":
- * `waiting-bytes-max` is in bytes, `sessions` in sessions.
+ * Returns the unit of a numeric setting, which is the last word of its name apart from "max". For
+ * example, `waiting-bytes-max` counts bytes, and `sessions` counts sessions.
  */
 export const unitOf = (name: string): string => {
   const [, unit = "", perSecond = ""] = /([a-z]+)(-per-second)?(?:-max)?$/.exec(name) ?? []

@@ -53,8 +53,8 @@ const joinRequest = <E>(
   }))
 
 /**
- * The error for a server without data whose id is already a voter of the cluster. It must not take
- * that voter's place, because it has lost the votes and the acknowledged entries.
+ * The error for a server without data whose id is already a voter of the cluster. The server must
+ * not take that voter's place, because it lacks the votes and entries that the voter has stored.
  */
 const lostDisk = (id: NodeId, directory: string): ServerError =>
   new ServerError({
@@ -90,9 +90,9 @@ const unusedOfOther = ({ message, path, reason }: StorageError, owner: NodeId): 
 
 /**
  * Reads the cluster id from the data directory. `isCorrectable` is true if this start may replace
- * that id, as after a first start with wrong `peers`. That requires a log without votes and
- * entries. The id must also come from this server's own `peers`, and not from a cluster that it was
- * joining.
+ * the stored id, as when the operator corrects `peers` after a first start with a wrong list. That
+ * requires a log without votes and entries. The stored id must also have been derived from this
+ * server's own `peers`, and not received from a cluster that the server was joining.
  */
 const identityIn = Effect.fnUntraced(function*(directory: string, nodeId: NodeId) {
   if (!existsSync(directory)) return undefined
@@ -207,7 +207,8 @@ export const joinUntilKnown = Effect.fnUntraced(function*<E>(options: Options<E>
 
 /**
  * Stores the cluster name in the data directory, but only if `clusterId` is the id that this server
- * derives from its own options, which include that name.
+ * derives from its own options. That id is a hash that includes the name, so a match proves that
+ * the name is right.
  */
 export const storeName = <E>({ cluster: { begins }, directory, name }: Options<E>, clusterId: string) =>
   begins._tag === "Bootstrap" && begins.clusterId === clusterId

@@ -3,7 +3,10 @@ import { resolve } from "node:path"
 import { StorageError } from "../../services/Storage.ts"
 import * as SettingNames from "../settings/SettingNames.ts"
 
-/** If `titan dev` has created the data, it sets this variable to advice on how to start afresh. */
+/**
+ * The environment variable in which `titan dev` passes advice on how to start afresh, if it has
+ * created the data.
+ */
 export const variable = "TITAN_DEV_FRESH"
 
 /**

@@ -98,7 +98,8 @@ const attempt = Effect.fnUntraced(function*(server: string, request: Request) {
 })
 
 /**
- * Returns the members once this server is one of them. Fails if the cluster refuses it permanently.
+ * Asks the servers until the cluster has added this one, and returns the members. Fails if the
+ * cluster refuses this server permanently.
  */
 export const ask = Effect.fnUntraced(function*(request: Request) {
   let reported: string | undefined

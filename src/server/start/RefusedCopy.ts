@@ -1,9 +1,11 @@
 /**
- * Keeps a stale copy of a data directory from starting again after the cluster has refused it, by
- * writing the file `refused` into it. The copy is stale because the original server has voted and
- * acknowledged entries since it was taken. Without the file, a supervisor would keep restarting the
- * copy. As soon as the original was down for a moment, the others would accept the copy as a server
- * that has moved.
+ * Keeps a server from starting again on a stale copy of a data directory, once the cluster has
+ * refused that copy. The copy is stale because it lacks the votes and entries that the original
+ * server has stored since the copy was made.
+ *
+ * This module writes the file `refused` into the copy. Without the file, a supervisor would keep
+ * restarting the server on the copy. As soon as the original was down for a moment, the other
+ * servers would accept the copy as a server that has moved to a new address.
  */
 import * as Effect from "effect/Effect"
 import { Buffer } from "node:buffer"

@@ -75,8 +75,8 @@ export class Server extends Context.Service<Server, {
 export const running: Effect.Effect<never, Failure, Server> = Effect.flatMap(Server, (server) => server.running)
 
 /**
- * The minimum time limit for a leadership transfer at shutdown, in milliseconds. It is longer if
- * elections take longer.
+ * A leadership transfer at shutdown gets at least this many milliseconds, or two maximum election
+ * timeouts if that is longer.
  */
 const transferMsMin = 2000
 
@@ -113,8 +113,8 @@ export const beforeStop = Effect.fnUntraced(
 )
 
 /**
- * Succeeds if this new server turns out to belong to an existing cluster, whose id differs from the
- * one that its flags give.
+ * Waits until this new server finds that one of its peers already belongs to a cluster with another
+ * id than this server's flags give. Returns that cluster.
  */
 const otherCluster = Effect.gen(function*() {
   const { inbox } = yield* Peers
@@ -129,8 +129,9 @@ const only = (who: string, these: ReadonlyArray<string>, others: ReadonlyArray<s
 }
 
 /**
- * Returns the message for a new server that has met a member of an existing cluster with another
- * id. It says how the list of servers with which that cluster started differs from this server's.
+ * Returns the message for a new server that has met a member of an existing cluster whose cluster
+ * id differs from its own. The message compares the list of servers with which that cluster started
+ * with this server's list.
  */
 export const describeOtherCluster = (
   { id, urls }: ClusterSettings.Cluster,

@@ -59,7 +59,7 @@ export type Checked = Effect.Success<ReturnType<typeof check>>
 export interface Prepared<E = never> {
   readonly composition: ServerLayer.StoreOptions & { readonly security: Security.Open }
   readonly membership: ClusterLookup.Options<E>
-  /** The server has no data yet. */
+  /** True if the server has no data yet. */
   readonly isNew: boolean
 }
 

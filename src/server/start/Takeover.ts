@@ -7,8 +7,8 @@ import type { StorageError } from "../../services/Storage.ts"
 import type { Cluster, Place } from "../settings/ClusterSettings.ts"
 
 /**
- * Retries a port for a second, because the system frees the ports of a killed process slightly
- * later than the lock on its directory.
+ * The schedule for retrying a port that is in use, for one second in all. The system frees the
+ * ports of a killed process slightly later than the lock on its data directory.
  */
 const portAttempts = { schedule: Schedule.spaced("50 millis"), times: 20 }
 
