@@ -1,6 +1,6 @@
 /**
- * Follows a query from a browser, through a streaming procedure of your own API. This module loads
- * no code of servers.
+ * Follows a query from a browser, through a streaming procedure of your own API. This module
+ * imports no server code.
  *
  * @since 0.7.0
  */
@@ -15,8 +15,8 @@ import * as Backoff from "./time/Backoff.ts"
 
 /**
  * The reasons of `MachineError` after which the stream is resumed. `SubscriptionFailed` is included
- * because its cause may be temporary (the server's refusal `TooMany`), and the browser isn't told
- * the cause.
+ * because its cause may be temporary, as when a server has too many subscriptions, and the browser
+ * isn't told the cause.
  */
 const passingReasons: ReadonlySet<unknown> = new Set<MachineError["reason"]>([
   "DeadlineExceeded",
@@ -32,8 +32,8 @@ const isPassing = (error: unknown): boolean =>
 
 /**
  * Returns true if the stream ended with a temporary error or an interruption. A server interrupts
- * its streams when it stops. `Stream.retry` alone would treat that as the caller's own
- * interruption, and end the stream.
+ * its streams when it stops. `Stream.retry` alone would mistake that for an interruption of the
+ * caller's own fiber, and end the stream.
  */
 const canResume = (cause: Cause.Cause<unknown>): boolean =>
   cause.reasons.every((reason) =>

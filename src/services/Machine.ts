@@ -1,6 +1,6 @@
 /**
  * A replicated state machine whose commands and queries are procedures of `Rpc.make`, each with its
- * own result and errors. It is a layer over `StateMachine.make`, with the same log and checks.
+ * own result and errors. It is built on `StateMachine.make`, and uses the same log and checks.
  *
  * @since 0.5.0
  */
@@ -66,19 +66,20 @@ export interface Machine<Id, C extends Procedure, Q extends Procedure, E = never
   readonly version: number
   readonly client: Context.Service<Id, Clients.Client<C, Q, E>>
   /**
-   * Provides `client` without the handlers, as in a remote program. Pass `alone: true` if the
-   * nodes run this machine instead of the store, as with `serveAlone`.
+   * Provides `client` to a program that doesn't run the machine itself, such as a remote client.
+   * Pass `alone: true` if the nodes run this machine instead of the key-value store, as with
+   * `serveAlone`.
    */
   readonly layerClient: (options?: { readonly alone?: boolean }) => Layer.Layer<Id, never, RaftClient>
   /**
    * Gives each of the machine's events to `handler`, at least once and in order. Add the layer to
-   * every server; `handler` runs only on the one that leads. If it fails, it gets the same event
-   * again after a growing pause. The cluster stores the consumer's position under `name`, and keeps
-   * all later events.
+   * every server; `handler` runs only on the leader. If `handler` fails, it gets the same event
+   * again after a growing pause. The cluster stores under `name` how far this consumer has got, and
+   * keeps all later events.
    *
-   * The handler's second argument has the event's `id`. Send it to the receiver, so that the
-   * receiver can drop a repetition. The id is the same in every repetition, and no other event has
-   * it, even after a restore or a recovery.
+   * The handler's second argument has the event's `id`. If the handler passes the event on to
+   * another system, send the id along, so that the other system can drop duplicates. The id is the
+   * same in every repetition, and no other event has it, even after a restore or a recovery.
    */
   readonly layerConsumer: <R = never>(
     name: string,
@@ -103,9 +104,9 @@ export interface Machine<Id, C extends Procedure, Q extends Procedure, E = never
    */
   readonly "~versions": {
     /**
-     * Lets TypeScript infer the type of this version's commands. At run time, Titan reads the
-     * versions from `options` below. Definitions made by Titan 0.5 lack `options`, so their
-     * versions are read from this field instead.
+     * Lets TypeScript infer the type of this version's commands. At run time, Titan reads this
+     * field only in a definition made by Titan 0.5, which has its schemas here. Newer definitions
+     * have them in `options` below.
      */
     readonly chain: Previous<Request<C>>
     readonly options: UntypedOptions
@@ -114,7 +115,7 @@ export interface Machine<Id, C extends Procedure, Q extends Procedure, E = never
 }
 
 /**
- * The part of a definition that a browser needs.
+ * The part of a machine's definition that a browser needs. It has no server code.
  *
  * @category models
  * @since 0.6.0
@@ -144,8 +145,8 @@ export interface Implementation<Id, S, C extends Procedure, Q extends Procedure,
 export interface Previous<C> {
   readonly name?: string
   /**
-   * The number of the latest version, up to this one, that has the option `convert`. Programs don't
-   * use it.
+   * The number of the latest version that has the option `convert`: this version or an earlier one.
+   * Only Titan uses this field.
    */
   readonly convertedAt?: number | undefined
   readonly "~versions"?: { readonly chain: Previous<C>; readonly options?: UntypedOptions }
@@ -175,20 +176,20 @@ export interface Options<Version, C extends Procedure, Q extends Procedure, E, O
    */
   readonly keepKeys?: Durations.Input
   /**
-   * Lets a procedure share the remembered `primaryKey` values of the one that it replaces, as in
-   * `{ Charge: "Pay" }`. A call that has run under either name then doesn't run again. Keep the
-   * entry in all later releases.
+   * Lets a procedure share the remembered `primaryKey` values of an older procedure that it
+   * replaces. Write `{ Charge: "Pay" }` if `Charge` replaces `Pay`. A call that has run under
+   * either name then doesn't run again. Keep the entry in all later releases.
    */
   readonly sharedKeys?: { readonly [Tag in NoInfer<C>["_tag"]]?: string }
   /**
-   * The procedures whose remembered `primaryKey` values may stop matching in this release, because
-   * it removes the procedure, or removes or edits its `primaryKey`. A repetition of an earlier call
-   * then runs again.
+   * The procedures whose remembered `primaryKey` values may stop matching. List a procedure here if
+   * this release of your program removes it, or removes or edits its `primaryKey`. A repetition of
+   * an earlier call then runs again.
    */
   readonly dropKeys?: ReadonlyArray<string>
   /**
-   * The version before this one. While the cluster still runs it, clients of the new version can
-   * send the commands that it knows.
+   * The version before this one. While the cluster still runs the previous version, clients of the
+   * new version can already send the commands that the previous version knows.
    */
   readonly previous?: Previous<Old>
   /**
@@ -234,7 +235,7 @@ const conversionsOf = ({ convert, isKnown }: UntypedOptions): object => ({ comma
 
 /**
  * Checks the options, and returns the part of a definition that `make` and `contract` share. That
- * part needs neither the codecs of the log nor a server.
+ * part needs neither the codecs of the log nor server code, so a browser can use it.
  */
 const sharedOf = (name: string, options: UntypedOptions): Shared & { readonly convertedAt: number | undefined } => {
   KnownOptions.check(options, optionNames, "a machine")
@@ -252,7 +253,8 @@ const sharedOf = (name: string, options: UntypedOptions): Shared & { readonly co
     ...Clients.overRpc(name, [...commands.map((one) => Procedures.marked(one, convertedAt)), ...queries], client),
     "~versions": {
       chain: {},
-      // Copy the lists, because a program may push to the same arrays for its next version.
+      // Copy the lists, because a program may later add procedures to the same arrays, to define
+      // the machine's next version.
       options: {
         commands: [...commands],
         queries: [...queries],
@@ -347,8 +349,8 @@ const define = (shared: Shared): Untyped => {
  * **Gotchas**
  *
  * The log stores the names of the machine, its procedures and their fields. Once a cluster runs,
- * changing a handler needs {@link upgrade}. Making a schema's check accept more values needs the
- * option `levels`, or an upgrade too.
+ * changing a handler needs {@link upgrade}. If you relax a check in a schema, so that it accepts
+ * more values, use either the option `levels` or an upgrade.
  *
  * **Example** (A replicated counter)
  *
@@ -391,7 +393,7 @@ export const make: <
 
 /**
  * Defines a machine like {@link make}, but without `implement`, `layerClient` and `layerConsumer`,
- * so that a browser's bundle has no code of servers. {@link fromContract} adds them.
+ * so that a browser's bundle has no server code. {@link fromContract} adds these three members.
  *
  * **Example** (The protocol for a browser)
  *
@@ -446,7 +448,8 @@ const withoutHandlers = (caller: string): TypeError =>
 
 /**
  * Joins the handlers of two versions, by the rules of `StateMachine.upgrade`. The definition of
- * `next` must name its `previous`, which may also be a result of `StateMachine.make`.
+ * `next` must have the option `previous`. The previous version may also be a result of
+ * `StateMachine.make`.
  *
  * **Example** (A state with a new form)
  *
@@ -494,7 +497,8 @@ export const upgrade = <S1, C1, R1, Q1, A1, E1, Id, S, C extends Procedure, Q ex
 }
 
 /**
- * The functions that carry the state and the kept events into the next version.
+ * The functions that convert the state, and the events that the cluster still keeps, to the next
+ * version.
  *
  * @category options
  * @since 0.5.0
@@ -515,8 +519,9 @@ export interface AnyImplementation {
 }
 
 /**
- * Runs machines in a server or a test cluster, and adds their clients to its services. `host` makes
- * the layer of that server or cluster, and must pass its argument as the option `machines`.
+ * Runs machines in a server or a test cluster, and also provides each machine's `client`. `host`
+ * makes the layer of that server or cluster. It receives the machines, and must pass them on as the
+ * option `machines`.
  *
  * **Example** (A server with its settings from `Config`)
  *
@@ -554,13 +559,14 @@ type WithoutMachine<R> = StateMachine.StateMachine extends R ? unknown
   : "This node already has a StateMachine. Pass RaftNode.layer(options) without providing one"
 
 /**
- * Runs one machine as the `StateMachine` of a `RaftNode`, without the store, and adds the clients
- * of that node. Pass the node without its services, and provide its storage and transport to the
- * result. Each storage gets its own node, so call this once for a storage, and reuse the result.
+ * Runs one machine as the `StateMachine` of a `RaftNode`, without the key-value store. Also
+ * provides the machine's `client` and a `RaftClient` for that node. Pass the node's layer before
+ * providing anything to it, and provide the storage and the transport to the result. Each storage
+ * gets its own node, so call this once for a storage, and reuse the result.
  *
  * **Gotchas**
  *
- * These clients get answers only while their node leads. A client that finds the leader is
+ * These clients get answers only while their node leads. For a client that finds the leader, use
  * `layerClient({ alone: true })` with `RaftClientHttp`.
  *
  * **Example** (A node that still needs its storage and its transport)
@@ -586,7 +592,7 @@ export const serveAlone = <Id, S, C extends Procedure, Q extends Procedure, Even
     Layer.provideMerge(Layer.provide(node, implementation.layer))
   )
   // Effect builds each Layer only once per program. Without `fresh`, two calls with the same `node`
-  // would both run the machine of the first. `suspend` wraps the fresh layer in an ordinary one, so
+  // would both run the first call's machine. `suspend` wraps the fresh layer in an ordinary one, so
   // that all users of one storage still share one node.
   return layerPer(Storage, () => Layer.suspend(() => Layer.fresh(served))) as never
 }

@@ -2,8 +2,8 @@
  * An immutable map that keeps its keys in order, for the state of a machine. Use it for paging, for
  * secondary indexes, and for questions such as "which lots end soonest?".
  *
- * The order is the same in every process and release, so no program can replace it. Numbers and
- * times are ordered by size, text by UTF-16 code units, and tuples part by part.
+ * The order must be the same in every process and release, so a program can't supply its own.
+ * Numbers and times are ordered by size, text by UTF-16 code units, and tuples part by part.
  *
  * @since 0.7.0
  */
@@ -183,7 +183,10 @@ export type FirstParts<K> = K extends readonly [...infer Head, unknown] ? Readon
  * @since 0.7.0
  */
 export interface Range<K> {
-  /** The beginning of a text, or the first parts of a tuple, each of which must match in full. */
+  /**
+   * For text keys, the text with which a key must begin. For tuple keys, the parts with which a key
+   * must begin; each of these parts must match in full.
+   */
   readonly prefix?:
     | (K extends string ? string : K extends ReadonlyArray<unknown> ? K | FirstParts<K> : never)
     | undefined
@@ -194,7 +197,10 @@ export interface Range<K> {
    * keys that begin with these parts.
    */
   readonly max?: K | FirstParts<K> | undefined
-  /** The last key of the previous page, in either direction. The map needn't have it any more. */
+  /**
+   * The last key of the previous page, also with `reverse`. The range continues after this key,
+   * even if the key has been removed from the map.
+   */
   readonly after?: K | undefined
   /** Starts at the highest key. Default: false. */
   readonly reverse?: boolean | undefined

@@ -61,7 +61,7 @@ export class StorageError extends Schema.TaggedError<StorageError>()("StorageErr
   message: Schema.String,
   /**
    * The part of `message` that says what is wrong, without the part that says what to do. It is
-   * present if the log is unreadable, or if this program is incompatible with it.
+   * present if the log is unreadable, or if this program is incompatible with the log.
    */
   problem: Schema.optionalKey(Schema.String)
 }) {}
@@ -122,10 +122,11 @@ export interface KnownDisks {
   /** The first disk that was seen for each other member. */
   readonly disks: ReadonlyMap<NodeId, DiskId>
   /**
-   * For each server id that was added to the cluster, the log index since which the id belongs to
-   * its present member. This server's own id may be among them. A disk that was used under the id
-   * before that index belongs to a former member, and is no longer accepted. If a storage drops
-   * this field, its server learns it again from the others.
+   * A server id can be removed from the cluster, and later be added again for a new member. For
+   * each id that was added, possibly including this server's own, this holds the log index since
+   * which the id belongs to its present member. A disk that was used under the id before that index
+   * belongs to a former member, and is no longer accepted. If a storage drops this field, its
+   * server learns the indexes again from the other servers.
    *
    * @since 0.7.0
    */
@@ -183,8 +184,8 @@ export interface SnapshotReader {
   readonly snapshot: Snapshot
   /**
    * The content that `saveSnapshot` received. Each byte is verified before it is returned, and the
-   * stream fails with "Corrupt" if the snapshot is damaged. That happens before the first byte,
-   * except on a server with SQL databases, where it can happen later.
+   * stream fails with "Corrupt" if the snapshot is damaged. The stream then fails before its first
+   * byte, except on a server with SQL databases, where it can fail later.
    */
   readonly content: Stream.Stream<Uint8Array, StorageError>
   /**
@@ -219,7 +220,7 @@ export interface SnapshotWriter {
  */
 export interface Space {
   readonly freeBytes: number
-  /** The size of the log's files before the current one. */
+  /** The total size of the log's files, except the one that is being written. */
   readonly oldLogBytes: number
   /** The log grows and shrinks in steps of this size. */
   readonly segmentBytes: number
@@ -310,17 +311,20 @@ export class Storage extends Context.Service<Storage, {
    */
   readonly recover: (initial: Configuration) => Effect.Effect<Recovered, StorageError>
   /**
-   * Replaces the configuration at the beginning of the log, and returns once it is durable. Called
-   * only while the log is empty and begins at index 0. Without this optional method, the
-   * configuration of the first `recover` stays, and only a new storage can correct a mistake in it.
+   * Replaces the configuration at the beginning of the log, and returns once the new one is
+   * durable. Called only while the log is empty and begins at index 0. Without this optional
+   * method, the configuration that was passed to the first `recover` stays. A mistake in that
+   * configuration can then be corrected only by starting with a new storage.
    */
   readonly begin?: (configuration: Configuration) => Effect.Effect<void, StorageError>
   /**
    * Returns once `write` is durable, so that it survives `kill -9` and power loss. One fiber calls
    * this, with one write at a time. If the first entry of a write is not after the last stored one,
-   * the write replaces all stored entries from that index on. A write with `install` makes the
-   * received snapshot that ends at `install.snapshot.last` the latest one, unless a later one
-   * exists. If `keepsLog` is false, the log is then emptied and continues after that entry.
+   * the write replaces all stored entries from that index on.
+   *
+   * A write with `install` installs the received snapshot that ends at `install.snapshot.last`.
+   * That snapshot becomes the latest one, unless a later one exists. If `install.keepsLog` is
+   * false, the log is then emptied and continues after the snapshot's last entry.
    *
    * The commands in `write` share their memory with the log. Don't change them, and don't transfer
    * them to a worker.
@@ -338,14 +342,15 @@ export class Storage extends Context.Service<Storage, {
   readonly hasRoom: () => boolean
   /**
    * Measures the disk, or returns `undefined` if that fails. With this optional property, the node
-   * keeps room for snapshots and deletes, and shortens the log early when room is short.
+   * reserves space for snapshots and for commands that delete data, and compacts the log early when
+   * space runs low.
    */
   readonly space?: Effect.Effect<Space | undefined>
   /**
-   * Writes `content` as the snapshot of the entries up to `last`, and returns once it is durable
-   * and the latest one. If a later snapshot exists, that one stays and is returned. May overlap
-   * `persist`. If this is interrupted, if `content` dies, or if it fails with "DiskFull", nothing
-   * changes and the storage remains usable.
+   * Writes `content` as the snapshot of the entries up to `last`, and returns once the snapshot is
+   * durable and has become the latest one. If a later snapshot already exists, the later one stays
+   * and is returned. May overlap `persist`. If this is interrupted, if `content` dies, or if it
+   * fails with "DiskFull", nothing changes and the storage remains usable.
    */
   readonly saveSnapshot: (
     of: Pick<Snapshot, "last" | "configuration" | "level">,
@@ -367,14 +372,14 @@ export class Storage extends Context.Service<Storage, {
    */
   readonly openSnapshot: Effect.Effect<SnapshotReader | undefined, StorageError, Scope.Scope>
   /**
-   * Slowly verifies the latest snapshot, if `recover` has skipped parts of it. Returns a
-   * description of any damage, and keeps returning it until another snapshot replaces this one.
-   * Only a storage that skips parts needs this optional property.
+   * Slowly verifies the latest snapshot, if `recover` has left parts of it unverified. Returns a
+   * description of any damage, and keeps returning that description until another snapshot replaces
+   * the damaged one. Only a storage whose `recover` skips parts needs this optional property.
    */
   readonly checkSnapshot?: Effect.Effect<string | undefined>
   /**
-   * Gives access to the pages of SQL databases that snapshots refer to instead of copying them.
-   * Absent if this storage keeps only whole snapshots.
+   * Gives access to the stored pages of SQL databases. A snapshot can refer to these pages instead
+   * of containing copies of them. Absent if this storage keeps only whole snapshots.
    *
    * @internal
    */

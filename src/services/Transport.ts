@@ -133,15 +133,15 @@ export interface Contact {
    * its time.
    */
   readonly clockAheadMs?: number | undefined
-  /** The version of the server's program, if it is connected and has told it. */
+  /** The version of the server's program, if the server is connected and has announced it. */
   readonly version?: string | undefined
   /** The id of the disk that this server has on record for that member. */
   readonly diskId?: string | undefined
-  /** The URL at which the server serves clients of etcd, if it has told one. */
+  /** The URL at which the server serves etcd's API, if the server has announced one. */
   readonly etcdUrl?: string | undefined
   /**
-   * Present if two processes have lately run as this member, from copies of one disk. `url` is the
-   * address of the copy, or `undefined` if the copy reports the original's address.
+   * Present if two processes have recently run as this member, because its disk was copied. `url`
+   * is the address of the copy, or `undefined` if the copy reports the original's address.
    */
   readonly copy?: { readonly originalUrl: string; readonly url: string | undefined; readonly ageMs: number }
 }
@@ -186,7 +186,9 @@ export interface NodeView {
  * @since 0.1.0
  */
 export class Transport extends Context.Service<Transport, {
-  /** The id that receivers see as `from`. The node checks that its storage has the same one. */
+  /**
+   * The server id that receivers see as `from`. The node checks that its storage has the same id.
+   */
   readonly sendsAs?: NodeId
   /**
    * Called first, with the settings of the node, because time limits between servers depend on the
@@ -207,21 +209,23 @@ export class Transport extends Context.Service<Transport, {
   /**
    * Sets the servers and their addresses. It is called before anything is sent, and whenever they
    * change. From then on, each member is reached at its address in the configuration, unless the
-   * transport itself was told another one. The transport also accepts messages from servers that
-   * are not members, and delivers what is sent to such a server once it has heard from it (rule
-   * V4): the server may belong to a later or an earlier configuration.
+   * transport itself was given another address.
+   *
+   * The transport also accepts messages from servers that are not members, because such a server
+   * may belong to a later or an earlier configuration (rule V4 in `docs/PROOF.md`). Once the
+   * transport has heard from such a server, it also delivers messages to that server.
    *
    * `committed` is the latest configuration that is known to be committed; by default, it is
-   * `configuration`. A server that is only in `committed` may become a member again in a moment,
-   * and is then still the same server.
+   * `configuration`. The removal of a server that is only in `committed` isn't committed yet, and
+   * may be rolled back. That server is then still the same member, not a new one with the same id.
    *
-   * `stayed` lists the members that were not removed since the previous configuration. They are
-   * still the same servers, even at another address.
+   * `stayed` lists the members that were not removed since the previous configuration. Treat each
+   * of them as the same server, even if its address has changed.
    *
    * A server with an empty log passes `empty` in its first call. The transport may then ask the
    * other servers which cluster this one belongs to. If it does, `isNew` returns true, and the
-   * transport delivers `Begins` once it has the answer. `empty.hasWaited` is true if the server has
-   * earlier met a cluster that it was not a member of.
+   * transport delivers `Begins` once it has the answer. `empty.hasWaited` is true if an earlier
+   * process of this server found a cluster in which the server was not a member.
    */
   readonly reconfigure: (
     configuration: Configuration,
@@ -232,7 +236,7 @@ export class Transport extends Context.Service<Transport, {
   /**
    * Called on the leader when the member `id` has forgotten entries that it had acknowledged.
    * Returns at once. The transport then keeps that server out of the cluster until it is removed.
-   * Without this method, only this leader ignores the server.
+   * Without this method, the current leader ignores that server, but the other members don't.
    */
   readonly refuseDisk?: (id: NodeId) => Effect.Effect<void>
   /** Called before the first `reconfigure`, with a function that reads the node's state. */
@@ -240,8 +244,8 @@ export class Transport extends Context.Service<Transport, {
   /** Returns the members whose latest connection attempt was refused, by them or by this server. */
   readonly refusedPeers?: () => ReadonlyArray<NodeId>
   /**
-   * If the cluster has removed this server but its own log doesn't show that yet, returns the
-   * server that has reported the removal.
+   * If the cluster has removed this server, but this server's log doesn't show the removal yet,
+   * returns the server that has reported the removal.
    */
   readonly removedBy?: () => NodeId | undefined
   /**
@@ -254,12 +258,14 @@ export class Transport extends Context.Service<Transport, {
   readonly isWaiting?: () => boolean
   /**
    * Returns the new addresses of members that have moved, possibly including this server. A member
-   * has moved if it is reached at another address than the one in the configuration in force, and
-   * confirms that address itself. The leader writes the new addresses into the log.
+   * has moved if it is reached at an address that differs from the one in the current
+   * configuration, and the member itself confirms the new address. The leader writes the new
+   * addresses into the log.
    */
   readonly moved?: () => ReadonlyMap<NodeId, string>
   /**
-   * Called before the first `reconfigure` and whenever the feature level in force changes. The
+   * Called before the first `reconfigure` and whenever the cluster's feature level changes.
+   * `inForce` is that level, and `supported` is the highest level that this server can run. The
    * transport announces `supported` to the other servers, and exchanges no messages with members
    * that support less than `inForce`.
    */

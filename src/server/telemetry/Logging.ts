@@ -1,6 +1,6 @@
 /**
- * Log lines on stderr: `pretty` on a terminal, JSON elsewhere, or logfmt. Unhandled errors of
- * request handlers are logged too.
+ * Writes log lines to stderr, as `pretty` text, JSON or logfmt. Unhandled errors of request
+ * handlers are logged too.
  */
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"

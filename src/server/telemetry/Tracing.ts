@@ -96,7 +96,7 @@ const warned = (id: NodeId, problems: ReadonlyArray<string>) =>
       { node: id, problem }
     ), { discard: true }))
 
-/** Checks the URL of the collector. `name` is the name of its setting. */
+/** Checks the URL of the collector. `name` is the setting to name in the error message. */
 export const checkEndpoint = (endpoint: Option.Option<string>, name: string): Effect.Effect<void, SettingsError> => {
   const problem = Option.isSome(endpoint) ? TracingEnvironment.endpointProblem(endpoint.value) : undefined
   return problem === undefined ? Effect.void : Effect.fail(invalid(`${name}: ${problem}`))
@@ -113,8 +113,8 @@ export const layer = (
 ): Layer.Layer<never> => {
   const { env, problems } = TracingEnvironment.read(environment, Option.getOrUndefined(endpoint))
   if (!isOn(env)) return Layer.merge(off, warned(id, problems))
-  // Hide the sampler variable from Effect. Later versions read it too, and would sample a second
-  // time among the traces that `sampling` has chosen.
+  // Hide the sampler variable from Effect. Later versions of Effect read it too, and would sample a
+  // second time among the traces that `sampling` has chosen.
   const { OTEL_TRACES_SAMPLER: _, ...others } = env
   const exporter = OtlpTracer.layerFromConfig({
     resource: { serviceVersion: version, attributes: { "service.instance.id": id } }

@@ -7,7 +7,10 @@ export type Environment = Readonly<Record<string, string | undefined>>
 
 export const endpoints = ["OTEL_EXPORTER_OTLP_ENDPOINT", "OTEL_EXPORTER_OTLP_TRACES_ENDPOINT"] as const
 
-/** Checks the URL of a collector. The message doesn't repeat a URL that has a password. */
+/**
+ * Returns an error message if `value` is not a valid URL for a collector. The message doesn't quote
+ * a URL that has a password.
+ */
 export const endpointProblem = (value: string): string | undefined => {
   if (/^https?:\/\/[^/]*@/i.test(value)) {
     return "the URL must not have a user or a password; put credentials into OTEL_EXPORTER_OTLP_HEADERS"

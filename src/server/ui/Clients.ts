@@ -1,6 +1,6 @@
 /**
- * Clients of the store for the requests of the dashboard. Each has the permissions of its caller,
- * because it sends the caller's token.
+ * Clients of the key-value store, with which the server answers the dashboard's HTTP requests. Each
+ * client sends the token of the HTTP request, so the store applies that token's permissions.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"

@@ -1,7 +1,7 @@
 /**
  * Collects the state of all servers for the dashboard. A *view* is that state at one moment, and a
- * *page* is an open browser tab. There is one collector for each token, however many pages use it,
- * and none for a token without an open page.
+ * *page* is an open browser tab. Access tokens differ in what they may see, so each token with an
+ * open page has its own collector, which all pages with that token share.
  */
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -52,8 +52,9 @@ const viewOf = (
   members: ReadonlyArray<Member>,
   nowMs: number
 ): ServerView => {
-  // Also count the time since this server last had Raft contact with the polled one. Polling begins
-  // only when a page is opened, so a server that was already down then has never answered a poll.
+  // Measure the silence from the last answered poll or the last Raft contact, whichever is later.
+  // Polling begins only when a page is opened, so a server that was already down then has never
+  // answered a poll.
   const contactMs = own.peers?.find((peer) => peer.id === id)?.contactAgeMs ?? Infinity
   const silentMs = Math.min(seen === undefined ? Infinity : nowMs - seen.atMs, contactMs)
   return {
@@ -67,7 +68,10 @@ const viewOf = (
   }
 }
 
-/** Returns the leader of the latest term that a server of the same cluster knows. */
+/**
+ * Returns the leader of the highest term in `all`, if a server in that term knows its leader.
+ * Ignores statuses from another cluster than that of `own`.
+ */
 export const findLeader = (own: ServerStatus, all: ReadonlyArray<ServerStatus>): string | undefined => {
   const statuses = all.filter(({ clusterId }) => clusterId === own.clusterId)
   const term = Math.max(...statuses.map((status) => status.term))
@@ -82,8 +86,8 @@ const storeView = (description: Description | undefined, leader: ServerStatus | 
 }
 
 /**
- * The version of the last view, and the sequence number of the last timeline change, that a page
- * has received.
+ * A page's position in the stream of messages: the version of the last view that the page has
+ * received, and the sequence number of the last change to the timeline of events.
  */
 interface Position {
   readonly version: number
@@ -130,7 +134,7 @@ class Collector {
     yield* this.#polls.follow(
       new Map(members.flatMap(({ id, url }) => id === own.id || url === null ? [] : [[id, url]]))
     )
-    // The first view waits until every server has answered or failed to.
+    // Don't publish the first view until each server's first poll has succeeded or failed.
     const isAsked = this.#polls.all.every(({ problem, seen }) => problem !== undefined || seen !== undefined)
     if (this.#view === undefined && !isAsked) return
     const leader = findLeader(own, statuses)
@@ -174,7 +178,7 @@ class Collector {
     yield* Effect.timeoutOption(Deferred.await(this.#wake), viewEveryMs)
   }))
 
-  /** Wakes the collector when this server learns of another leader. */
+  /** Wakes the collector when this server's term, role or known leader changes. */
   readonly #leaders = Effect.gen({ self: this }, function*() {
     let before = ""
     for (;;) {

@@ -1,4 +1,4 @@
-/** The dashboard at `/ui`. A server loads this module when the first page asks for it. */
+/** The dashboard at `/ui`. A server loads this module at the first request for the dashboard. */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as HttpServerRequest from "effect/http/HttpServerRequest"
@@ -42,8 +42,8 @@ export interface Options {
 }
 
 /**
- * A collector of cluster views keeps running for this long after its last page has closed, so that
- * a reloaded page can reuse it.
+ * A collector of cluster views keeps running for this long after the last browser tab that uses it
+ * has closed, so that a reloaded tab can reuse the collector.
  */
 const collectorIdle = "5 seconds"
 
@@ -59,8 +59,8 @@ const headers = {
 }
 
 /**
- * The headers for responses of the API. They keep a browser from running a stored value that is an
- * HTML document with scripts.
+ * The headers for responses to `/ui/v1/…`. Such a response can be a value from the store. If that
+ * value is an HTML document, these headers keep the browser from running its scripts.
  */
 const headersOfData = { ...headers, "content-security-policy": "default-src 'none'; frame-ancestors 'none'; sandbox" }
 
@@ -79,8 +79,9 @@ interface Viewer {
 }
 
 /**
- * Keeps one collector of cluster views for each token. If a token's rights change, it gets a new
- * collector, which has none of the earlier views.
+ * Keeps one collector for each token. A collector polls the state of all servers, as far as the
+ * token may see it. If a token's rights change, the token gets a new collector, so that it sees
+ * nothing that was collected under its old rights.
  */
 const makeCollectors = (
   options: Options,
@@ -118,8 +119,8 @@ export type Dashboard = <E, R>(titan: Effect.Effect<Answer, E, R>) => Effect.Eff
 >
 
 /**
- * Returns a function that answers requests below `/ui`. Its argument runs the server's other
- * routes, to which it passes requests for `/ui/v1/…`.
+ * Returns a function that answers requests below `/ui`. The function's argument `titan` runs the
+ * server's other routes, and is used for requests for `/ui/v1/…`.
  */
 export const make = Effect.fnUntraced(function*(options: Options): Effect.fn.Return<Dashboard, never, Scope.Scope> {
   const { tokens, valueBytesMax = 0 } = options
@@ -159,8 +160,8 @@ export const make = Effect.fnUntraced(function*(options: Options): Effect.fn.Ret
       return Effect.map(Gateway.answerPage(gateway, request, titan), HttpServerResponse.setHeaders(headersOfData))
     }
     const job = options.valueBytesMax === undefined ? undefined : JobRoutes.find(request)
-    // Admit a token that has the role for only part of the data. The store itself refuses requests
-    // for data outside that part.
+    // Admit a token even if it has the needed role for only part of the data. The store itself
+    // refuses requests for data outside that part.
     const unauthorized = tokens && AccessControl.refuseRole(tokens, request, job?.role ?? "read", "part")
     if (unauthorized !== undefined) return unauthorized
     if (job !== undefined) return Effect.provideService(Clients.provideClient(job.handler), Clients.Clients, clients)

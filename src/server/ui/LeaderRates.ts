@@ -38,7 +38,10 @@ const machineRates = (before: ServerStatus, now: ServerStatus, ms: number): Read
 export class LeaderRates {
   #samples: ReadonlyArray<Sample> = []
 
-  /** Adds the latest status of the leader. Without a leader, `latest` is `undefined`. */
+  /**
+   * Adds the latest status of the leader, and returns the current rates. Without a leader, `latest`
+   * is `undefined`.
+   */
   measure(latest: Sample | undefined): Rates {
     const last = this.#samples.at(-1)
     if (latest === undefined || !isContinued(last?.leader, latest.leader)) this.#samples = []

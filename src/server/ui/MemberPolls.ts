@@ -14,7 +14,7 @@ import { monotonicMs } from "../../services/time/MonotonicClock.ts"
 export interface Polled {
   readonly id: string
   readonly url: string
-  /** The last status that it reported, and the monotonic time of its arrival. */
+  /** The last status that the server reported, and the monotonic time at which it arrived. */
   readonly seen: { readonly status: ServerStatus; readonly atMs: number } | undefined
   readonly problem: string | undefined
   readonly obstacle?: Obstacle | undefined
@@ -24,8 +24,8 @@ const everyMs = 500
 const timeoutMs = 900
 
 /**
- * The time limit after a failed poll. It is longer, because opening a connection takes several
- * round trips.
+ * The time limit for a poll that follows a failed one. It is longer than `timeoutMs`, because the
+ * poll may have to open a new connection, which takes several round trips.
  */
 const connectingMs = 3000
 
@@ -94,7 +94,10 @@ export class MemberPolls {
       }
     })
 
-  /** Fetches a server's events. Failures are ignored, because earlier versions record no events. */
+  /**
+   * Fetches a server's events. Failures are ignored, because earlier versions of Titan record no
+   * events.
+   */
   readonly #askEvents = (id: string, url: string): Effect.Effect<void> =>
     this.#options.members.getJson({ id, url, path: "/v1/events", headers: this.#options.headers }).pipe(
       Effect.timeout(timeoutMs),

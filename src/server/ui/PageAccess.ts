@@ -3,9 +3,9 @@
  * not use the dashboard, so a request is refused if the browser says that it comes from such a
  * page.
  *
- * Without tokens, the dashboard also answers only on its own machine. The check of the `Host`
- * header then prevents DNS rebinding, in which another site makes its own host name resolve to this
- * server.
+ * If the server has no access tokens, the dashboard answers only requests from the server's own
+ * machine. The check of the `Host` header then prevents DNS rebinding, in which another site makes
+ * its own host name resolve to this server.
  */
 import * as Effect from "effect/Effect"
 import * as HttpServerResponse from "effect/http/HttpServerResponse"
@@ -50,9 +50,10 @@ const refusal = (request: Request, message: string): Effect.Effect<Answer> => {
 }
 
 /**
- * Returns true if the browser says that another site's page sends the request. It prefers
- * `Sec-Fetch-Site`, which browsers send only over TLS or to their own machine. Without that header,
- * `Origin` must match `Host`. That is only the fallback, because some proxies change `Host`.
+ * Returns true if the browser says that another site's page sends the request. The header
+ * `Sec-Fetch-Site` decides, but browsers send it only over TLS or to their own machine. Without
+ * that header, `Origin` must match `Host`. This comparison is only the fallback, because some
+ * proxies change `Host`.
  */
 const isForeign = ({ headers }: Request): boolean => {
   const { host = "", origin } = headers

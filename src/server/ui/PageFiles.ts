@@ -28,9 +28,10 @@ const files: Readonly<Record<string, PageFile>> = {
 export const isFile = (path: string): boolean => Object.hasOwn(files, path)
 
 /**
- * The places where the files may be. The paths are relative to this module, which runs from
- * `dist/server/ui`, from a bundle in `dist/promise/chunks`, `dist/cli` or `dist`, or from the
- * source. CommonJS has only `__dirname`.
+ * The folders in which to look for the dashboard's files, relative to this module. There are
+ * several, because the module can run from `dist/server/ui`, from the source, or from a bundle in
+ * `dist/promise/chunks`, `dist/cli` or `dist`. `__dirname` is for CommonJS, which has no
+ * `import.meta`.
  */
 const folders = ["../../ui", "ui", "../ui", "../../../dist/ui"].map((path) =>
   join(import.meta.dirname ?? __dirname, path)

@@ -1,8 +1,9 @@
 /**
- * The messages from a server to the dashboard, which the server sends at `/ui/cluster` as
- * server-sent events: `access` with the permissions of the token, if there is one, then `view`
- * several times a second, `timeline` with all recent events at the beginning, and `events` whenever
- * there are new ones.
+ * The messages that a server sends to the dashboard at `/ui/cluster`, as server-sent events.
+ *
+ * If the request has a token, the first message is `access`, with the token's permissions. `view`
+ * has the state of the cluster, and comes several times a second. `timeline` comes once, after the
+ * first view, with all recent events of the cluster. `events` brings later ones.
  */
 import type { Description } from "../../layers/kv/KeyValueClient.ts"
 import type { Obstacle } from "../../services/errors/Obstacle.ts"
@@ -14,7 +15,10 @@ import type { Member, ServerStatus } from "../../services/status/ServerStatus.ts
  * The keys and databases that a token may read, or may write, if its rights cover only some data.
  */
 export interface Reach {
-  /** Prefixes of keys, with one character for each byte. They include those of queues and locks. */
+  /**
+   * Prefixes of keys, with one character for each byte. They include the prefixes under which the
+   * token's queues and locks are stored.
+   */
   readonly prefixes: ReadonlyArray<string>
   readonly databases: ReadonlyArray<{ readonly name: string; readonly isPrefix: boolean }>
 }
@@ -30,7 +34,7 @@ export interface Limits {
 
 export interface TokenAccess {
   readonly role: Role
-  /** Absent for a token without limits. */
+  /** Absent if the token's role applies to all data. */
   readonly limits?: Limits
 }
 
@@ -46,7 +50,10 @@ export interface ServerView {
   readonly problem: string | null
   /** The kind of the problem, if it is known. */
   readonly obstacle?: Obstacle
-  /** Milliseconds since its last answer: 0 while it answers, null if it never has. */
+  /**
+   * Milliseconds since the server last answered a poll or had Raft contact with the observing
+   * server. It is 0 while the server answers polls, and null if neither has happened yet.
+   */
   readonly silentMs: number | null
 }
 
@@ -59,7 +66,9 @@ export interface StoreView
 }
 
 export interface MachineRate {
-  /** The name of the state machine. Absent if it runs alone, without the key-value store. */
+  /**
+   * The name of the state machine. Absent if the machine runs alone, without the key-value store.
+   */
   readonly machine?: string | undefined
   readonly writesPerSecond: number
 }
@@ -75,10 +84,11 @@ export interface ClusterView {
   readonly servers: ReadonlyArray<ServerView>
   /** Committed entries per second, or null without a leader. */
   readonly writesPerSecond: number | null
-  /** The mean time in which the leader committed an entry, or null if there was none. */
+  /** The mean time that the leader took to answer recent commands, or null if there were none. */
   readonly commitMs: number | null
   /**
-   * The write rate of each machine in the leader's status field `ownMachines`, once it is known.
+   * The write rate of each state machine that the user's program defines. Absent until the rates
+   * have been measured.
    */
   readonly machineRates?: ReadonlyArray<MachineRate>
   /** Null if the servers run without the key-value store, or if no leader answers. */

@@ -12,8 +12,8 @@ const keptMs = 15 * 60_000
 const leaderlessMs = 2000
 
 /**
- * If a server's start and another server's report of its return are less than this many
- * milliseconds apart, the timeline shows them as one event.
+ * When a server restarts, it records "Started", and other servers record it as "Reachable". If
+ * these events are less than this many milliseconds apart, the timeline shows them as one.
  */
 const returnMs = 10_000
 
@@ -28,7 +28,7 @@ export class Timeline {
   readonly #merged = new Map<string, Merged>()
   /** The servers that don't answer, each with the time at which it became unreachable. */
   readonly #away = new Map<string, number>()
-  /** For each server, the latest event that says that it has started or is reachable again. */
+  /** The latest "Started" or "Reachable" event about each server. */
   readonly #returns = new Map<string, ClusterEvent>()
   #leaderless: ClusterEvent | undefined
   #sequence = 0
@@ -37,7 +37,7 @@ export class Timeline {
     return this.#sequence
   }
 
-  /** Adds events of any server, in any order. Events that it has seen before are ignored. */
+  /** Adds events of any server, in any order. Ignores events that have been added before. */
   add(events: ReadonlyArray<ClusterEvent>, nowMs: number): void {
     const fresh = events.filter(({ id, timeMs }) => !this.#seen.has(id) && nowMs - timeMs < keptMs)
     for (const event of fresh.toSorted((a, b) => a.timeMs - b.timeMs)) {

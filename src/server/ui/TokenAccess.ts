@@ -1,4 +1,7 @@
-/** Describes a token to the page, which hides and disables what the server would refuse. */
+/**
+ * Describes a token's permissions to the dashboard, so that the dashboard can hide or disable the
+ * actions that the server would refuse.
+ */
 import { keysWith } from "../../layers/kv/rights/Decision.ts"
 import type { Holder } from "../../layers/teams/GuardedNode.ts"
 import * as Rights from "../../services/machine/interface/Rights.ts"

@@ -1,7 +1,8 @@
 /**
- * Adapts a program's `StateMachine` for its node. A starting node calls `adopt`, then runs its
- * checks, and then calls `adapt`. The order matters: the checks need the schemas that `adopt`
- * provides, and they replace `apply` with a guarded version, which `adapt` must then use.
+ * Adapts a program's `StateMachine` for its node. A starting node calls `adopt`, then checks the
+ * machine against its stored data, and then calls `adapt`. The order matters: the checks need the
+ * schemas that `adopt` provides, and they replace `apply` with a guarded version, which `adapt`
+ * must then use.
  */
 import * as Effect from "effect/Effect"
 import { attached } from "../composition/BoundService.ts"
@@ -26,8 +27,9 @@ export interface NodeMachine extends Omit<Service, Filled>, Required<Pick<Servic
 }
 
 /**
- * Returns the machine's `format`, unless a wrapper has replaced the `apply` that it describes. For
- * a wrapped machine, call `adopt` first.
+ * Returns the machine's `format`, which describes the schemas of its original `apply`. Returns
+ * `undefined` if a program's wrapper has replaced that `apply`. For a wrapped machine, call `adopt`
+ * first.
  */
 export const findFormat = (machine: Service): Format | undefined =>
   machine.format?.apply === machine.apply ? machine.format : undefined

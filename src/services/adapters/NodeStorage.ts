@@ -90,8 +90,9 @@ export const allowReuse = (
 const reading = (storage: Service, warn: Warn): Pick<NodeStorage, "openSnapshot" | "openToSend"> => {
   const { pages } = storage
   const open = Effect.gen(function*() {
-    // Warn about a decorator only if the opened snapshot shares pages. Ask `isInUse` both before
-    // and after opening, because a newer snapshot may become the latest one in between.
+    // Warn about a decorator only if the opened snapshot has shared pages. `isInUse` tells that for
+    // the latest snapshot. Ask it both before and after opening, because a newer snapshot may
+    // become the latest one in between.
     const wasShared = pages?.isInUse() === true
     const reader = yield* storage.openSnapshot
     if (reader === undefined || !wasShared || !pages.isInUse()) return reader

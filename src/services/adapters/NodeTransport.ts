@@ -54,8 +54,8 @@ export const carrierOf = ({ body, topic }: Note): InstallSnapshotResponse => ({
 export const noteIn = (message: PeerMessage): Note | undefined => {
   if (message._tag !== "InstallSnapshotResponse" || typeof message.note !== "string") return undefined
   const [topic = ""] = message.note.split(" ", 1)
-  // An empty `note` is no note. A program's codec may decode the absent field of a real snapshot
-  // response as an empty string.
+  // Treat an empty `note` as absent. A real snapshot response has no such field, but a program's
+  // codec may decode the missing field as an empty string.
   return topic === "" ? undefined : { topic, body: message.note.slice(topic.length + 1) }
 }
 
@@ -63,7 +63,7 @@ export const adapt = (given: Service): NodeTransport => {
   const transport = bound(given)
   const first = transport.send
   const firstNow = Eager.of(transport, "send")
-  // Keep the methods attached to the given transport, because even those of a plain object may use
+  // Call or bind each method on `transport`, because even the methods of a plain object may use
   // `this`.
   return {
     send: (to, message) => transport.send(to, message),

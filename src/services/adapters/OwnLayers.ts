@@ -53,7 +53,10 @@ type RequiredMembers<S> = { readonly [K in keyof S as undefined extends S[K] ? n
 
 const invalid = (name: string, text: string): SettingsError => new SettingsError({ message: `${name}: ${text}` })
 
-/** Builds the Layer that a program has given as the option `name`, and checks its members. */
+/**
+ * Builds the Layer that a program has given as the option `name`, and checks that its service has
+ * the `required` properties.
+ */
 export const checked =
   <I, S extends object>(name: string, key: Context.Key<I, S>, required: RequiredMembers<S>) =>
   <E, R>(layer: Layer.Layer<I, E, R>): Layer.Layer<I, E | SettingsError, R> =>
@@ -71,7 +74,10 @@ export const checked =
       return Context.add(context, key, bound(service))
     }))
 
-/** Builds the result of the option `storage` for one node, and checks its members. */
+/**
+ * Builds the result of the option `storage` for one node, and checks that no required property is
+ * missing.
+ */
 export const storage = checked("storage", Storage, {
   identity: true,
   knownDisks: true,
@@ -86,7 +92,10 @@ export const storage = checked("storage", Storage, {
   compact: true
 })
 
-/** Builds the result of the option `transport` for one node, and checks its members. */
+/**
+ * Builds the result of the option `transport` for one node, and checks that no required property is
+ * missing.
+ */
 export const transport = checked("transport", Transport, {
   send: true,
   reconfigure: true,

@@ -13,7 +13,10 @@ export const uploadMs = (bytes: number): number => 150 * (bytes >> 21)
 export class AttemptTimeouts {
   readonly #attemptMs: number
   readonly #msMax: number
-  /** The doubled time limit of each server that has timed out. Any server's answer clears it. */
+  /**
+   * The doubled time limit of each server that has timed out. An answer from any server clears the
+   * whole map.
+   */
   readonly #afterTimeout = new Map<string, number>()
   /** The raised time limit of each server whose latest answer took longer than `attemptMs`. */
   readonly #afterAnswer = new Map<string, number>()

@@ -90,9 +90,9 @@ export class DeadlineExceeded extends Schema.TaggedError<DeadlineExceeded>()("De
  * **Details**
  *
  * Check the client's token, the CA that it trusts, and the servers' certificates. `attempts` has
- * the answer of each server, or of whatever stands in front of it. If the error has a `part`, the
- * token is valid but has no right to that part of the data. Other requests of the client are not
- * affected.
+ * the answer of each server, or of a proxy in front of that server. If the error has a `part`, the
+ * token is valid but has no right to that part of the data. The client's requests for other data
+ * are then not affected.
  *
  * @category errors
  * @since 0.1.0
@@ -118,7 +118,7 @@ export class Unauthorized extends Schema.TaggedError<Unauthorized>()("Unauthoriz
  * **When to use**
  *
  * Use in a `Connection` of your own whose server does not lead. The client then asks the server at
- * `url`. It never reports this error to its caller.
+ * `url`, and never reports this error to its caller.
  *
  * @category errors
  * @since 0.1.0
@@ -134,8 +134,8 @@ export class Redirected extends Schema.TaggedError<Redirected>()("NotLeader", {
  *
  * **When to use**
  *
- * Use in a `Connect` of your own that cannot connect. The client then asks another server. It never
- * reports this error to its caller.
+ * Use in a `Connect` of your own that cannot connect. The client then asks another server, and
+ * never reports this error to its caller.
  *
  * @category errors
  * @since 0.1.0

@@ -1,5 +1,6 @@
 /**
- * The options of a client, and their checks, because JavaScript programs have no compiler to do it.
+ * The options of a client. They are checked at run time, because no compiler checks the options of
+ * a JavaScript program.
  */
 import * as Durations from "../options/Durations.ts"
 import * as KnownOptions from "../options/KnownOptions.ts"
@@ -31,7 +32,10 @@ export interface Options {
    */
   readonly backoffMsMin?: Durations.Ms | undefined
   readonly backoffMsMax?: Durations.Ms | undefined
-  /** Sends writes in a session. Default true. */
+  /**
+   * Sends writes in a session, so that the client can retry a write without applying it twice.
+   * Default true.
+   */
   readonly sessions?: boolean | undefined
   /**
    * The most writes, and the most reads, that may wait at a time. Further ones fail with
@@ -53,8 +57,8 @@ const names: KnownOptions.Names<Options> = {
 const numbers = ["deadlineMs", "attemptMs", "backoffMsMin", "backoffMsMax", "waitingMax"] as const
 
 /**
- * Returns the first problem with the options: which one, and what is accepted. `others` are the
- * names of further options that the caller checks.
+ * Returns a message that names the first invalid option and the values that it accepts. `others`
+ * are the names of further options that the caller checks.
  */
 export const problem = (options: Options, others: Readonly<Record<string, true>> = {}): string | undefined => {
   const given: unknown = options

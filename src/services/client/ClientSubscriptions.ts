@@ -1,6 +1,7 @@
 /**
  * Opens subscriptions at any server. Until the first message, the client tries one server after the
- * other. After that, only the caller knows the position from which another server must continue.
+ * other. After the first message, a failure ends the stream, because only the caller knows the
+ * position from which another server must continue.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -80,8 +81,9 @@ const begin = Effect.fnUntraced(function*(
 })
 
 /**
- * Failures that don't go away by themselves. If all servers that answer fail for the same one of
- * these reasons, a retry helps only if some other server is down at the moment.
+ * Failures that don't go away by themselves. If every reachable server fails for the same one of
+ * these reasons, the caller gets that reason. A retry could then succeed only at a server that is
+ * unreachable at the moment.
  */
 const lasting: ReadonlyArray<{
   readonly reason: SubscriptionFailed["reason"]

@@ -12,7 +12,10 @@ import { Lost, type Unreachable } from "./ClientErrors.ts"
 import { describeFailure, explainFailure } from "./ClientRoute.ts"
 import type { Connection } from "./Connection.ts"
 
-/** Returns true if some of the servers have tried to reach the member `id`, and none reaches it. */
+/**
+ * Returns true if some of the statuses report on the connection to the member `id`, and all of
+ * these report a problem.
+ */
 const isReportedDown = (statuses: ReadonlyArray<ServerStatus>, id: string): boolean => {
   const contacts = statuses.flatMap(({ peers = [] }) => peers.filter((peer) => peer.id === id))
   return contacts.length > 0 && contacts.every(({ problem }) => problem !== null)
@@ -77,8 +80,8 @@ const askStatus = (connect: Connect, url: string, deadlineMs: number): Effect.Ef
 
 /**
  * Returns true if it is worth waiting for the server at `url`: it may be a member that hasn't sent
- * its status yet and isn't reported down. If no member has this URL, it may lead to any of them,
- * through a proxy or by another name.
+ * its status yet and isn't reported down. A URL that belongs to no member may still lead to any
+ * member, through a proxy or another host name.
  */
 const mayAnswer = (url: string, statuses: ReadonlyArray<ServerStatus>): boolean => {
   const members = statuses.flatMap((status) => status.members)

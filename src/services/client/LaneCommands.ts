@@ -16,8 +16,8 @@ const waiting = new WeakMap<Uint8Array, (lane: Lane) => Sent>()
 const undecorated = new WeakMap<Lane, Writes["propose"]>()
 
 /**
- * Returns a client's `propose` and `lane`, and records them so that the function `propose` below
- * can tell whether a program has decorated them.
+ * Returns a client's `propose` and `lane`, and records this pair in `undecorated`. The exported
+ * `propose` below can then tell whether a program has decorated either function.
  */
 export const writes = (plain: Writes["propose"], lane: Lane): Required<Writes> => {
   const propose: Writes["propose"] = (command) => waiting.get(command)?.(lane) ?? plain(command)

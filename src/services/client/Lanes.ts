@@ -15,8 +15,9 @@ import { withShortPolls } from "./ShortPolls.ts"
 export type Propose = (command: Uint8Array, revise?: Revise) => Effect.Effect<Uint8Array, ProposeError>
 
 /**
- * The most lanes that a client creates by name. Names can come from requests, so their number must
- * be limited. Names beyond the limit share a lane.
+ * The most lanes that a client creates for separate names. A name can come from an incoming
+ * request, so the number of lanes must be limited. Further names share one lane for each value of
+ * `isEager`.
  */
 const lanesMax = 64
 

@@ -5,7 +5,7 @@
 import * as Effect from "effect/Effect"
 import type { RaftNode } from "../node/NodeService.ts"
 
-/** Runs `work` for each node, from its start until it stops. */
+/** Runs `work` for each node, for as long as that node runs. */
 export type OnEachNode = <R>(
   work: (node: RaftNode["Service"]) => Effect.Effect<never, never, R>
 ) => Effect.Effect<never, never, R>

@@ -1,6 +1,6 @@
 /**
- * Lets the server in the client's own process answer linearizable queries. It asks the leader only
- * for a read index (thesis §6.4), so neither queries nor answers cross the network.
+ * Lets the server in the client's own process answer linearizable queries. That server asks the
+ * leader only for a read index (thesis §6.4), so neither queries nor answers cross the network.
  */
 import * as Context from "effect/Context"
 import type { Route } from "./ClientRoute.ts"
@@ -26,7 +26,7 @@ export const OwnServer = Context.Reference<OwnServer | undefined>("titan/client/
 
 /**
  * After the server in this process has failed a read, reads go straight to the leader for this
- * long. Trying that server first could delay each of them again.
+ * long. Otherwise each read could be delayed by another failed attempt at that server.
  */
 const avoidedMs = 5000
 

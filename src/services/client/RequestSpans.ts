@@ -12,10 +12,10 @@ type Firsts = ReadonlyMap<number, Tracer.AnySpan>
 const none: Firsts = new Map()
 
 /**
- * Returns a function that runs `answer`, which answers a batch of requests, and opens a span for
- * each sampled caller meanwhile. `exitOf` picks one request's result from the batch's answers. If
- * several callers share a request, the request's child spans belong to the first sampled caller,
- * and the other callers' spans link to that caller's span.
+ * Returns a function that traces a batch of requests. While `answer` answers the batch, the
+ * function keeps a span open for each caller whose trace is sampled. `exitOf` picks one request's
+ * result from the batch's answers. If several callers share a request, the request's child spans
+ * belong to the first sampled caller, and the other callers' spans link to that caller's span.
  *
  * `own` is the server's tracer. Without `own`, the tracer comes from the running fiber, which must
  * then be a fiber of the server.

@@ -1,8 +1,9 @@
 /**
- * Polls for a large command that is still running, without sending its bytes again. The poll has
- * the command's number in the session, but content that no machine can read. A server that knows
- * the number answers as it would for the original. Any other server answers `unreadable` without
- * appending anything, and the client then sends the original again.
+ * Polls for a large command that is still running, without sending its bytes again. The poll is a
+ * tiny command with the original's sequence number in the session, but with content that no state
+ * machine can decode. A server that knows the number answers as it would for the original. Any
+ * other server answers `unreadable` without appending anything to the log, and the client then
+ * sends the original again.
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"

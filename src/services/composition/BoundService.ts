@@ -43,9 +43,10 @@ export const bound = <S extends object>(service: S): S => {
 }
 
 /**
- * Returns a copy whose methods and effects use the original, even if that is a plain object. After
- * a plain spread, `this` would be the copy, so the methods would change the copy's fields instead.
- * The returned functions are not identical to the original ones.
+ * Returns a copy of a service whose methods and effects still run on the original. Unlike `bound`,
+ * it also does so for a plain object. After a mere spread, `this` would be the copy, so the methods
+ * would change the copy's fields instead. The copy's functions are new objects, so `===` with the
+ * original functions is false.
  */
 export const attached = <S extends object>(given: S): S => {
   const service = bound(given)

@@ -1,6 +1,7 @@
 /**
  * Lets a program use the same layer for several clusters. Effect builds a layer only once, whatever
- * services it is given, so all its users would otherwise reach the first cluster.
+ * services it is given. A client's layer that is provided with two clusters would otherwise reach
+ * the first cluster in both places.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"

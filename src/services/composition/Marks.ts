@@ -1,7 +1,7 @@
 /**
- * Marks are hidden properties by which Titan recognizes its own functions, and then takes a faster
- * or a better checked path. A program may replace any function of a service, as in
- * `{ ...machine, apply }`. The replacement has no marks, so it is called in the ordinary way. No
+ * Marks are hidden properties by which Titan recognizes its own functions. With a marked function,
+ * Titan can skip work or run additional checks. A program may replace any function of a service, as
+ * in `{ ...machine, apply }`. The replacement has no marks, so it is called in the ordinary way. No
  * type shows a mark, which makes them easy to overlook, so don't add further ones.
  */
 import { propertiesOf } from "../../support/Properties.ts"
@@ -37,8 +37,8 @@ export const answersBySchemas: Mark = registered("titan/answersBySchemas")
 
 /**
  * Links a function of a machine to that machine, so that a node can find the machine inside a
- * program's wrapper. `InnerMachine.ts` also sends a probe query through the wrapper. On that query,
- * this mark holds the set of machines that the query has reached.
+ * program's wrapper. The mark has a second use: `InnerMachine.ts` sends a test query through the
+ * wrapper to see which machines it reaches, and collects those machines in this mark on the query.
  */
 export const owner: Mark = registered("titan/InnerMachine")
 
@@ -56,7 +56,8 @@ export const apartForm: Mark = new WeakMap()
 
 /**
  * Copies marks from `inner` to its wrapper `outer`, which must change no bytes. By default it
- * leaves out the faster variants, because a caller would run those and bypass `outer`.
+ * leaves out the marks that hold a faster variant of `inner`, because a caller would run that
+ * variant and bypass `outer`.
  */
 export const copy = <F extends object>(
   inner: object,

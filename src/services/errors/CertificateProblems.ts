@@ -24,7 +24,10 @@ export const faults = {
   }
 } as const
 
-/** Returns the cause and the advice for a client that every server refuses, or that trusts none. */
+/**
+ * Returns an error text with advice, for the case that every server refuses the client, or that the
+ * client trusts no server's certificate.
+ */
 export const describeRefusals = (failures: ReadonlyArray<Explanation>): string => {
   const found = new Set(failures.map(({ obstacle }) => obstacle))
   const fault = Object.values(faults).find(({ obstacle }) => found.has(obstacle))

@@ -8,8 +8,8 @@ import * as ErrorResponse from "./ErrorResponse.ts"
  *
  * **Details**
  *
- * A read at an earlier revision fails with it. A watch ends with it, because changes would be
- * missing: read the keys again, and watch from the revision of that answer.
+ * A read at an earlier revision fails with this error. A watch that would miss changes ends with
+ * this error: read the keys again, and watch from the revision of that answer.
  *
  * @category errors
  * @since 0.2.0

@@ -1,6 +1,7 @@
 /**
  * Makes `instanceof` recognize the errors of another copy of Titan. `titan-raft/promise` is a
- * bundle with its own classes, and a program may check its errors with those of `titan-raft`.
+ * bundle with its own classes, and a program may test an error from that bundle against a class
+ * from `titan-raft`.
  */
 
 type ErrorClass = abstract new(...args: never) => Error

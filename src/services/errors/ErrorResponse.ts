@@ -1,10 +1,10 @@
 /**
- * Responses for HTTP handlers that fail with an error of Titan. They are the same as those of
- * Titan's own API (`docs/reference/errors.md`). `ErrorTable.ts` has their statuses.
+ * Responses for HTTP handlers that fail with an error of Titan. Titan's own API sends the same
+ * responses (`docs/reference/errors.md`). `ErrorTable.ts` has their statuses.
  *
- * Effect's HTTP server asks an error for its response by `HttpServerRespondable`. An error without
- * one, such as `Unauthorized`, is a fault of the program and not of its client: the response is an
- * empty 500.
+ * Effect's HTTP server gets an error's response through the interface `HttpServerRespondable`.
+ * Errors that don't implement it give an empty 500. `Unauthorized` is such an error, because it
+ * means that Titan refuses the handler's own program, which is no fault of the HTTP client.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -82,7 +82,8 @@ export const redirect = (leader: string | undefined): Response =>
   })
 
 /**
- * Returns the response that an error has for the request. `urlOf` returns the base URL of a server.
+ * Returns the HTTP response for a request that has failed with `error`. `urlOf` returns the base
+ * URL of a server.
  */
 export const responseTo = (
   { headers, url }: Pick<HttpServerRequest.HttpServerRequest, "headers" | "url">,
@@ -98,8 +99,9 @@ export const responseTo = (
   })
 
 /**
- * Returns the HTTP status for an error of Titan. It prefers the error's own response to the table,
- * because some errors respond with the tag of another error.
+ * Returns the HTTP status for an error of Titan. If the error defines its own response, that
+ * response's status takes precedence over `ErrorTable`, because some errors respond as another
+ * error. For example, `NotLeader` responds as `NoLeader` if the leader's URL is unknown.
  */
 export const statusOf = (error: Error & { readonly _tag?: string }): number => {
   const other = HttpServerResponse.empty({ status: ErrorTable.statusOf(error) })

@@ -2,7 +2,8 @@
  * Describes how each error of Titan reaches users: over HTTP, from the command line, and on the
  * etcd port. It also marks the transient errors. Clients load this file, so it imports nothing.
  *
- * To add an error, add its row, explain it on its page, and run `npm run docs:settings`.
+ * To add an error, add its row, explain the error on the documentation page that the row names, and
+ * run `npm run docs:settings`.
  */
 
 export interface Row {
@@ -14,7 +15,10 @@ export interface Row {
   readonly exitCode?: 2 | 3 | 4
   /** The name of etcd's error in `etcd/Errors.ts`. Without one, the error keeps its own text. */
   readonly etcd?: string
-  /** Set if the error is temporary, so that work without a deadline retries. */
+  /**
+   * Set if the error is temporary. Operations that keep trying, such as revoking a lease, retry
+   * after such an error.
+   */
   readonly transient?: true
   /** The page that explains the error, relative to `docs/reference`. */
   readonly page: string
@@ -44,8 +48,8 @@ export const rows = {
   Stopped: { status: 503, etcd: "stopped", page: requests },
   TooManyConnections: { status: 503, page: requests },
   Closed: { status: 503, statusIf: { unknown: 504 }, etcd: "stopped", page: requests },
-  // 500 for all cases, because a schema can have only one status, and 503 would invite proxies to
-  // repeat a command that was applied.
+  // `MachineError` has one status for all its reasons, because its schema can declare only one. It
+  // is 500, because 503 would invite proxies to repeat a command that was applied.
   MachineError: { status: 500, page: requests },
   SubscriptionFailed: {
     status: 503,
@@ -86,7 +90,10 @@ export const rows = {
 
 export type Tag = keyof typeof rows
 
-/** Returns the row of a tag. Faults of a program or of its settings have none. */
+/**
+ * Returns the row of an error's tag. Errors that report a mistake in a program or in its settings
+ * have no row.
+ */
 export const rowOf = (tag: string): Row | undefined => Object.hasOwn(rows, tag) ? rows[tag as Tag] : undefined
 
 export const isTransient = ({ _tag }: { readonly _tag: string }): boolean => rowOf(_tag)?.transient === true

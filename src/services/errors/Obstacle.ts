@@ -11,13 +11,17 @@ export const obstacles = [
   // The server doesn't speak TLS, or the handshake fails for another reason.
   "WithoutTls",
   "Handshake",
-  // A proxy removes the header Upgrade.
+  // A proxy removes the HTTP header `Upgrade`, which the client needs to open its connection.
   "Proxy",
+  // The address refuses the connection, or no answer arrives in time.
   "NotListening",
   "Timeout",
-  // The client didn't ask, because the server's URL is unknown or has no TLS to protect the token.
+  // The client sent no request, for example because the server's URL is unknown, or has no TLS to
+  // protect the token.
   "NotAsked",
+  // Another server than the expected one answers at the URL.
   "OtherServer",
+  // The server has not answered yet.
   "Pending"
 ] as const
 
@@ -34,8 +38,8 @@ export const explanation = (reason: string, obstacle: Obstacle | undefined): Exp
 
 /** Explains an error of Node, Effect or the system by its message. */
 export const fromSystem = (reason: string): Explanation => {
-  // A failed DNS lookup. Its message ends with the host name, which could match one of the patterns
-  // below by chance.
+  // Return early for a failed DNS lookup. Its message ends with the host name, which could match
+  // one of the patterns below by chance.
   if (reason.startsWith("getaddrinfo ")) return { reason }
   if (reason.includes("ECONNREFUSED")) return { reason, obstacle: "NotListening" }
   if (/TLS|certificate/.test(reason)) return { reason, obstacle: "Handshake" }

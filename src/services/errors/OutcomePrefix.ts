@@ -5,7 +5,10 @@
 
 export const prefixes = { "not-applied": "not applied: ", unknown: "unknown: " } as const
 
-/** Removes the outcome from a message, for a sentence that states the outcome itself. */
+/**
+ * Removes the outcome prefix from a message, so that the message can be quoted in another one that
+ * already states the outcome.
+ */
 export const withoutOutcome = (message: string, outcome: keyof typeof prefixes = "not-applied"): string =>
   message.startsWith(prefixes[outcome]) ? message.slice(prefixes[outcome].length) : message
 

@@ -1,6 +1,6 @@
 /**
  * Errors of a server. Each says what happened to the command: `outcome` is "not-applied" or
- * "unknown" (rule R4), and `message` says what to do.
+ * "unknown" (rule R4 in `docs/PROOF.md`), and `message` says what to do.
  */
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
@@ -39,8 +39,8 @@ export class NotLeader extends Schema.TaggedError<NotLeader>()("NotLeader", {
  *
  * `Options` limits the requests and bytes that wait at a node, `Settings.uncommittedBytesMax` the
  * uncommitted bytes of a leader, and the options of a `RaftClient` the requests that wait there. A
- * leader also refuses to open a session while `Settings.sessionsMax` others are active. A
- * limited token has only a share of these limits.
+ * leader also refuses to open a session while `Settings.sessionsMax` others are active. A token
+ * whose rights cover only some data gets only a share of these limits.
  *
  * @category errors
  * @since 0.1.0
@@ -65,9 +65,9 @@ export class Overloaded extends Schema.TaggedError<Overloaded>()("Overloaded", {
  * Usually the leader's disk is full. Try again soon, because another server may lead by then, or
  * the disk may have room again.
  *
- * If `isStoreFull` is true, the command needs more room than the size limit of the replicated state
- * or the servers' memory leaves. Clients don't retry it. Commands that free space still work.
- * If only a part of the store is full, `quota` names it, such as `shop/` or `queue:emails`.
+ * If `isStoreFull` is true, the command would exceed the size limit of the replicated state, or the
+ * servers' memory. Clients don't retry such a command. Commands that free space still work. If only
+ * a part of the store is full, `quota` names it, such as `shop/` or `queue:emails`.
  *
  * **Example** (Telling the two apart)
  *
@@ -84,7 +84,7 @@ export class Overloaded extends Schema.TaggedError<Overloaded>()("Overloaded", {
 export class DiskFull extends Schema.TaggedError<DiskFull>()("DiskFull", {
   isStoreFull: Schema.optionalKey(Schema.Boolean),
   quota: Schema.optionalKey(Schema.String),
-  /** Says which memory is full and what takes it, for people. */
+  /** A text for people that says which memory is full and what uses it up. */
   detail: Schema.optionalKey(Schema.String),
   outcome: Schema.tag("not-applied")
 }) {
@@ -136,8 +136,8 @@ export class TooLarge extends Schema.TaggedError<TooLarge>()("TooLarge", {
  *
  * **Details**
  *
- * If the server has refused another attempt of a command in a session, `cause` is the refusal, such
- * as `Overloaded`.
+ * A server may refuse a command in a session although an earlier attempt may have been applied. It
+ * then fails with this error, and `cause` is the refusal, such as `Overloaded`.
  *
  * **When to use**
  *
@@ -324,8 +324,8 @@ export class SessionExpired extends Schema.TaggedError<SessionExpired>()("Sessio
 }
 
 /**
- * The answer did not fit into a message with other answers. Repeat a query; a command may have been
- * applied.
+ * The answer did not fit into one message with the other answers of its batch. A query can simply
+ * be repeated. A command may have been applied.
  *
  * **Details**
  *
@@ -348,8 +348,8 @@ export class Cut extends Schema.TaggedError<Cut>()("Cut", {}) {
  *
  * The request changed nothing. "NotReady", "Pending" and "NotCaughtUp" are temporary: try again.
  *
- * - `NotReady`: the leader was elected only just now, or another server has taken over than the
- *   requested one.
+ * - `NotReady`: the leader was elected only just now, or a server other than the requested one has
+ *   become the leader.
  * - `Pending`: another change is in progress.
  * - `NotCaughtUp`: the server that is to vote or to lead does not have enough of the log yet.
  * - `QuorumLost`: too few voters respond. Start or replace the silent ones first.
@@ -465,8 +465,8 @@ export type ProposeError = NotLeader | Overloaded | DiskFull | TooLarge | Outcom
 export type ChangeError = NotLeader | Overloaded | ChangeRefused | OutcomeUnknown | Stopped
 
 /**
- * The errors with which opening a session can fail. If the session was opened after all, it expires
- * by itself.
+ * The errors with which opening a session can fail. After `OutcomeUnknown`, the session may exist;
+ * it then expires by itself.
  *
  * @category errors
  * @since 0.1.0

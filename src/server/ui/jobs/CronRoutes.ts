@@ -32,9 +32,9 @@ const toJob = (
 })
 
 /**
- * How long a page may keep an answer that lists a job without a planned next run. Such a job is
- * paused, or no program runs it. Its scheduled times still pass, which changes its `dueMs`, but
- * nothing in the store changes to show that the answer is outdated.
+ * The time for which the dashboard may keep an answer that lists a job without a next run. Such a
+ * job is paused, or no program runs it. Its `dueMs` (the latest missed run) still advances with the
+ * clock, but no write to the store shows that the answer is outdated.
  */
 const dueWithinMs = 10_000
 

@@ -20,8 +20,8 @@ import type { StepView } from "./Messages.ts"
 const childrenMax = 100
 
 /**
- * The sort order of child jobs by state. Those that need attention come first, because an answer is
- * cut off after `childrenMax`.
+ * The sort order of child jobs by state. Jobs that need attention come first, because an answer
+ * lists at most `childrenMax` of them.
  */
 const order = ["failed", "removed", "running", "delayed", "waiting", "completed"]
 

@@ -1,6 +1,7 @@
 /**
- * The parameters and answers of the routes for scheduled jobs and queues. Names go into parameters
- * and not into the path, because a browser would resolve a name such as `..` in `/ui/jobs/../run`.
+ * The parameters and answers of the routes for scheduled jobs and queues. The name of a job or a
+ * queue is passed as a parameter and not in the path. With a name such as `..`, a browser would
+ * shorten the path `/ui/jobs/../run` to `/ui/run`.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"

@@ -7,7 +7,9 @@ import type { Counts } from "../../../features/queue/JobQueue.ts"
 import type { JobError } from "../../../features/queue/model/AttemptErrors.ts"
 import type { JobStep, Relatives, StoredOptions } from "../../../features/queue/model/Job.ts"
 
-/** The answer if nothing has changed since the answer with the `tag` that the page sends. */
+/**
+ * The answer to a poll by the dashboard if the previous answer is still current. See `Live.tag`.
+ */
 export interface Unchanged {
   readonly isUnchanged: true
 }
@@ -15,8 +17,8 @@ export interface Unchanged {
 export interface Live {
   readonly isUnchanged?: undefined
   /**
-   * Identifies this answer. The page sends it as `since` in its next request, and gets `Unchanged`
-   * if this answer is still current.
+   * Identifies this answer. The dashboard sends the tag as `since` in its next request, and gets
+   * `Unchanged` if this answer is still current.
    */
   readonly tag: string
   /** The clock of the server. */
@@ -26,7 +28,7 @@ export interface Live {
 export interface RunView {
   readonly atMs: number
   readonly status: "running" | "finished" | "failed" | "interrupted"
-  /** The label of the program that executed this run, or "". */
+  /** The option `label` of the program that executed this run, or "" if it has none. */
   readonly label: string
   readonly startedMs: number
   readonly endedMs: number | null
@@ -51,7 +53,7 @@ export interface ScheduledJobs extends Live {
   readonly jobs: ReadonlyArray<ScheduledJobView>
 }
 
-/** The answer for one job. `job` is null if somebody has deleted it. */
+/** The answer for one job. `job` is null if the job has been deleted. */
 export interface ScheduledJobRuns extends Live {
   readonly job: ScheduledJobView | null
   /** The job's runs, the latest first. */
@@ -72,7 +74,7 @@ export interface Queues extends Live {
 /** Replaces `undefined` with `null`, because JSON has no `undefined`. */
 export type WithNulls<A> = { readonly [K in keyof A]: undefined extends A[K] ? Exclude<A[K], undefined> | null : A[K] }
 
-/** A job of a queue. Long payloads and results are null in lists. */
+/** A job of a queue. In a list of jobs, a long payload or result is replaced by null. */
 export interface QueuedJobView extends WithNulls<Omit<StoredJob, "at" | "payload" | "header">> {
   readonly attemptsMax: number | null
   /** The options with which the job was added. */
@@ -98,7 +100,7 @@ export interface QueueScheduleView {
   readonly timeZone: string
   /** The payload as JSON text, cut off if it is long. */
   readonly payload: string
-  /** Null if the schedule has no further time. */
+  /** The next time at which the schedule is due, or null if it will never be due again. */
   readonly nextMs: number | null
 }
 
@@ -129,9 +131,9 @@ export interface JobActivity extends Live {
   readonly childCount: number
   /** The number of child jobs that have completed. */
   readonly completed: number
-  /** Names the failed descendant that keeps this job waiting. */
+  /** Names the descendant job whose failure blocks this job or has made it fail. */
   readonly failure: string | null
-  /** The errors of its attempts, the oldest first. */
+  /** The errors of the job's attempts, the oldest first. */
   readonly errors: ReadonlyArray<JobError & { readonly attempt: number; readonly atMs: number }>
   readonly logs: ReadonlyArray<string>
 }
@@ -141,7 +143,10 @@ export interface NewJob {
   readonly queue: string
   /** JSON, as text, so that no digits of large numbers are lost. */
   readonly payload: string
-  /** The options of a queue's `add`, plus the queue's option `groupLimit`. */
+  /**
+   * The options of `JobQueue`'s method `add`. They may also include `groupLimit`, which is
+   * otherwise an option of the queue itself.
+   */
   readonly options: Readonly<Record<string, unknown>>
 }
 
@@ -149,8 +154,9 @@ export interface NewJob {
 export interface JobsChanged {
   readonly count: number
   /**
-   * The number of failed workflows (jobs with steps) that can't be retried. It includes those that
-   * earlier requests of the same series have counted. Absent if 0.
+   * The number of failed workflows (jobs with steps) that can't be retried. If the change takes
+   * several requests (see `upTo`), the number includes the workflows that earlier requests have
+   * counted, so don't add the numbers up. Absent if 0.
    */
   readonly refused?: number
   /** The cursor to send as `upTo` in the next request, or null if no jobs are left to change. */

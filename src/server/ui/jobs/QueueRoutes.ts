@@ -140,7 +140,8 @@ export const removeJobs = (action: "drain" | "delete") =>
   }).pipe(answer)
 
 /**
- * The most jobs that one request changes. The page shows the progress, and asks again for the rest.
+ * The most jobs that one request changes. The dashboard shows the progress, and sends further
+ * requests for the rest.
  */
 const changedMax = 1000
 
