@@ -36,7 +36,8 @@ export const isRefusal = (error: unknown): error is Refusal =>
   error instanceof Error && "_tag" in error && tags.has(error._tag)
 
 /**
- * Returns the message of a `Forbidden`. It has a `part` only if the token's rights cover just some
+ * Returns the message of a `Forbidden`. `needed` is the role that the token lacks. `part` names the
+ * data for which the token lacks it, and is present only if the token's rights are limited to some
  * of the data.
  */
 export const missingRoleText = (
@@ -48,7 +49,10 @@ export const missingRoleText = (
   return `${text} for ${part}${isAboutRights ? "; check the token's rights in the servers' tokens file" : ""}`
 }
 
-/** Returns the response. The outcome is unknown if an earlier attempt may have been applied. */
+/**
+ * Returns the HTTP response for a refusal. Pass the outcome "unknown" if an earlier attempt of the
+ * same request may have been applied.
+ */
 export const respond = (
   error: Refusal,
   outcome: ErrorResponse.Outcome = "not-applied",

@@ -23,8 +23,9 @@ export const peerReason = (message: string): "SameClusterId" | undefined =>
   message.includes(phrases.sameClusterId) ? "SameClusterId" : undefined
 
 /**
- * A phrase in the refusal of a peer that is still joining. Never change it: a status reports only
- * the text of a refusal, so other versions search for this phrase.
+ * A phrase in the message with which a server refuses a peer while that server is still joining the
+ * cluster. Never change it: a status reports only the text of a refusal, so other versions search
+ * for this phrase.
  */
 export const stillJoining = "is still joining its cluster"
 
@@ -51,8 +52,8 @@ const pollTexts: ReadonlyArray<readonly [string, Obstacle]> = [
 ]
 
 /**
- * Derives the kind of a member's `problem` from its text, for the dashboard. Released servers send
- * only the text.
+ * Classifies the text that says why a member could not be asked for its status, such as a timeout
+ * or an expired certificate. The dashboard needs this because released servers send only the text.
  */
 export const pollObstacle = (problem: string): Obstacle | undefined =>
   pollTexts.find(([text]) => problem.startsWith(text))?.[1] ?? fromSystem(problem).obstacle

@@ -37,8 +37,8 @@ export const eventOverheadBytes = 100
 export const payloadDigitsMax = 1000
 
 /**
- * Like `payloadDigitsMax`, for typed machines that weren't defined with `Machine`. It is higher,
- * because they take no JSON requests, and their commands may contain RSA keys.
+ * Like `payloadDigitsMax`, for typed machines that weren't defined with `Machine`. This limit is
+ * higher, because such machines take no JSON requests, and their commands may contain RSA keys.
  */
 export const requestDigitsMax = 5000
 

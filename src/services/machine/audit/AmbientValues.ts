@@ -1,8 +1,9 @@
 /**
- * Detects that a function reads a clock or random numbers, and can feed it other values, as another
- * server would. It replaces the globals during one synchronous call, which is too invasive for
- * ordinary commands. So it is used in only three cases: in tests, when a starting server finds a
- * command that it can't read, and when a `primaryKey` function is tried on a sample command.
+ * Detects that a function reads a clock or random numbers, and can feed the function other values,
+ * such as another server would see. This module replaces the globals during one synchronous call,
+ * which is too invasive for ordinary commands. So the module is used in only three cases: in tests,
+ * when a starting server finds a command that it can't read, and when a `primaryKey` function is
+ * tried on a sample command.
  */
 
 /** Simulates another server, whose clock and random numbers differ from the real ones. */

@@ -43,8 +43,9 @@ export const findDependence = (work: () => string): string | undefined => {
 }
 
 /**
- * If the schema refuses these bytes and reads a clock while it does so, returns the name of that
- * call. Such a schema may have accepted the same command when it was written.
+ * If the schema refuses these bytes and reads a clock while it does so, returns the name of the
+ * clock function, such as `Date.now()`, and where it was called. Such a schema may have accepted
+ * the same command earlier, when the command was appended to the log.
  */
 export const findRefusingClock = ({ decode }: Codec<unknown>, bytes: Uint8Array): string | undefined => {
   // Decode a copy, because a transformation may change the bytes, and they belong to the log.

@@ -1,6 +1,7 @@
 /**
- * Remembers the states that a function has returned on the servers of one test cluster. This finds
- * impure functions whatever they read, such as a variable of their module or `node:crypto`.
+ * Remembers what a machine's `apply` has returned on the servers of one test cluster. If two calls
+ * with the same arguments have different outcomes, `apply` is impure. This test works whatever
+ * `apply` reads, such as a variable of their module or `node:crypto`.
  */
 import { memoize } from "effect/Function"
 

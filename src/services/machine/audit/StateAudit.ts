@@ -76,8 +76,8 @@ export const purity = "the functions of a state machine are pure and match its s
 const farMs = Date.UTC(2020, 4, 2, 8, 20, 20, 333)
 
 /**
- * Each repetition moves the simulated clock by a further day, hour and minute, so that code which
- * depends on a rare date is found too.
+ * An `apply` that reads a clock is repeated with a simulated clock. Each such check moves that
+ * clock by a further day, hour and minute, so that code which depends on a rare date is found too.
  */
 const strideMs = 90_061_001
 
@@ -170,7 +170,10 @@ export class Audit<S, R> {
     return Result.getOrThrow(outcome)
   }
 
-  /** Remembers a problem of the machine's definition. `applied` reports it after a command. */
+  /**
+   * Remembers a problem of the machine's definition. The method `applied` reports it after the next
+   * command.
+   */
   note(problem: string): void {
     this.#problem = problem
   }

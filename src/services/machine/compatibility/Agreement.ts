@@ -6,9 +6,9 @@
  * announces its layout when it connects. A *declaration* is a log entry that states the layout of
  * the commands after it.
  *
- * A member that is away, or announces nothing, is assumed to know only the declared layout. So the
- * leader declares a larger one only when a command needs it and all members announce it. Until
- * then, every server can go back to its old program.
+ * A member that is disconnected, or announces nothing, is assumed to know only the declared layout.
+ * So the leader declares a layout with a new part only when a command uses that part and all
+ * members have announced it. Until then, every server can go back to its old program.
  */
 import * as Result from "effect/Result"
 import type { NodeId } from "../../../domain/NodeId.ts"
@@ -24,10 +24,10 @@ import * as CommandLevels from "./CommandLevels.ts"
 import * as UndefinedFields from "./UndefinedFields.ts"
 
 /**
- * Returns the layout to declare for a leader that appends only commands with the parts in `agreed`.
- * The result has the leader's own schema checks, such as a maximum length. A server with a stricter
- * check then notices the difference, and tests each command before it applies it
- * (`CommandGuard.ts`).
+ * Returns the layout that the leader declares. `own` is the leader's layout, and `agreed` has the
+ * parts that its commands may use. The result combines the parts of `agreed` with the schema checks
+ * of `own`, such as a maximum length. A server with a stricter check then notices the difference,
+ * and tests each command before it applies it (`CommandGuard.ts`).
  */
 export const declarable = (own: SchemaLayout, agreed: SchemaLayout = own): SchemaLayout =>
   covers(agreed, own) ? own : { nodes: agreed.nodes, checks: own.checks }
@@ -66,8 +66,8 @@ const compared = (own: SchemaLayout, layout: SchemaLayout): Other => {
   const toOwn = between(layout, own, "command")
   const misread = toOwn.misread ?? between(own, layout, "command").misread
   const parts = new UnknownParts(own, layout)
-  // If the two layouts read the same bytes differently, a server with the other one stops at any
-  // command. So every command counts as unknown to it.
+  // If `own` and `layout` read the same bytes differently, a server with `layout` would stop at any
+  // command of the leader. So every command counts as unknown to that server.
   const find: Other["find"] = (value) => misread === undefined ? parts.find(value) : `the new types (${misread})`
   return { layout, knowsAll: covers(layout, own), toOwn, misread, parts, find }
 }
@@ -85,14 +85,17 @@ export interface Facts {
 
 export class Agreement {
   readonly facts: Facts
-  /** True if the log and all members have the leader's layout, so no command needs `judge`. */
+  /**
+   * True if the declared layout and the members' layouts match the leader's, so that the leader can
+   * append commands without calling `judge`.
+   */
   readonly isComplete: boolean
   readonly #declared: Other
   readonly #others: Array<Other & { readonly id: NodeId }> = []
   readonly #unsure: Array<NodeId> = []
   /**
-   * True if the log or a member has a part that the leader lacks. The leader would silently skip
-   * that part when it decodes a command.
+   * True if the declared layout or a member's layout has a part that the leader lacks. The leader
+   * would silently skip that part when it decodes a command.
    */
   #knowsLess: boolean
   #codec: Codec<unknown> | undefined
@@ -125,9 +128,9 @@ export class Agreement {
   }
 
   /**
-   * Removes a command's fields that are `undefined` and that the declared layout or a member lacks.
-   * Otherwise the leader would refuse the command because of them. Returns `undefined` if there is
-   * no such field.
+   * Returns the command without each field whose value is `undefined`, if the declared layout or a
+   * member's layout lacks that field. Otherwise the leader would refuse the command because of a
+   * field that carries no value. Returns `undefined` if there is no such field.
    */
   withoutUndefined(command: Uint8Array): Uint8Array | undefined {
     const readers = [this.#declared, ...this.#others].filter(({ misread }) => misread === undefined)
@@ -135,8 +138,9 @@ export class Agreement {
   }
 
   /**
-   * Decides whether the leader may append a command. `isVouched` is true if the command's feature
-   * level already shows that all members know it.
+   * Decides whether the leader may append a command. `isVouched` is true if the command needs a
+   * feature level that proves that all members know the command. Members that are disconnected or
+   * have announced nothing then don't block it.
    */
   judge(command: Uint8Array, isVouched: boolean): Verdict {
     const { hosted, leader, own } = this.facts
@@ -171,8 +175,9 @@ export class Agreement {
 
   /**
    * If the declared layout has a part that a server lacks, that server decodes and re-encodes each
-   * command, and stops if the bytes differ (`CommandGuard.ts`). The leader can be such a server.
-   * Returns a description of the part if this command would make the leader stop in this way.
+   * command, and stops if the bytes differ (`CommandGuard.ts`). The leader can be such a server. If
+   * this command would make the leader itself stop in this way, returns a description of the part
+   * that the leader lacks.
    */
   #unguarded(command: Uint8Array): string | undefined {
     const { knowsAll, toOwn: { lost } } = this.#declared

@@ -1,7 +1,8 @@
 /**
- * Lets servers tell each other the layouts of their commands (`SchemaLayout.ts`), and their checks.
- * A connecting server already sends a list of the names of its machines. The layouts travel as
- * further names in that list, which earlier versions of Titan ignore.
+ * Lets servers tell each other the *layouts* of their commands, which describe the binary form of a
+ * schema (`SchemaLayout.ts`), and the schemas' checks, such as a maximum length. A connecting
+ * server already sends a list of the names of its machines. The layouts travel as further names in
+ * that list, which earlier versions of Titan ignore.
  *
  * ```
  * name = "titan/commands/" · machine · "/" · version · "/" · deflated JSON in base64, or its hash
@@ -59,13 +60,14 @@ const prefixOf = (name: string, version: number): string => `titan/commands/${na
 const hashOf = (layout: SchemaLayout): string =>
   `#${process.getBuiltinModule("node:crypto").createHash("sha256").update(json.encode(layout)).digest("base64")}`
 
-/** Returns this program's layout of the commands of a version, if it has one. */
+/** Returns this program's command layout for a version of a machine, if the program has one. */
 export const layoutOf = ({ machine: { format, nodeHooks } }: Hosted, version: number): SchemaLayout | undefined =>
   (nodeHooks?.versions === undefined ? format : nodeHooks.versions.formatOf(version))?.command
 
 /**
- * Lists the checks of a version by field. It includes results and events, because a command fails
- * if a check refuses one of them, and servers must agree on which commands fail.
+ * Lists the schema checks of a machine's version, field by field. The list includes the checks of
+ * results and events, because a command fails if a check refuses its result or one of its events,
+ * and servers must agree on which commands fail.
  */
 export const placesIn = (
   { command, event, result }: Record<"command" | "result", Schema.Constraint> & {

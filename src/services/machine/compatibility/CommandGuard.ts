@@ -115,7 +115,8 @@ export class Reader implements CommandReader {
 
   /**
    * Returns true if the program's wrapper has converted an old command to the present schema. The
-   * command must be valid now, and must not be an old one that merely happens to decode.
+   * bytes must fit the present schema exactly. They must also not be an unconverted command that
+   * the present schema happens to decode to another value.
    */
   #isConverted(command: Uint8Array, writers: Writers): boolean {
     const { isConverted } = this.checks
@@ -129,15 +130,18 @@ export class Reader implements CommandReader {
 
   /**
    * Returns the reason why this program must not apply a command, if there is one. `writers` are
-   * the schemas that the command may have been written with. Without any, it only has to decode.
+   * the schemas that the command may have been written with. If that list is empty, the command
+   * only has to decode.
    *
    * Bytes that no schema can have produced are a client's mistake: every version refuses them and
    * changes nothing. The same holds for commands of a feature level that this program does not
-   * support, because they are in the log only if the cluster has refused them.
+   * support, because such a command is in the log only if its level was not yet in force, and so no
+   * server has applied it.
    *
    * With `isTrusted`, a command may fail this program's schema checks, because the leader has
-   * accepted it (`LeaderTrust.ts`). The default is the rule at the last applied entry, so pass
-   * `isTrusted` for a command that is later in the log.
+   * accepted it (`LeaderTrust.ts`). By default, the leader is trusted if the machine trusts it at
+   * the last applied entry. That can change with later entries, so pass `isTrusted` for a command
+   * that is later in the log.
    */
   problem(command: Uint8Array, writers: Writers, isTrusted?: boolean): string | undefined {
     const { content, level } = CommandLevels.read(command)
@@ -163,8 +167,9 @@ export class Reader implements CommandReader {
   }
 
   /**
-   * Throws if this program must not apply these committed commands of a version. Up to
-   * `assumedIndex`, the schemas that wrote them are only assumed, so each command must also decode.
+   * Throws if this program must not apply these committed commands, which belong to `version` of
+   * the machine. For commands up to `assumedIndex`, the node has no record of the real schema, and
+   * `writers` is only an assumption. So each of those commands must also decode.
    */
   check(commands: ReadonlyArray<Committed>, writers: Writers, version: number, assumedIndex: LogIndex): void {
     const first = commands[0]?.index ?? 0
@@ -202,8 +207,8 @@ export class CommandGuard {
   /** The version of the machine that the notes were last compared with. */
   #version = 1
   /**
-   * The command layout that a leader last declared in the log (`SchemaNotes.ts`), or else that of
-   * the first program that ran here.
+   * The command layout that a leader last declared in the log (`SchemaNotes.ts`), or, without a
+   * declaration, the layout of the first program that ran on this server.
    */
   #declared: SchemaNotes.Writer["form"] | undefined
 

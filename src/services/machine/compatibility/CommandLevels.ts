@@ -1,6 +1,7 @@
 /**
  * Marks the commands that later versions of a program have added to its state machine
- * (`AddedCommands`):
+ * (`AddedCommands`). The mark holds the *feature level* that the command needs. Each version that
+ * adds commands supports one more level.
  *
  * ```
  * marked command = 0 · 1 · level u16 · the encoded command                       (integers are big-endian)
@@ -10,8 +11,8 @@
  * nothing there. Without the mark, that version would ignore new fields, and would reach another
  * state than the servers that know them.
  *
- * No value in SchemaBinary begins with the byte 0, and declarations (`SchemaNotes.ts`) don't
- * continue with the byte 1.
+ * The mark is unambiguous. No value in SchemaBinary begins with the byte 0. The entries that
+ * declare a schema (`SchemaNotes.ts`) do, but their second byte is not 1.
  */
 import { ofMachine, type Raised } from "../../../domain/Levels.ts"
 import { isKeyed, withoutKey } from "../encoding/KeyEntries.ts"
@@ -21,7 +22,10 @@ import type { StateMachine } from "../interface/MachineService.ts"
 
 const markBytes = 4
 
-/** Returns the feature level that a command needs, and its bytes without the level and the key. */
+/**
+ * Returns the feature level that a command needs, and its bytes without the level's mark and
+ * without any idempotency key.
+ */
 export const read = (bytes: Uint8Array): { readonly level: number; readonly content: Uint8Array } => {
   const command = withoutKey(bytes)
   const level = command[0] === 0 && command[1] === 1 ? 256 * (command[2] ?? 0) + (command[3] ?? 0) : 0

@@ -23,8 +23,9 @@ const problemOf = ({ commandIn, machine, name, versions }: Versioned, log: Recov
     record = KeyEntries.recordIn(command) ?? record
     running = Math.max(running, VersionEntries.decode(command)?.version ?? 1)
   }
-  // Compare only if the record is for the version that runs at the end of the log. If the log has
-  // switched to a later version since, the servers compared their keys before that switch.
+  // `record` says how the stored keys were computed. Compare it with this program only if it is for
+  // the machine's version at the end of the log. If the machine has switched to a later version
+  // since the record, the servers compared their keys before that switch.
   const loss = record?.version === running ? lossOf?.(record) : undefined
   return loss && refused(`this program's state machine${name && ` "${name}"`} ${loss.harm}`, loss.cure)
 }

@@ -13,8 +13,9 @@ import * as AnnouncedLayouts from "./AnnouncedLayouts.ts"
 export type Comparison =
   | { readonly _tag: "Same" }
   /**
-   * No comparison is possible: the other program lacks the version, may convert commands in a
-   * wrapper, or has other `levels`.
+   * No comparison is possible: the other program lacks the version, or supports another number of
+   * feature levels (the option `levels`), or one of the programs wraps `apply` and so may convert
+   * commands.
    */
   | { readonly _tag: "Unknown" }
   /**
@@ -30,9 +31,9 @@ const isOfNumbers = (check: string): boolean => /^is(Int|Finite)(\(|$)/.test(che
 const without = (checks: Checks, others: Checks): Checks => checks.filter((check) => !others.includes(check))
 
 /**
- * Returns the checks that only `first` has, except those for whole numbers. A program may change
- * `Int` to `Number`, because the leader refuses fractions until all members accept them
- * (`Agreement.ts`).
+ * Returns the checks that only `first` has, but ignores `isInt` and `isFinite` if either list has
+ * `isInt`. A program may change `Int` to `Number`, because the leader refuses fractions until all
+ * members accept them (`Agreement.ts`).
  */
 const onlyIn = (first: Checks, second: Checks): Checks => {
   const hasWholeNumbers = [...first, ...second].some((check) => check.startsWith("isInt"))
@@ -60,9 +61,10 @@ const hasStricterBound = (gone: Checks, added: Checks): boolean => {
 
 /**
  * Returns true if an edit adds a check or tightens a bound, which needs a new version of the
- * machine. For a looser check, a new entry in `levels` is enough, because it holds back the newly
- * valid commands. A stricter check also affects values that are already stored: if a handler puts
- * one into a result, an event or a timer's command, only servers with that check would refuse it.
+ * machine. For a looser check, a new feature level in the machine's option `levels` is enough,
+ * because the newly valid commands are then refused until all servers support them. A stricter
+ * check also affects values that are already stored: if a handler puts such a value into a result,
+ * an event or a timer's command, only servers with that check would refuse it.
  */
 const isStricter = (gone: Checks, added: Checks): boolean => gone.length === 0 || hasStricterBound(gone, added)
 
@@ -112,7 +114,10 @@ const changedList = (theirs: SchemaLayout, own: SchemaLayout): string | undefine
 const misreading = (theirs: SchemaLayout, own: SchemaLayout): string | undefined =>
   between(theirs, own, "command").misread ?? between(own, theirs, "command").misread
 
-/** Returns true if the log shows that its commands were written with other types or checks. */
+/**
+ * Returns true if the command schema that is recorded for the log has other types or checks than
+ * this program's.
+ */
 export const differsFromLog = (hosted: Hosted): boolean => {
   const declared = hosted.declarations?.applied()
   const own = AnnouncedLayouts.layoutOf(hosted, hosted.declarations?.version() ?? 1)

@@ -5,8 +5,8 @@
  *
  * If a schema has changed since the log was written, commands may be refused, or silently read as
  * other values, and acknowledged writes would be lost. The node then refuses to start.
- * `CommandGuard.ts` does the same for commands that are committed later, and `SchemaNotes.ts` has
- * the records that both use.
+ * `CommandGuard.ts` does the same for commands that are committed later, and both rely on the
+ * *notes*: a record beside the log of the schemas that it was written with (`SchemaNotes.ts`).
  */
 import * as Effect from "effect/Effect"
 import * as Configuration from "../../../domain/Configuration.ts"
@@ -54,7 +54,11 @@ const trustedFrom = (recovered: Recovered, ofTitan: (logged: number) => number):
   return leaderChecksFrom(recovered, ofTitan)
 }
 
-/** Lists the commands of clients that follow the snapshot and can be checked. */
+/**
+ * Lists the commands after the snapshot, each with the schemas that may have written it. A command
+ * without any known schema is listed only if the storage keeps notes and the command belongs to the
+ * machine's running version.
+ */
 function* unappliedIn(
   recovered: Recovered,
   known: ReadonlyArray<SchemaNotes.Writer>,
@@ -181,7 +185,10 @@ interface Opened<A> {
 export interface Schemas {
   /** The version of each machine in the snapshot, by its name. */
   readonly storedVersions: ReadonlyMap<string, number>
-  /** Must run before this new server takes part in an existing cluster. */
+  /**
+   * Records that earlier leaders may have used other schemas. It must run before a new server takes
+   * part in an existing cluster.
+   */
   readonly onJoining: Effect.Effect<void>
   /**
    * Returns the refusal for a command that this program can't read, and `undefined` for others.
@@ -209,8 +216,9 @@ const readNotes = Effect.fnUntraced(function*({ machineNotes }: Storage["Service
       )
   })
   if (noted === undefined || checks.seesClientBytes || noted.coversWrappers === true) return { stored, noted }
-  // An earlier Titan wrote these notes, and it didn't update them for a machine with a wrapper. The
-  // schemas may have changed since, so ignore the ones in the notes.
+  // The program wraps the machine's `apply`, and these notes are from an earlier Titan, which
+  // didn't update the notes of such a machine. The schemas may have changed since, so ignore the
+  // ones in the notes.
   const unknown: SchemaNotes.Notes = { writers: [], isUnsure: noted.isUnsure }
   return { stored, noted: unknown }
 })
@@ -234,8 +242,9 @@ export const stateChangesSince = (
 }
 
 /**
- * Runs `stateChangesSince` for each version that the snapshot may have. Returns the first part of a
- * stored state that this program's schemas lack, if any.
+ * Runs `stateChangesSince` for each version of the machine whose state schema is in the notes,
+ * because the snapshot may be of any of them. Returns the first part of a stored state that this
+ * program's schemas lack, if any.
  */
 const lostPartSince = Effect.fnUntraced(function*(noted: SchemaNotes.Notes | undefined, reader: CommandGuard.Reader) {
   let lost: string | undefined
@@ -250,8 +259,8 @@ const lostPartSince = Effect.fnUntraced(function*(noted: SchemaNotes.Notes | und
 type OwnSchemas = Pick<SchemaNotes.Notes, "laterStates" | "state" | "writers">
 
 /**
- * Returns this program's schemas for the notes. It leaves out versions that haven't run yet,
- * because the program may still change those.
+ * Returns this program's schemas for the notes. It leaves out versions of the machine that haven't
+ * run yet, because a later release may still change their schemas.
  */
 const withOwnSchemas = (known: OwnSchemas["writers"], from: number, reader: CommandGuard.Reader): OwnSchemas => {
   let writers = known
@@ -306,8 +315,8 @@ export const open = Effect.fnUntraced(function*<A>(
   const lost = yield* lostPartSince(noted, reader)
   const first = reader.formatOf(1)
   const initial = first && (yield* beginChecked(first, noted?.initial, last.index === 0))
-  // Restore before writing the notes. If the restore fails, they must still have the schema with
-  // which the stored state was written.
+  // Restore before writing the notes. If the restore fails, the notes must still have the schema
+  // with which the stored state was written.
   const restored = yield* refusing(restoring(machine, format, restore, lost))
   // These checks follow the restore, because only the restored state tells which version of the
   // machine the first commands of the log belong to.

@@ -7,15 +7,15 @@ import type { Format } from "../interface/Extensions.ts"
 import type { StateMachine } from "../interface/MachineService.ts"
 
 /**
- * Names a part of the stored schema that the present one lacks. `StateContent.read` then refuses a
- * state that has such a part. It is a context reference so that it reaches the machine through any
- * wrapper.
+ * Names a part, such as a field, that the stored state's schema has and this program's schema
+ * lacks. If it is set, `StateContent.read` refuses a state that has data in such a part. This is a
+ * context reference so that it reaches the machine even if the program wraps `restore`.
  */
 export const LostPart = Context.Reference<string | undefined>("titan/LostPart", { defaultValue: () => undefined })
 
 /**
  * Titan's feature level in the snapshot that a machine is restoring. The machine needs it to read
- * the snapshot, but the node's usual report of the level comes only after the restore.
+ * the snapshot, but the node otherwise tells the machine the level only after the restore.
  */
 export const SnapshotLevel = Context.Reference<number>("titan/SnapshotLevel", { defaultValue: () => 0 })
 

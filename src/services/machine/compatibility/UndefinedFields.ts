@@ -12,9 +12,10 @@ import type { Codec } from "../encoding/ValueCodec.ts"
 import * as CommandLevels from "./CommandLevels.ts"
 
 /**
- * Returns the request without the `undefined` fields that one of `readers` lacks, or `undefined` if
- * it has none. The request keeps its idempotency key and its feature level. The codec must be that
- * of the encoded side of the schema, so that no transformation runs.
+ * Removes each field whose value is `undefined` and that is unknown to one of `readers`, the
+ * schemas that must read the request. Returns the new request, or `undefined` if nothing was
+ * removed. The request keeps its idempotency key and its feature level. The codec must be that of
+ * the encoded side of the schema, so that no transformation runs.
  */
 export const leaveOut = (
   request: Uint8Array,

@@ -21,10 +21,11 @@ interface Wrapper {
 }
 
 /**
- * Returns true if a command needs a rehearsal. A packed command, which only the wrapper can unpack,
- * needs none if there is no record of the schema that wrote it. Nothing then suggests that the
- * schema has changed, and a rehearsal would keep a server with a stateful wrapper from starting.
- * Such a command is checked when it is applied.
+ * Returns true if a command needs a rehearsal. A command that only the wrapper can unpack, such as
+ * a compressed one, needs no rehearsal if there is no record of the schema that wrote it. Nothing
+ * then suggests that the schema has changed. And a rehearsal fails if the wrapper keeps a state, so
+ * it would keep such a server from starting for no reason. The command is checked when it is
+ * applied instead.
  */
 const isInDoubt = (reader: CommandReader, { committed: { command }, writers }: Stored): boolean =>
   reader.isEncoded(command)

@@ -29,8 +29,9 @@ const admitting = <A>(gate: Gate, admit: Gate["admit"], apply: () => Effect.Effe
 
 /**
  * Replaces one of Titan's own entries, such as a time entry, with bytes that the machine refuses. A
- * client could hide such an entry in a command that the wrapper unpacks, where the leader can't see
- * and refuse it. A declaration of a schema may pass, because it changes nothing inside the machine.
+ * client could forge such an entry and hide it in a command that the wrapper unpacks, so that the
+ * leader can't see and refuse it. A declaration of a schema may pass, because it changes nothing
+ * inside the machine.
  */
 const withoutOwnEntry = (committed: Committed): Committed =>
   (kindOf(committed.command)?.firstLevel ?? 0) > 0
@@ -146,7 +147,10 @@ const markedVersions = (versions: UpgradeHooks): UpgradeHooks => {
   }
 }
 
-/** Returns a program's machine as a node runs it. A second call changes nothing. */
+/**
+ * Prepares a program's machine for a node. If the program has wrapped `apply`, the result checks
+ * the commands that reach the inner machine. Calling this on its own result changes nothing.
+ */
 export const adopted = (given: Service): Service => {
   const machine = completed(given)
   const { format, nodeHooks } = machine

@@ -1,7 +1,7 @@
 /**
  * Lists the checks of a schema by their *places*, which are paths such as `command.amount`. Two
  * programs can then compare their checks field by field. `SchemaLayout.ts` has only one list of all
- * checks, in which the check of a new field looks like a changed one.
+ * checks, which can't tell a new field with a check from a new check on an old field.
  */
 import * as SchemaAST from "effect/SchemaAST"
 import { listChecks, listTags, resolved } from "./SchemaLayout.ts"
@@ -16,7 +16,10 @@ interface Place {
   readonly path: string
   /** The schemas at this path. A transformation contributes both of its sides. */
   readonly schemas: ReadonlyArray<SchemaAST.AST>
-  /** The schemas that enclose this place. A recursive schema stops when it meets one again. */
+  /**
+   * The schemas that enclose this place. The walk through a recursive schema stops when it meets
+   * one of them again.
+   */
   readonly outer: ReadonlySet<SchemaAST.AST>
 }
 

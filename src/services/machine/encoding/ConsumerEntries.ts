@@ -1,6 +1,7 @@
 /**
- * Encodes the log entries that store the positions of consumers. Machines act on them from the
- * feature level `firstLevel.consumers` on.
+ * Encodes the log entries that store the positions of consumers. A *consumer* is a named handler of
+ * a machine's events, and its position says how far it has got. Machines act on these entries from
+ * the feature level `firstLevel.consumers` on.
  *
  * ```
  * entry = "\0titan consumer " · JSON of `ConsumerEntry`

@@ -1,8 +1,8 @@
 /**
  * Finds the schema filters that a program has written for its commands, such as a test of a mail
- * address. They should refuse only new commands. A result, an event or the state may use the same
- * filter. If a release makes the filter stricter, these may still hold values that the old filter
- * accepted, and such values must stay readable.
+ * address. Such a filter should refuse only new commands, but the schema of a result, an event or
+ * the state may use it too. If a release makes the filter stricter, the state, results and events
+ * may still hold values that the old filter accepted. Those values must stay readable.
  */
 import type * as Schema from "effect/Schema"
 import type * as SchemaAST from "effect/SchemaAST"

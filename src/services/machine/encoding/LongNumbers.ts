@@ -37,8 +37,8 @@ const exceeding = (digitsMax: number): (root: unknown) => boolean => {
 }
 
 /**
- * In an encoded bigint, every byte but the last has at least this value. So does every byte of
- * Chinese text in UTF-8, so a long run of such bytes need not be a bigint.
+ * In an encoded bigint, every byte but the last has at least this value. But the same is true of
+ * every byte of Chinese text in UTF-8, so a long run of such bytes need not be a bigint.
  */
 const high = 0x80
 
@@ -48,8 +48,8 @@ const high = 0x80
  *
  * The copy has a few ASCII letters in each long run of bytes that are at least `high`. If the run
  * was text or a byte array, it still decodes as one. If it was a bigint, the number ends at the
- * first letter. The last `step` bytes of a run are unchanged, because they may hold a valid number
- * or the next length.
+ * first letter. The last `step` bytes of a run are unchanged, because they may belong to what
+ * follows the text: a valid number, or the length of the next value.
  */
 const interrupted = (bytes: Uint8Array, step: number): Uint8Array | undefined => {
   let copy: Uint8Array | undefined

@@ -6,8 +6,8 @@
  * opening = 6 · JSON of `Opening`                                           only leaders send it
  * ```
  *
- * The first byte distinguishes them from the requests of the store (`kv/v2/Messages.ts`), whose
- * earlier versions refuse them.
+ * The first byte distinguishes both kinds from the store's own requests (`kv/v2/Messages.ts`).
+ * Earlier versions of the store refuse both kinds.
  */
 import * as Schema from "effect/Schema"
 import { concat } from "../../../support/Bytes.ts"
@@ -37,8 +37,8 @@ const Opening = Schema.Struct({
 })
 
 /**
- * The content of the command that opens a machine, which creates it in the cluster. The same
- * command later changes its feature level or schema.
+ * The content of an *opening*, the command that creates a machine in the cluster. Later openings of
+ * the same machine change its feature level or schema.
  */
 export type Opening = typeof Opening.Type
 

@@ -15,7 +15,7 @@ export interface Kind {
   readonly firstLevel: number
   /** Says who may write the entry: only the leader, or also a client with an admin token. */
   readonly writer: "leader" | "admin"
-  /** The entries concern only machines with this hook (`NodeHooks.ts`). */
+  /** Entries of this kind concern only machines that have this member in their `NodeHooks`. */
   readonly hook: "clocks" | "versions"
   /** True if the commands after such an entry may have another schema than those before it. */
   readonly changesSchema: boolean
@@ -50,8 +50,9 @@ const kinds: Readonly<Record<string, Kind>> = {
     hook: "versions",
     changesSchema: false
   },
-  // This needs an admin. With the right to write, any client could make a consumer skip events, or
-  // register one that never runs, whose backlog would then block the machine's commands.
+  // Consumer entries need an admin token. If the right to write were enough, any writer could make
+  // a consumer skip events, or register one that never runs, whose backlog would then block the
+  // machine's commands.
   consumer: {
     isMarked: ConsumerEntries.isMarked,
     firstLevel: firstLevel.consumers,

@@ -28,7 +28,8 @@ export interface Part {
    */
   capture(): Iterable<Uint8Array>
   /**
-   * Restores the part from the pieces that `capture` made. They are empty if the snapshot lacks it.
+   * Restores the part from the pieces that `capture` made. `pieces` is empty if the snapshot lacks
+   * this part.
    */
   restore(pieces: ReadonlyArray<Uint8Array>): SlicedWork.Steps<void>
 }

@@ -79,7 +79,8 @@ export const isUnreadable = (reply: Uint8Array): boolean => reply.length === 1 &
 
 /**
  * Returns the reply "unreadable" with a reason. Only a leader that refuses a command may use it.
- * `apply` must not, because sessions keep its replies, which must be equal on all servers.
+ * `apply` must not, because client sessions keep the replies of `apply` in the replicated state, so
+ * those replies must be equal on all servers.
  */
 export const unreadableBecause = (reason: string): Uint8Array => new TextEncoder().encode(`\u0001${reason}`)
 
@@ -111,14 +112,14 @@ const aloneAdvice = ". The client of a Machine needs layerClient({ alone: true }
 const failed = 2
 
 /**
- * The reply with which the machine itself refuses a limited token's request, for example because
- * the permission depends on the present state.
+ * The reply with which the machine itself refuses a request from a token with limited rights, for
+ * example because the permission depends on the present state.
  */
 export const denied: Uint8Array = Uint8Array.of(4)
 
 /**
  * The reply to a command that is still running. The client then polls by sending the command again
- * with the same number in its session.
+ * with the same session and sequence number.
  */
 export const running: Uint8Array = Uint8Array.of(5)
 
@@ -255,8 +256,8 @@ const resourceLimits =
   /maximum call stack|out of memory|allocation failed|invalid string length|maximum (?:\w+ )?size exceeded/i
 
 /**
- * True if this error may not occur on other servers for the same command. This server must then
- * stop.
+ * True for an error, such as a stack overflow, that other servers might not get for the same
+ * command. This server must then stop, because its state could differ from theirs.
  */
 export const isLocal = (error: unknown): boolean => {
   for (let cause = error, depth = 0; cause instanceof Error && depth < 10; cause = cause.cause, depth++) {

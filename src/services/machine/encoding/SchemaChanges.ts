@@ -36,9 +36,9 @@ class Comparison {
   misread: string | undefined
   lost: string | undefined
   refused: string | undefined
-  /** Describes a required field that the writer lacks, outside of any union. */
+  /** Describes a field that the reader requires and the writer lacks, outside of any union. */
   missing: string | undefined
-  /** Describes a required field that the writer lacks, even one within a member of a union. */
+  /** Like `missing`, but the field may also be within a member of a union. */
   missingAnywhere: string | undefined
   /**
    * Describes a `SortedMap` that replaces another collection, or the reverse. Such a change also
@@ -180,8 +180,8 @@ export const between = (from: SchemaLayout, to: SchemaLayout, name: string, root
 }
 
 /**
- * Describes a change that keeps the reader from reading ordinary values: one that it would misread,
- * or a missing required field outside of any union.
+ * Describes a change that makes the reader misread values, or a field outside of any union that the
+ * reader requires and the writer lacks. Other changes, such as a new check, are ignored.
  */
 export const obstacle = (from: SchemaLayout, to: SchemaLayout, name: string): string | undefined => {
   const comparison = new Comparison(from, to)
@@ -233,9 +233,9 @@ export const obstaclesByProcedure = (from: SchemaLayout, to: SchemaLayout): Read
  */
 export const covers = (reader: SchemaLayout, writer: SchemaLayout, read = 0, written = 0): boolean => {
   const comparison = new Comparison(writer, reader)
-  // Assume that an inner node is a field of a struct, because only a field may change from whole
-  // numbers to any numbers. If the node isn't a field, this misses such a change, but the
-  // comparison of the whole layouts finds it.
+  // A change from whole numbers to any numbers is compatible only in a field of a struct. Here it
+  // is unknown whether an inner node is such a field, so assume that it is. If it isn't, this call
+  // misses an incompatible change, but the comparison of the whole layouts finds it.
   comparison.compare(written, read, "", written > 0)
   return areNone(comparison)
 }

@@ -26,8 +26,8 @@ const Node = Schema.Union([
     rest: Schema.Array(Schema.Struct({ key: Schema.String, node: Index }))
   }),
   /**
-   * `isSorted` marks the pairs of a `SortedMap`. It is absent for other arrays, so that their
-   * layouts keep the same JSON.
+   * `isSorted` marks the pairs of a `SortedMap`. It is absent for other arrays, and not false, so
+   * that their layouts have the same JSON as in releases without this field.
    */
   Schema.TaggedStruct("Array", {
     elements: Schema.Array(Schema.Struct({ isOptional: Schema.Boolean, node: Index })),
@@ -58,8 +58,8 @@ export type SchemaLayout = typeof SchemaLayout.Type
 export const behindWrapper = "behind a wrapper"
 
 /**
- * Identifies the schema of a `SortedMap`. Never change it, because it is a part of the outlines
- * that servers compare (`StateOutline.ts`).
+ * Identifies the schema of a `SortedMap`. Never change it, because it appears in the descriptions
+ * of the state's schema that servers compare with each other (`StateOutline.ts`).
  */
 export const sortedMapId = "titan/SortedMap"
 
@@ -136,8 +136,8 @@ class Describer {
   }
 
   /**
-   * Returns the member of a union that has only one, untagged member. Such a union is encoded like
-   * its member.
+   * If a union has a single member, and that member has no tag, returns the member. Such a union is
+   * encoded like its member.
    */
   #onlyMember(ast: SchemaAST.AST): SchemaAST.AST | undefined {
     if (ast._tag !== "Union" && ast._tag !== "Enum") return undefined

@@ -38,7 +38,7 @@ const Writer = Schema.Struct({
 export type Writer = typeof Writer.Type
 
 const Notes = Schema.Struct({
-  /** The writers of one version are sorted by `from`. */
+  /** The command schemas. Those of the same version of the machine are sorted by `from`. */
   writers: Schema.Array(Writer),
   /** The state schema of the program that last ran here. */
   state: Schema.optionalKey(SchemaLayout.SchemaLayout),
@@ -57,8 +57,9 @@ const Notes = Schema.Struct({
    */
   assumedIndex: Schema.optionalKey(Schema.Int),
   /**
-   * True if these notes were kept up to date even if the program wraps the machine's `apply`.
-   * Earlier versions of Titan didn't do that, so their notes on a wrapped machine are ignored.
+   * True if the Titan that wrote these notes also updates them when the program wraps the machine's
+   * `apply`. Earlier versions of Titan didn't do that, so their notes on a wrapped machine are
+   * ignored.
    */
   coversWrappers: Schema.optionalKey(Schema.Boolean)
 })

@@ -17,9 +17,12 @@ export interface Encoding {
   readonly isPrecise?: true
   /** Writes a bigint as text, instead of failing, in a class instance that has no schema. */
   readonly isLenient?: true
-  /** Marks the fields that have their defaults (`state/Defaults.ts`). */
+  /**
+   * Marks each field whose value equals its default, so that a later program that has removed the
+   * field knows that no data is lost (`state/Defaults.ts`).
+   */
   readonly marksDefaults?: true | undefined
-  /** Makes `write` warn of values that would not be restored exactly. It changes no byte. */
+  /** Warns of values that would not be restored exactly. The written bytes stay the same. */
   readonly notesLosses?: true | undefined
   /**
    * Sorts keys and omits optional fields that are `undefined`. The bytes serve only for hashes.
@@ -27,16 +30,17 @@ export interface Encoding {
    */
   readonly sorts?: "ExceptJsonText" | "All"
   /**
-   * Schema filters to ignore when a value is tested against its schema. A release may edit them,
-   * and servers with the old and the new filter must still compute the same hash.
+   * Schema filters to ignore when a value is tested against its schema. A release may edit these
+   * filters, and servers with the old and the new filter must still compute the same hash of the
+   * state.
    */
   readonly excused?: InputFilters | undefined
 }
 
 /**
- * The encodings for converting a state to the machine's next version. `old` makes the copy that is
- * passed to the program's conversion function, `state`. `next` writes the converted state, and
- * `hash` writes the bytes by which servers compare their converted states.
+ * The encodings for converting a state to the machine's next version. `old` copies the present
+ * state, and that copy is passed to the program's conversion function. `next` writes the converted
+ * state, and `hash` writes the bytes by which servers compare their converted states.
  */
 export type ConversionEncodings = Readonly<Record<"old" | "next" | "hash", Encoding>>
 
@@ -50,9 +54,9 @@ export interface Encodings {
    */
   readonly comparison: Encoding
   /**
-   * For the second hash of a comparison, that of a sorted copy. A difference in it raises an alarm.
-   * This encoding never has `isPrecise`, because a healthy server may have restored rounded values
-   * from an earlier snapshot.
+   * For the second hash that servers compare, which is computed from a copy of the state with
+   * sorted keys. A difference in this hash raises an alarm. This encoding never has `isPrecise`,
+   * because a healthy server may have restored rounded values from an earlier snapshot.
    */
   readonly hashedCopy: Encoding
   /** For the initial state in the log. */

@@ -34,8 +34,8 @@ export const decode = (command: Uint8Array): number | undefined => {
 }
 
 /**
- * Shows the node the time and the timers of a machine that uses time or events. The commands of
- * such a machine need the feature level `firstLevel.ownMachines`.
+ * Lets the node read a machine's time and timers. A machine has this clock if it uses time or
+ * events. The commands of such a machine need the feature level `firstLevel.ownMachines`.
  */
 export interface MachineClock {
   /** False for a machine that has events but doesn't use time. */

@@ -79,14 +79,15 @@ export interface Typed<C, R, Q, A> {
  *
  * **When to use**
  *
- * Use this for new commands that the types of a schema don't show, such as those that only a wider
- * check accepts. They then take effect only once all servers know them. Until then they fail with
- * `Malformed`, whose `servers` names the servers to upgrade.
+ * Use this if a new version accepts more commands although the types in its schema are the same,
+ * for example because a check is looser. The new commands then take effect only once all servers
+ * know them. Until then they fail with `Malformed`, whose `servers` names the servers to upgrade.
  *
  * **Details**
  *
- * Clients mark these commands, so that servers without them refuse them, even if only a field is
- * new. So clients and servers must both have the new `levels` before they use the commands.
+ * Clients mark these commands, so that servers with an earlier program refuse them, even if only a
+ * field is new. So clients and servers must both have the new `levels` before they use the
+ * commands.
  *
  * **Example** (A counter whose second version can be reset)
  *

@@ -73,7 +73,8 @@ export class UnknownParts {
 
   /**
    * Returns the path of the first unknown part in the encoded side of a command. If the layouts
-   * differ in a value that this can't look into, that whole value counts as unknown.
+   * differ within a value whose parts can't be inspected, such as an `Exit`, that whole value
+   * counts as unknown.
    */
   find(command: unknown): string | undefined {
     return below("command", this.#walk(0, 0, command))

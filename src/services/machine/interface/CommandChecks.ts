@@ -15,7 +15,10 @@ export interface Gate {
    * warns once that the wrapper hides the machine, and clears this.
    */
   isHidden: boolean
-  /** The node sets this to check the commands. It returns those that the machine must apply. */
+  /**
+   * The node sets this function to check the commands. The machine applies the commands that the
+   * function returns.
+   */
   admit: ((commands: ReadonlyArray<Committed>) => Effect.Effect<ReadonlyArray<Committed>>) | undefined
 }
 
@@ -26,7 +29,10 @@ export interface Gate {
 export interface LenientReading {
   /** Returns true if the machine would apply such a command now. */
   readonly isInForce: () => boolean
-  /** Tells the machine whether the leader of the next commands has checked them. */
+  /**
+   * Tells the machine whether the leader that appended the next commands has checked them against
+   * its schema.
+   */
   readonly onLeader: (isChecking: boolean) => void
   /** Like `Format.reread`, but ignores checks. Returns `undefined` for a wrapped machine. */
   readonly reread: (command: Uint8Array) => Uint8Array | undefined
@@ -37,13 +43,16 @@ export interface Stored {
   readonly committed: Committed
   readonly writers: ReadonlyArray<Writer>
   /**
-   * True if the command is to be applied even if this program's checks refuse it, because the log
-   * has reached the feature level `leaderChecks` before it.
+   * True if the command is to be applied even if this program's checks refuse it, because the
+   * leader has checked it. That holds once the log has reached the feature level `leaderChecks`.
    */
   readonly isTrusted?: boolean
 }
 
-/** See `CommandGuard.Reader`. */
+/**
+ * Tests whether this program can read commands that were written with other schemas (`writers`).
+ * `CommandGuard.Reader` implements and documents the methods.
+ */
 export interface CommandReader {
   isSafe(writers: ReadonlyArray<Writer>): boolean
   isEncoded(command: Uint8Array): boolean

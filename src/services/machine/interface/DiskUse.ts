@@ -1,4 +1,7 @@
-/** The interfaces between a node that keeps room on its disk and the machines that use the room. */
+/**
+ * The interfaces through which a node learns how much disk space its state machines need, and asks
+ * them to free some, so that the disk doesn't fill up.
+ */
 import type * as Effect from "effect/Effect"
 
 /**
@@ -22,9 +25,15 @@ export interface Footprint {
   readonly isRebuilding?: boolean
   /** The free space that the machine needs in order to delete its data. */
   readonly reserveBytes: number
-  /** The space that `DiskUser.release` would free, by shortening the history and working files. */
+  /**
+   * The space that `DiskUser.release` would free, by shortening the history of changes and emptying
+   * working files, such as a database's write-ahead log.
+   */
   readonly looseBytes: number
-  /** True while a large transaction is partly applied. A snapshot would have to copy its parts. */
+  /**
+   * True while a large transaction is partly applied. A snapshot that is taken now would have to
+   * include the parts of that transaction.
+   */
   readonly isChanging: boolean
 }
 
@@ -64,7 +73,10 @@ export interface DiskUse {
 export interface Budget {
   /** The free space that every write must leave, for snapshots and the log. */
   readonly heldBytes: number
-  /** The free space that commands which add data must leave in addition, so that deletes work. */
+  /**
+   * A command that adds data must leave this much free space on top of `heldBytes`, so that deletes
+   * still work.
+   */
   readonly reserveBytes: number
   /** True if commands that add data are refused. */
   readonly isFull: boolean

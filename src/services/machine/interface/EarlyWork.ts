@@ -1,6 +1,7 @@
 /**
- * The interfaces for *early work*: a leader runs a command before it appends anything to the log,
- * as it does for a database. The log then gets the effect of the command instead of the command.
+ * The interfaces for *early work*: a leader runs a command, such as a write to a SQL database,
+ * before it appends anything to the log. The log then gets the effect of the command instead of the
+ * command.
  */
 import * as Effect from "effect/Effect"
 import type * as Exit from "effect/Exit"
@@ -67,7 +68,8 @@ export interface EarlyWork {
    */
   readonly isContinuation?: (command: Uint8Array) => boolean
   /**
-   * Runs a command. The node doesn't call this for a repetition whose answer a session has kept.
+   * Runs a command. If a client repeats a command whose answer its session has kept, the node
+   * doesn't call this again.
    */
   readonly run: (command: EarlyCommand) => void
   /**
@@ -122,6 +124,9 @@ export interface NodeAccess {
   readonly readSnapshot: (
     read: (content: Stream.Stream<Uint8Array, StorageError>) => Effect.Effect<void, StorageError>
   ) => Effect.Effect<void, StorageError>
-  /** Returns the machine's command in an entry, if the log still has one. */
+  /**
+   * Returns this machine's command at a log index, if there is one and the log still has that
+   * entry.
+   */
   readonly commandAt: (index: LogIndex) => { readonly term: Term; readonly command: Uint8Array } | undefined
 }

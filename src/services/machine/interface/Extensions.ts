@@ -30,7 +30,7 @@ export interface BackgroundWork {
   /**
    * Answers a request with a stream, such as the changes of some keys. Every server serves
    * subscriptions, from the state that it has applied. The stream reads the state only between two
-   * batches of commands, and never waits for its reader while it holds up `apply`.
+   * batches of commands. It must never keep `apply` waiting while it waits for the subscriber.
    *
    * The stream fails with the reason `Refused` if the machine can't read the request.
    */
@@ -115,8 +115,9 @@ export interface SharedLog {
    */
   readonly storeCommandOf?: (command: Uint8Array) => Uint8Array | undefined
   /**
-   * Tells a machine beside the key-value store the feature level of the store. Called like
-   * `Levels.onLevel`, also before the machine is open.
+   * Tells a machine beside the key-value store the feature level of the store. It is called at the
+   * same times as `Levels.onLevel`, even before the cluster has opened the machine (see
+   * `NamedMachines`).
    */
   readonly onStoreLevel?: (level: number) => void
 }
@@ -145,11 +146,11 @@ export interface Upgrades {
    * of commands, and clients use them later, as they use the revisions of the key-value store. A
    * machine from `StateMachine.make` renumbers only its events, but you can decorate its service.
    *
-   * The node of a server that `titan recover` has made the only member of a new cluster calls it
-   * once: after its old log is applied, and before the first request. The lost servers may have had
-   * other commands at the last indices of that log, and their clients may still hold these indices.
-   * So replace every index above `after` in the state by the sum of it and `by`. Their order stays
-   * the same.
+   * After the other servers are lost, `titan recover` makes one server the only member of a new
+   * cluster. That server calls this function once: after its old log is applied, and before the
+   * first request. The lost servers may have had other commands at the last indices of that log,
+   * and their clients may still hold these indices. So add `by` to every index in the state that is
+   * above `after`. The order of the indices stays the same.
    */
   readonly renumber?: (renumbering: Renumbering) => Effect.Effect<void>
 }
@@ -170,15 +171,16 @@ export interface Diagnostics {
   readonly limits?: () => ReadonlyArray<Limit>
   /**
    * Turns on checks of the machine's own functions. `TestCluster` uses it, and `make` provides it.
-   * `report` also gets the name of a broken invariant. `observe` sees each command that succeeds.
-   * Servers with the same `cluster` compare their outcomes.
+   * `report` gets each problem and, if an invariant is broken, the invariant's name. `observe` sees
+   * each command that succeeds. Servers that pass the same `cluster` object compare what `apply`
+   * returns for each command.
    */
   readonly audit?: (
     report: (problem: string, invariant?: string) => void,
     observe?: (state: unknown, change: Change) => void,
     cluster?: object
   ) => void
-  /** Shows commands and the state in pictures of test runs. `make` provides it. */
+  /** Describes commands and the state for the visualization of a test run. `make` provides it. */
   readonly inspect?: Inspection
   /** Lets the servers notice that their states differ. `make` provides it. */
   readonly stateHashing?: StateHashing
@@ -198,9 +200,9 @@ export interface SubscriptionContext {
   /**
    * Returns a stream with which a subscription waits for the cluster's timeline (see `Timelines`).
    * It ends when the timeline has begun in the state of this server, or when it can't begin until a
-   * connected member is upgraded. If `isNeeded` is false, it does not wait in a cluster that was
-   * upgraded from a version without timelines. If it has to wait, it first emits an empty message,
-   * so that the client learns that its subscription is open. Nodes always provide it.
+   * connected member is upgraded. If `isNeeded` is false, the stream does not wait in a cluster
+   * that was upgraded from a version without timelines. If it has to wait, it first emits an empty
+   * message, so that the client learns that its subscription is open. Nodes always provide it.
    */
   readonly timeline?: (isNeeded: boolean) => Stream.Stream<Uint8Array>
 }
@@ -238,9 +240,9 @@ export interface NamedMachines {
   /** The machines of this program, and the highest feature level that it supports for each. */
   readonly supported: Readonly<Record<string, number>>
   /**
-   * Returns the machine that a command is for, if it is not for the store, and the feature level
-   * that the machine needs. `isReady` is false if the command would have no effect now, or could be
-   * misread.
+   * Returns the name of the machine that a command is for, and the feature level of that machine
+   * which the command needs. Returns `undefined` for a command to the store. `isReady` is false if
+   * the command would have no effect now, or could be misread.
    */
   readonly neededFor: (
     command: Uint8Array
@@ -263,9 +265,9 @@ export interface NamedMachines {
     demanded?: ReadonlyMap<string, number>
   ) => Uint8Array | undefined
   /**
-   * Checks the commands that the log holds after the present state. Returns the reason why this
-   * program would lose or misread one of them, if any. Throws a `StorageError` if the program lacks
-   * a machine. After the index `trustedFrom`, a command may fail this program's schema checks,
+   * Checks the commands in the log that are not yet applied. Returns the reason why this program
+   * would lose or misread one of them, if any. Throws a `StorageError` if the program lacks a
+   * machine. After the index `trustedFrom`, a command may fail this program's schema checks,
    * because the leader that appended it has checked it.
    */
   readonly problemWith: (
@@ -281,7 +283,8 @@ export interface NamedMachines {
   /** @internal */
   readonly wordsFor?: WordsFor
   /**
-   * Returns true if a machine could misread commands that were applied before the present state.
+   * Returns true if a machine of this program could misread commands that are already applied,
+   * because they were written with another schema.
    */
   readonly mayMisread: () => boolean
   /** Returns the status of each machine that reports one. */
@@ -318,9 +321,9 @@ export interface Levels {
    */
   readonly risesOnDemand?: boolean
   /**
-   * Called when entry `index` has raised the level, between the commands before and after it. After
-   * each `restore` of a state with a level above 0, called again with the level in force there and
-   * the same `index`.
+   * Called when entry `index` has raised the level, between the commands before and after it. It is
+   * also called after each `restore` of a state whose level is above 0, with that level and the
+   * index of the entry that raised it.
    *
    * So the machine need not store the level. But if it changes its state here, it must be able to
    * see in the state that the change is already made. Otherwise servers that start from a snapshot
@@ -386,7 +389,7 @@ export interface Timelines {
   readonly idIn: (clusterId: string) => string | undefined
   /**
    * Returns the index of the command that began the present timeline, or 0 if the cluster was
-   * upgraded. Sessions that were opened before it have ended.
+   * upgraded from a version without timelines. Client sessions from an earlier timeline have ended.
    */
   readonly beganAt?: (clusterId: string) => LogIndex
   /**
@@ -397,8 +400,8 @@ export interface Timelines {
   /** Returns true for a command that `begin` has made. Nodes refuse such commands from clients. */
   readonly isBeginning: (command: Uint8Array) => boolean
   /**
-   * Returns true if the state at entry `index` comes from an earlier version of the program in the
-   * same cluster, which was upgraded. Requests don't wait then.
+   * Returns true if this same cluster built the state at entry `index` with an earlier version of
+   * the program, and has been upgraded since. Requests then don't wait for the timeline to begin.
    */
   readonly isUpgraded: (index: LogIndex) => boolean
 }

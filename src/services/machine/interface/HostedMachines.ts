@@ -1,6 +1,6 @@
 /**
- * Lists the machines of a node. That is the store with the machines beside it, or a single machine
- * that *runs alone*: without the store and without a name.
+ * Lists the machines of a node. A node has either the key-value store and the named machines that
+ * share its log, or a single machine that *runs alone*: without the store and without a name.
  */
 import { constFalse, constTrue, identity } from "effect/Function"
 import * as Log from "../../../domain/Log.ts"

@@ -23,7 +23,7 @@ export interface LocalConsumer {
    * time doesn't set this, because a server that replays its log may apply a drop from long ago.
    */
   wasDropped: boolean
-  /** The reason why the leader doesn't run it, for the status. */
+  /** The reason why the leader isn't delivering events to the consumer. The status shows it. */
   waitsBecause: string | undefined
 }
 

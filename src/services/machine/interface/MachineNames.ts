@@ -1,4 +1,7 @@
-/** Names the state machines beside the store in messages. */
+/**
+ * Provides the words with which messages refer to a state machine that shares its log with the
+ * key-value store.
+ */
 
 export interface Words {
   /** The kind and the name by which users know the machine. */

@@ -1,4 +1,7 @@
-/** The interface between a node that keeps room in its heap and the machines that use the room. */
+/**
+ * The interface through which a node learns how much heap its state machines need, and asks them to
+ * free some, so that the process doesn't run out of memory.
+ */
 import type * as Effect from "effect/Effect"
 import type { LimitPart } from "../../status/Limit.ts"
 import type { Demand } from "./DiskUse.ts"
@@ -18,7 +21,10 @@ export interface MemoryUser {
    * an array for each entry of a map, so it may be larger than the state itself.
    */
   readonly pairBytes?: () => number
-  /** Returns a running count of new entries in sorted maps, which may include temporary ones. */
+  /**
+   * Returns how many entries commands have added to sorted maps, minus those removed. The count may
+   * include entries of temporary maps, which are not in the state.
+   */
   readonly addedEntries?: () => number
   /**
    * Returns the bytes of the buffers, outside of the heap, that are held while a snapshot is read.
@@ -38,7 +44,7 @@ export interface MemoryUser {
   readonly keys?: () => number
   /** Returns the largest parts of the store. */
   readonly parts?: () => ReadonlyArray<LimitPart>
-  /** Shortens a history that takes more than `historyBytes`. */
+  /** Shortens the history of past changes or events, if it takes more than `historyBytes`. */
   readonly release?: (historyBytes: number) => Effect.Effect<void>
 }
 

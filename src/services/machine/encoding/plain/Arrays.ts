@@ -1,5 +1,6 @@
 /**
- * Writes and reads arrays as SchemaBinary does.
+ * Writes and reads arrays as Effect's SchemaBinary does, for the fast codec of simple (*plain*)
+ * schemas in `PlainCodec.ts`. A *row* is a struct in an array, and a *cell* is one of its fields.
  *
  * ```
  * array   = count · item …
@@ -15,8 +16,8 @@ import * as Parts from "./Parts.ts"
 import { absent, type Check, type Coder, declined, type Part } from "./Parts.ts"
 
 /**
- * Returns the part for an array. Its items have no length before them, so the coder `item` must
- * find the end of an item by itself, and use at least a byte for each.
+ * Returns the coder for an array. It writes no length before an item, so the coder `item` must find
+ * the end of an item by itself, and must use at least one byte for each item.
  */
 export const array = (item: Coder, passes: Check): Part =>
   Parts.sized(Parts.kinds.array, (writer, value) => {

@@ -1,7 +1,8 @@
 /**
  * Writes and reads instances of `Schema.Class` as structs of their fields. Constructors run only
- * after all bytes are read. If the plain codec gave up halfway, Effect would decode the value
- * again, and the constructors would run twice.
+ * after all bytes are read. The reason is that the fast codec (`PlainCodec.ts`) may give up
+ * halfway. Effect then decodes the value again, so a constructor that had already run would run
+ * twice.
  */
 import * as Schema from "effect/Schema"
 import * as SchemaAST from "effect/SchemaAST"
@@ -74,7 +75,10 @@ const rethrow = (thrown: unknown): never => {
   throw thrown
 }
 
-/** Runs the constructors in a decoded value. If one throws, this throws Effect's error for that. */
+/**
+ * Runs the constructors in a decoded value. If a constructor throws, this function throws the same
+ * error as Effect's decoder would.
+ */
 export const construct = (value: object): unknown => {
   try {
     return built(value)

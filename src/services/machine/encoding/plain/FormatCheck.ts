@@ -62,7 +62,10 @@ const shown = (value: unknown): string =>
     return one instanceof Object && !Array.isArray(one) ? { ...one, class: one.constructor.name } : one
   })
 
-/** Returns true if both codecs give the same bytes and values, with and without checks. */
+/**
+ * Returns true if the plain codec and `reference`, which is Effect's codec, give the same bytes and
+ * values for all samples. It tries schemas with and without checks.
+ */
 export const agreesWith = (reference: Reference): boolean => {
   const agrees = (schema: Schema.Codec<unknown, unknown>, values: ReadonlyArray<unknown>): boolean => {
     const { decode, encode } = reference(schema)

@@ -1,5 +1,6 @@
 /**
- * Writes and reads each type of a plain schema as SchemaBinary does.
+ * Writes and reads values as Effect's SchemaBinary does, for the fast codec of simple (*plain*)
+ * schemas in `PlainCodec.ts`. A *part* is the coder for one type, such as text or a struct.
  *
  * ```
  * struct = field …                                      ordered by the hashes of the names
@@ -128,8 +129,9 @@ const writeFraction = (writer: Writer, value: number): number => {
 }
 
 /**
- * `isBare` is true for a `Number` without checks, which writes an integer beyond 48 bits as a
- * float. With checks, Effect may choose other bytes, so such a value is declined.
+ * Returns the part for a number. `isBare` is true if its schema has no checks. An integer beyond 48
+ * bits is then written as a float. With checks, Effect may choose other bytes for such an integer,
+ * so it is declined.
  */
 export const number = (passes: Check, isBare = false): Part => {
   const isLarge = (value: number): boolean => isBare && Number.isInteger(value) && Math.abs(value) >= 2 ** 48
@@ -202,7 +204,10 @@ export interface Field<P = Part> {
   readonly part: P
 }
 
-/** The field that selects a member of a union. It is not among the struct's bytes. */
+/**
+ * The field that selects a member of a union. It is not written with the struct's other fields,
+ * because the union writes its hash.
+ */
 export interface Tag {
   readonly name: string
   readonly literal: string | number | boolean
@@ -240,7 +245,8 @@ export const objectOf = (keys: ReadonlyArray<string>, values: ReadonlyArray<unkn
     const key = keys[i] as string
     const value = values[i]
     if (value === absent) continue
-    // V8 stores a property faster if its name is a constant. Every reply of a procedure has these.
+    // V8 stores a property faster if its name is a constant. Every reply of a procedure has the
+    // keys `_tag` and `value`.
     if (key === "_tag") object["_tag"] = value
     else if (key === "value") object["value"] = value
     else object[key] = value

@@ -54,7 +54,10 @@ const propertiesOf = (ast: AST): ReadonlyArray<SchemaAST.PropertySignature> => f
 const membersOf = (ast: AST): ReadonlyArray<AST> =>
   ast._tag === "Union" ? [...new Set(ast.types.flatMap(membersOf))] : [ast]
 
-/** Replaces a union that has a single, untagged member by that member, which has the same bytes. */
+/**
+ * If a union has a single member, and that member has no tag, returns the member. Both are encoded
+ * alike.
+ */
 const unwrapped = (ast: AST): AST => {
   const [first, second] = membersOf(ast)
   return first !== undefined && second === undefined && tagsOf(first).length === 0 ? first : ast
@@ -158,7 +161,8 @@ const withClass = (ast: AST, struct: Parts.Coder): Parts.Coder => {
 const hasPlainFields = (ast: AST): boolean => propertiesOf(ast).every(({ type }) => isPlain(type))
 
 const structOf = (ast: AST, compiler: Compiler, tag?: Parts.Tag): Parts.Part => {
-  // Decline only the values of this struct. The other members of its union stay fast.
+  // Leave only the values of this struct to Effect's codec. If the struct is in a union, the other
+  // members still use the fast codec.
   if (!hasPlainFields(ast)) return Parts.declining
   const fields = fieldsOf(ast, 8, (type) => partOf(type, compiler)).filter(({ name }) => name !== tag?.name)
   const keys = keysOf(ast, tag === undefined ? fields : [...fields, tag], compiler)
@@ -211,7 +215,10 @@ const checkIdsOf = (ast: AST): ReadonlyArray<string> =>
 
 const lengthCheck = /^effect\/schema\/is(Min|Max|Between)Length$/
 
-/** Declines an unsupported array only in the values that contain it, not in the whole schema. */
+/**
+ * Returns the coder for an array. If the array is unsupported, only the values that contain it are
+ * left to Effect's codec, and not all values of the schema.
+ */
 const arrayOf = (ast: SchemaAST.Arrays, compiler: Compiler): Parts.Part => {
   const item = itemOf(ast)
   // In a union, Effect treats a literal at a fixed index as a tag, and writes other bytes.
@@ -260,7 +267,10 @@ const partOf = (ast: AST, compiler: Compiler): Parts.Part => {
 const isRecursive = (root: AST): boolean =>
   allWithin(SchemaBinary.toCodec(Schema.make<Schema.Top>(root)).ast).some(({ _tag }) => _tag === "Suspend")
 
-/** Returns `undefined` if the schema is not plain. SchemaBinary must have accepted it. */
+/**
+ * Builds the coder for a schema, or returns `undefined` if the schema is not plain. Pass only a
+ * schema that SchemaBinary has already accepted.
+ */
 export const compile = (root: AST): Parts.Part | undefined => {
   const all = allWithin(root)
   if (!isPlain(root) || all.some(hasOptions)) return undefined
