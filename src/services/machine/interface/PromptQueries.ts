@@ -16,8 +16,9 @@ import { CurrentRead, type ReadContext } from "./Requests.ts"
 export type PromptQuery = (query: Uint8Array, read: ReadContext | undefined) => Effect.Effect<Uint8Array>
 
 /**
- * A prompt query as a node calls it. It also gets the head of the client's envelope
- * (`Envelope.ts`), if that was passed separately from the query.
+ * A prompt query as a node calls it. A typed client puts a header before its query that says which
+ * schemas it expects (`Envelope.ts`). `head` is that header, if the client has passed it separately
+ * from `query`.
  */
 export type ReceivedQuery = (
   query: Uint8Array,
@@ -37,7 +38,7 @@ export const make = (ask: PromptQuery): Query => {
 /** Copies the prompt query of `inner` to `wrapper`, which must change no query and no answer. */
 export const like = (inner: Query, wrapper: Query): Query => Marks.copy(inner, wrapper, [Marks.promptForm])
 
-/** Returns the function that asks a machine: its prompt query, or else `query`. */
+/** Returns a machine's prompt query, or its ordinary `query` if it has none. */
 export const of = (machine: Pick<StateMachine["Service"], "query">): PromptQuery =>
   // Called as a method, because `query` may use `this`.
   (Marks.promptForm.get(machine.query) as PromptQuery | undefined) ?? ((query) => machine.query(query))
@@ -49,7 +50,7 @@ export const isPrompt = (query: Query): boolean => Marks.promptForm.has(query)
  */
 export const isComplete = (begun: Effect.Effect<Uint8Array>): begun is Exit.Exit<Uint8Array> => Exit.isExit(begun)
 
-/** Asks a machine. If it throws, the result is a defect. */
+/** Calls `ask`, and turns an exception that it throws into a defect. */
 export const begin = (
   ask: ReceivedQuery,
   query: Uint8Array,

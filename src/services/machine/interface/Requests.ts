@@ -49,10 +49,11 @@ export interface ReadContext {
    */
   readonly isConfirmed: boolean
   /**
-   * Lets the node apply commands while a long query goes on. Otherwise, all writes wait for its
-   * answer. The node calls `copy` between two batches of commands, at once or when earlier long
-   * queries have ended. Afterwards the query must not use the state, but only what `copy` has taken
-   * from it. If the caller gives up, the query is interrupted. Call it from the fiber of the query.
+   * Lets the node apply commands while a long query goes on. Without it, all writes wait for the
+   * query's answer. The query calls `detach` from its own fiber, and passes a function `copy` that
+   * takes the data it needs from the state. The node runs `copy` between two batches of commands,
+   * at once or when earlier long queries have ended. Afterwards the query must use only that copy,
+   * and not the state. If the client gives up, the query is interrupted.
    *
    * Only a few detached queries run at the same time. A query that passes `isBrief` doesn't wait
    * for the others, and should take at most about 100 ms. If it turns out to take longer, it calls

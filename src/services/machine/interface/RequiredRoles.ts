@@ -6,7 +6,7 @@ import type { StateMachine } from "./MachineService.ts"
 import type { Hosted, NodeHooks } from "./NodeHooks.ts"
 import type { RequestKind } from "./Requests.ts"
 
-/** The roles for requests about which the machine says nothing. */
+/** The default role for each kind of request. A machine's `roleFor` can only raise it. */
 const usual: Readonly<Record<RequestKind, Role>> = { command: "write", query: "read", subscription: "read" }
 
 /** Returns the role that a request needs. */
@@ -18,8 +18,8 @@ export const higher = (a: Role | undefined, b: Role): Role =>
   a !== undefined && roles.indexOf(a) > roles.indexOf(b) ? a : b
 
 /**
- * Returns the role that the machine's own `roleFor` requires for a request, if any. A watch also
- * needs the role of its query.
+ * Returns the role that the machine's own `roleFor` requires for a request, if any. A watch, which
+ * subscribes to a query's answer, also needs the role for that query.
  */
 export const namedRole = (machine: Machine, kind: RequestKind, request: Uint8Array): Role | undefined => {
   const named = machine.roleFor?.(kind, request)
@@ -35,7 +35,8 @@ export const roleFor = (machine: Machine): RoleFor => (kind, request) =>
   higher(namedRole(machine, kind, request), usual[kind])
 
 /**
- * Returns the functions of a node that front ends call to check whether a token may make a request.
+ * Returns the part of a node's interface with which its APIs check whether a client's token may
+ * make a request.
  *
  * @internal
  */

@@ -1,5 +1,6 @@
 /**
- * The rights of a limited token, and their spelling on command lines and in the tokens file.
+ * Parses and checks the rights of a *limited token*: a client's token that may use only parts of
+ * the data. Command lines and the tokens file spell a right like this:
  *
  * ```
  * right = [ROLE:] part
@@ -55,13 +56,16 @@ export interface Right extends Part {
   readonly role: Role
 }
 
-/** The holder of a limited token. Its leases and sessions belong to its name. */
+/** The holder of a limited token. The leases and sessions that it creates belong to `name`. */
 export interface Caller {
   readonly name: string
   readonly rights: ReadonlyArray<Right>
 }
 
-/** The most rights that one token can have. They are limited because some commands include them. */
+/**
+ * The most rights that one token can have. The limit exists because some commands carry the rights
+ * of their caller.
+ */
 const rightsMax = 64
 
 /** The longest name or prefix of a part, in bytes. */
@@ -130,8 +134,8 @@ export const parsePart = (text: string): Part | Problem => {
 }
 
 /**
- * Parses one right of a token. `highest` is the token's role. The right can't have a higher role,
- * and gets this one if the text names none.
+ * Parses one right of a token. `highest` is the token's role. The right can't have a role above
+ * `highest`, and gets `highest` if the text names no role.
  */
 export const parse = (text: string, highest: Role): Right | Problem => {
   const role = roles.find((one) => text.startsWith(`${one}:`))
@@ -160,7 +164,7 @@ export const parseAll = (
   return rights
 }
 
-/** Returns a part as `parsePart` reads it, without spaces or invisible characters. */
+/** Formats a part as text that `parsePart` accepts. It escapes spaces and invisible characters. */
 export const formatPart = ({ isPrefix, kind, name }: Part): string => {
   if (kind === "everything") return "*"
   const text = name.toWellFormed().replace(escaped, escape)
@@ -168,7 +172,7 @@ export const formatPart = ({ isPrefix, kind, name }: Part): string => {
   return `${kind}:${text}${isPrefix ? "*" : ""}`
 }
 
-/** Returns a right as `parse` reads it. */
+/** Formats a right as text that `parse` accepts. */
 export const format = (right: Right): string => `${right.role}:${formatPart(right)}`
 
 /** Returns true if the rights give the role `needed` for all data. */
@@ -179,7 +183,10 @@ export const coverEverything = (rights: ReadonlyArray<Right>, needed: Role): boo
 export const coverSomething = (rights: ReadonlyArray<Right>, needed: Role): boolean =>
   rights.some(({ role }) => includes(role, needed))
 
-/** Returns the `Part` that rights use for a named machine: of the kind `database` or `machine`. */
+/**
+ * Returns the `Part` that stands for the state machine with this name. Its kind is `database` if
+ * the machine holds a database, and otherwise `machine`.
+ */
 export const partOfMachine = (machine: string): Part & { readonly kind: NamedKind } => {
   const database = databaseOf(machine)
   return { kind: database === undefined ? "machine" : "database", name: database ?? machine, isPrefix: false }

@@ -4,13 +4,19 @@ import type * as Stream from "effect/Stream"
 import { unnamed } from "../../status/StateComparison.ts"
 
 /**
- * A copy of a state that has only the values that are set. Two servers can compare it even if one
- * of their schemas has further optional fields.
+ * A copy of a state that has only the values that are set. Two servers can compare such copies even
+ * if one server's schema has additional optional fields.
  */
 export interface PresentValues {
-  /** Decides which other schemas are comparable; see `state/StateOutline.ts`. */
+  /**
+   * A summary of the state's schema. It shows whether another server's schema would give the same
+   * `content` for the same state (`state/StateOutline.ts`).
+   */
   readonly outline: Readonly<Record<string, string>>
-  /** The bytes to hash. The stream dies at a value whose bytes would depend on the schema. */
+  /**
+   * The bytes to hash. The stream dies if the state has a value that its schema refuses, because
+   * another server's schema may accept that value and write other bytes for it.
+   */
   readonly content: Stream.Stream<Uint8Array>
 }
 
@@ -45,13 +51,13 @@ export interface StateHashing {
   /** Only servers with the same version are compared. Change it when the encoding changes. */
   readonly version: string
   /**
-   * Returns the bytes to hash. It follows the rules of `snapshot`, and may be the same effect. How
-   * the bytes are split into chunks doesn't affect the hash.
+   * Returns the bytes to hash. The rules for a state machine's `snapshot` apply here too, and both
+   * may be the same effect. How the bytes are split into chunks doesn't affect the hash.
    */
   readonly capture: Effect.Effect<Stream.Stream<Uint8Array>>
   /**
-   * Like `capture`, but with sorted keys. Snapshots of earlier versions could change the order of
-   * keys, so healthy servers may differ in that order.
+   * Like `capture`, but with sorted keys. Restoring a snapshot of an earlier Titan release can
+   * change the order of keys, so healthy servers may differ in that order.
    *
    * @internal
    */
@@ -81,7 +87,7 @@ export interface StateHashing {
    */
   readonly name?: string
   /**
-   * Returns the machines beside this one, with their names.
+   * Returns the hashing of the other state machines that run on the same node, by name.
    *
    * @internal
    */

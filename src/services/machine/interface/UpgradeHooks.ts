@@ -1,6 +1,7 @@
 /**
- * Shows the node the versions of a machine from `StateMachine.make`. `VersionEntries.ts` defines
- * the log entries that switch between them.
+ * The hooks through which a node upgrades a machine from `StateMachine.make`. A program can contain
+ * several versions of the machine, of which one runs. A *switch* to another version is a log entry
+ * (`VersionEntries.ts`).
  */
 import type * as Effect from "effect/Effect"
 import type { Format } from "./Extensions.ts"
@@ -18,8 +19,8 @@ export interface UpgradeHooks {
   readonly oldest: number
   readonly newest: number
   /**
-   * The first version that upgrades an earlier one and lacks the option `version`. The node warns
-   * about it.
+   * The first version that the program has added with `upgrade` without stating its number in the
+   * option `version`. The node warns about it.
    */
   readonly unnumbered?: number | undefined
   /**
@@ -28,7 +29,10 @@ export interface UpgradeHooks {
    * option is needed if that schema accepts any command.
    */
   readonly withoutIsKnown?: number | undefined
-  /** Returns the version of the applied state. A log begins at 1, even if the program lacks it. */
+  /**
+   * Returns the version of the applied state. A new log begins at version 1, even if the program
+   * lacks that version.
+   */
   readonly running: () => number
   /** Returns the schemas of a version. Never call the `apply` of the returned `Format`. */
   readonly formatOf: (version: number) => Format | undefined
@@ -39,7 +43,8 @@ export interface UpgradeHooks {
    */
   readonly tryNext: Effect.Effect<Trial>
   /**
-   * Estimates the memory that `tryNext` takes until the program's conversion function has returned.
+   * Estimates the memory that `tryNext` needs for its copies of the state. The estimate covers the
+   * work up to the return of the program's conversion function.
    */
   readonly trialBytes: () => number
   /**
@@ -48,12 +53,15 @@ export interface UpgradeHooks {
    */
   readonly hasCommands: () => boolean
   /**
-   * Counts the consumers that were dropped while this process ran. A consumer's backlog can make
-   * `tryNext` fail, so another try is worthwhile when this changes.
+   * Counts the event consumers that were dropped while this process ran. Events that a consumer
+   * hasn't handled can make `tryNext` fail, so it is worth trying again when this count changes.
    */
   readonly consumerDrops: () => number
   /** Releases the result of `tryNext`. */
   readonly discard: () => void
-  /** Returns the entry that starts a machine at `version`. The machine must have had no command. */
+  /**
+   * Returns the log entry that starts a new machine directly at `version`. The machine must not
+   * have applied any command yet.
+   */
   readonly beginning: (version: number) => Uint8Array
 }

@@ -46,8 +46,9 @@ export interface Matched {
 export interface ServedSchemas extends VersionSchemas {
   readonly running: () => number
   /**
-   * Rewrites a repeated command so that it matches its stored idempotency key (`KeyMatching.ts`).
-   * Returns `undefined` if the command needs no change.
+   * Rewrites a repeated command so that its hashes of the idempotency key and of the payload match
+   * those stored for its first call (`KeyMatching.ts`). Returns `undefined` if the command needs no
+   * change.
    */
   readonly matchKey?: ((command: Uint8Array, isOfLaterVersion: boolean) => Matched | undefined) | undefined
 }

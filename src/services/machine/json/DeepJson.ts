@@ -47,8 +47,9 @@ const stringifyWithoutStack = (root: unknown): string => {
 
 /**
  * Returns the same text as `JSON.stringify` with an unlimited stack, or throws the same error. With
- * `settles`, it also accepts a value that still contains finished drafts (`JsonDraft.ts`). The
- * drafts of feature levels below 3 can leave such proxies in a state.
+ * `settles`, it also accepts a value that still contains *drafts*, the proxies through which an
+ * earlier command has changed the state (`JsonDraft.ts`). Below feature level 3, a command can
+ * leave such a proxy in the state.
  */
 export const stringify = (value: unknown, settles = false): string => {
   try {

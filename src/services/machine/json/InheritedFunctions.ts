@@ -12,12 +12,15 @@ interface Lent {
 }
 
 /**
- * The inherited functions that the running command or query has read, with their earlier
- * properties.
+ * The inherited functions that the running command or query has read, each with the properties that
+ * it had when it was first read.
  */
 let lent: Map<object, Lent> | undefined
 
-/** Remembers the properties of a function that a draft is about to return for `name`. */
+/**
+ * Remembers the properties of an inherited function, so that `guard` can restore them. The proxy
+ * around the state (`JsonDraft.ts`) calls this when a handler reads the function as `name`.
+ */
 export const lend = (name: string, inherited: object): void => {
   if (lent === undefined || lent.has(inherited)) return
   const keys = Reflect.ownKeys(inherited)

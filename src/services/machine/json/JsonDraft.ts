@@ -1,18 +1,21 @@
 /**
- * Lets a function change a JSON value in place, although the value itself never changes. The
- * function gets a draft, which copies only what is changed.
+ * Lets a function edit an immutable JSON value with ordinary assignments. The function gets a
+ * *draft*: a proxy that copies only the parts that are changed. *Finishing* the draft gives the new
+ * value as plain JSON.
  */
 import { propertiesOf } from "../../../support/Properties.ts"
 import { Pace } from "../../scheduling/SlicedWork.ts"
 import * as InheritedFunctions from "./InheritedFunctions.ts"
 
-/** A value, or a part of one, that is no JSON. `message` begins with the path of the part. */
+/**
+ * The error for a value, or a part of one, that JSON can't represent. `message` begins with the
+ * path of the part.
+ */
 export class NoJson extends TypeError {}
 
 /**
- * *Finishes* one object, that is, turns it and its drafts into plain JSON. The generator yields
- * each object within it, and gets the finished one back. A recursion would overflow the stack for a
- * long chain of objects.
+ * A generator that finishes one object. It yields each nested object, and gets back that object's
+ * finished form. Recursion would overflow the stack for a long chain of objects.
  */
 type Finishing = Generator<readonly [part: object, path: string], object, object>
 
@@ -81,7 +84,7 @@ const begin = (value: object, path: string): Finishing =>
   drafts.get(value)?.finish(path) ?? (Array.isArray(value) ? finishArray(value, [], path) : finishObject(value, path))
 
 /**
- * Returns the copy of a value that JSON would give: without properties that are `undefined`.
+ * Returns a value as a round trip through JSON would: without properties that are `undefined`.
  * Throws `NoJson` if JSON would change more than that. `undefined` stays as it is.
  */
 export const finish = (value: unknown, name: string): unknown => {
@@ -185,7 +188,7 @@ class Changes {
 
   /**
    * Implements `in`. States use objects as maps, so inherited names such as `constructor` don't
-   * count, except in arrays and legacy drafts.
+   * count, except in arrays and in drafts with the behavior of old feature levels (see `make`).
    */
   has(key: string | symbol): boolean {
     return this.#isLegacy || Array.isArray(this.own) ? Reflect.has(this.holder, key) : Object.hasOwn(this.holder, key)
@@ -260,7 +263,8 @@ class Changes {
 const noTraps: ProxyHandler<object> = {}
 
 /**
- * Returns a draft of a value that `finish` has returned. It is valid until it is finished.
+ * Returns a draft of `base`, which must be plain JSON as `finish` returns it. The draft is valid
+ * until it is finished.
  *
  * A legacy draft behaves as drafts did below feature level 3, including their bugs, so that old log
  * entries give the same results. It does not check a property named `length`, makes the value of

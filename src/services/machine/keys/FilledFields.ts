@@ -1,7 +1,8 @@
 /**
  * Notes which fields of a payload were filled by defaults, and not by the caller. A default such as
- * a generated id differs in each call. The fingerprint of the payload leaves these fields out
- * (`Fingerprints.ts`), or a repeated call would fail as a reused key.
+ * a generated id differs in each call. A retry is recognized by its idempotency key and a hash of
+ * its payload (`Fingerprints.ts`). That hash must leave these fields out, or the retry would be
+ * refused for using the key with another payload.
  */
 import type * as Effect from "effect/Effect"
 import * as Equal from "effect/Equal"
@@ -101,7 +102,8 @@ export const listName = "~filled"
 /**
  * Removes the field `listName` from a received payload, and remembers its paths. Any caller can
  * write that list, so a path counts only if a default can have produced its value. Otherwise a
- * payment of another amount could pass as a repetition.
+ * caller could list the field `amount` of a payment, and a payment of another amount would pass as
+ * a retry.
  */
 export const received = (ast: SchemaAST.AST, payload: { readonly [listName]?: Filled } | undefined): object => {
   const { [listName]: list, ...fields } = payload ?? {}

@@ -28,8 +28,8 @@ export const hashOf = (data: string | Uint8Array): string =>
   (hashing ??= process.getBuiltinModule("node:crypto")).hash("sha256", data, "binary")
 
 /**
- * The most fields that `possible` tries to leave out. It tries every subset of them, so each
- * further field would double its work.
+ * The most fields with a default that `Fingerprints.possible` combines. It computes a fingerprint
+ * without each subset of them, so each further field would double its work.
  */
 const namesMax = 4
 
@@ -39,8 +39,8 @@ const isPlain = (value: unknown): value is Fields =>
   Predicate.isObject(value) && Object.getPrototypeOf(value) === Object.prototype
 
 /**
- * Returns true for a field that is not an object, `null` or `undefined`. A command with only scalar
- * fields needn't be `normalized`, because its schema fixes the order of the fields.
+ * Returns true for a primitive other than `null` and `undefined`. A command with only scalar fields
+ * needn't be `normalized`, because its schema fixes the order of the fields.
  */
 const isScalar = (value: unknown): boolean => value !== undefined && typeof value !== "object"
 
@@ -48,7 +48,10 @@ const isScalar = (value: unknown): boolean => value !== undefined && typeof valu
 export const canReduce = ({ ast }: Schema.Top): boolean =>
   allParts(ast).some((part) => part._tag === "Declaration" || defaultOf(part) !== undefined)
 
-/** True for a command with only one fingerprint, because it has nothing to leave out or sort. */
+/**
+ * True for a command that has no filled default to leave out and nothing to sort. `supplied` and
+ * `whole` give it the same fingerprint.
+ */
 export const isFlat = (command: unknown): boolean =>
   filledIn(command) === undefined && Object.values(command as object).every(isScalar)
 

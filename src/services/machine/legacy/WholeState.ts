@@ -7,9 +7,10 @@
  *         | "\0json " · JSON of the state      if it has text with half of a surrogate pair, or is deep
  * ```
  *
- * A state machine can cut text in the middle of a character, such as an emoji. The half has no form
- * in UTF-8, so SchemaBinary would replace it, and servers that start from a snapshot would have
- * another state than the others. JSON escapes it.
+ * A state machine can cut text in the middle of a character, such as an emoji. That leaves half of
+ * a surrogate pair, which has no form in UTF-8, so SchemaBinary would replace it, and servers that
+ * start from a snapshot would have another state than the others. JSON keeps such a half as an
+ * escape sequence.
  *
  * SchemaBinary can also write values that are nested too deeply for it to read. Such a snapshot
  * would replace the log, and no server could start from it.

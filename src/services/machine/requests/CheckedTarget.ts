@@ -56,18 +56,18 @@ const withoutEnvelopes = <E1, E2, E3, E4>(
 export const unchecked: Connect = (target, machine) => withoutEnvelopes(bound(target), target, machine)
 
 /**
- * Wraps `send` so that it gets a copy of each request, unless it is one of Titan's own functions.
- * Several requests share one buffer. A function that the program has supplied may keep a request,
- * or transfer its whole `buffer` to a worker.
+ * Wraps a `send` that the program has supplied, so that it gets its own copy of each request.
+ * Several requests share one buffer, and the program may keep a request, or transfer its whole
+ * `buffer` to a worker. Titan's own functions are returned unwrapped.
  */
 const withOwnMemory = <A>(send: (request: Uint8Array, options?: object) => A, self: object): typeof send =>
   Envelope.isPassing(send) ? send : (request, ...options) => send.call(self, request.slice(), ...options)
 
 export const make = (versionSchemas: VersionSchemas): Connect => {
   const find = finder(versionSchemas)
-  // From version 2 on, always send an envelope, because a server assumes that a request without one
-  // comes from the oldest version. At version 1, send one only if the target's function is Titan's
-  // own, because a program's function may transform the bytes.
+  // From version 2 of the machine on, always send an envelope, because a server assumes that a
+  // request without one comes from the oldest version. At version 1, send one only if the target's
+  // function is Titan's own, because a program's function may transform the bytes.
   const isChecked = nearest(versionSchemas, Infinity).version > 1 ? () => true : Envelope.isPassing
   return <E1, E2, E3, E4>(target: Target<E1, E2, E3, E4>, machine: string | undefined): Channel<E1, E2, E3, E4> => {
     const service = bound(target)

@@ -1,8 +1,7 @@
 /**
- * Decides which requests and replies a client can exchange with a server. It compares the *layouts*
- * of both sides once, that is, the descriptions of how their schemas encode values. If the layouts
- * conflict, it checks each value, because a value that doesn't use the conflicting part is still
- * safe.
+ * Decides which requests and replies a client can exchange with a server. A *layout* describes how
+ * a schema encodes values. This module compares the layouts of both sides once. If they conflict,
+ * it checks each value, because a value that doesn't use the conflicting part is still safe.
  */
 import * as Equal from "effect/Equal"
 import * as Result from "effect/Result"
@@ -22,7 +21,7 @@ import * as Layouts from "./Layouts.ts"
 export type Check = (bytes: Uint8Array) => string | undefined
 
 export interface LayoutCheck {
-  /** The server's version. */
+  /** The version of the state machine that the server runs. */
   readonly version: number
   readonly request: Check
   /**
@@ -42,8 +41,9 @@ type Conflict = (changes: SchemaChanges.Changes) => string | undefined
 const misread: Conflict = (changes) => changes.misread
 
 /**
- * The test for a client and a server of different versions, where a field that the server would
- * ignore is a conflict too. Within one version, a server may ignore a new field of a query.
+ * The conflict test for a client and a server that have different versions of the machine. It also
+ * reports a field that the server would ignore. With equal versions, `misread` is used instead, so
+ * that a server may ignore a new field of a query.
  */
 const misreadOrLost: Conflict = (changes) => changes.misread ?? changes.lost
 
@@ -108,8 +108,9 @@ const wasKnownBefore = (
 }
 
 /**
- * Returns true if an earlier version means the same by a command as the client does. That holds if
- * decoding it with that version and converting it gives the client's command again.
+ * Returns true if the machine's earlier `version` understands a command as the client means it. To
+ * test that, this decodes the command with `version`, and converts it to the client's version. The
+ * result must equal the original, and each version on the way must pass `wasKnownBefore`.
  */
 const meansTheSame = (
   versionSchemas: Layouts.VersionSchemas,
@@ -151,15 +152,16 @@ const additionCheck = ({ from, maker, schema, to }: Direction): Check | undefine
 
 /**
  * Does on the server what `additionCheck` does on the client, because clients of 0.5.0 lack that
- * check. Their requests carry only the hash of the server's own layouts, so nothing but the command
- * itself shows that the client's schema has an extra field.
+ * check. Such a client sends only the hash of the layouts that it expects of the server, and not
+ * its own layouts. So only the command's bytes can show that the client's schema has an extra
+ * field.
  */
 export const unknownFieldCheck = ({ maker, schemas }: Layouts.VersionSchema): Check | undefined => {
   if (!describe(schemas.command).nodes.some(({ _tag }) => _tag === "Struct")) return undefined
   const isSkipping = maker.skipsField(schemas.command)
-  // Skip a command that begins with the byte 0. It is marked with either a feature level or an
-  // idempotency key. The leader checks the level instead, and clients that send keys are new enough
-  // to run `additionCheck` themselves.
+  // Skip a command that begins with the byte 0. Such a command carries either a feature level or an
+  // idempotency key. If it has a level, the leader checks that level instead. If it has a key, its
+  // client is new enough to run `additionCheck` itself.
   return (bytes) =>
     bytes[0] !== 0 && isSkipping(bytes)
       ? "the leader does not know a field of this command. Give the client and the servers the same schemas"

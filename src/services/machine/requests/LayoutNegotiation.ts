@@ -33,7 +33,10 @@ const knownMax = 8
  */
 const attemptsMax = 5
 
-/** The comparisons for one kind of request, which all clients of a definition share. */
+/**
+ * Caches the results of comparing servers' layouts with the client's own, for one kind of request.
+ * All clients that are made from the same machine definition share the cache.
+ */
 class Comparisons {
   readonly #versionSchemas: Layouts.VersionSchemas
   readonly #kind: Layouts.Kind
@@ -89,9 +92,9 @@ const keyKnown = <A>(): Effect.Effect<A, OutcomeUnknown> =>
   ))
 
 /**
- * Adds a likely reason to the reply of a leader that can't read a command: the command is marked
- * with a feature level or an idempotency key. Only the client can give that reason, because an
- * older leader doesn't know these marks.
+ * Rewrites a leader's reply that it can't read a command, so that the reply names the likely cause:
+ * the command carries a feature level or an idempotency key. Only the client can name that cause,
+ * because a leader with an older release doesn't know these prefixes.
  */
 const explained = (command: Uint8Array, reply: Uint8Array): Uint8Array => {
   const isOfEarlierTitan = areSame(reply, Reply.withoutReason)
@@ -113,8 +116,8 @@ export type OnReply<A> = (reply: Uint8Array) => Effect.Effect<A, Reply.Malformed
 
 /**
  * Decodes the result of a command. That can fail although the layouts match, because the server may
- * have a looser check than the client. The command has run by then, so the error is an
- * `OutcomeUnknown`, and must not say "not applied".
+ * have a schema with looser checks than the client's. The command has run by then, so the error is
+ * an `OutcomeUnknown`, and must not say "not applied".
  */
 const readResult = <A>(reply: Uint8Array, onReply: OnReply<A>): Effect.Effect<A, Reply.Malformed | OutcomeUnknown> => {
   try {
@@ -135,7 +138,7 @@ const readAnswer = <A>(reply: Uint8Array, onReply: OnReply<A>): Effect.Effect<A,
   }
 }
 
-/** The requests of one client to one machine. */
+/** Sends one client's requests to one machine, and remembers the layouts last reported. */
 export class LayoutNegotiation {
   readonly #comparisons: (kind: Layouts.Kind) => Comparisons
   readonly #latest: Partial<Record<Layouts.Kind, Known>> = {}
@@ -145,8 +148,8 @@ export class LayoutNegotiation {
   }
 
   #refuse(kind: Layouts.Kind, { version }: Known, problem: string): Effect.Effect<never, Reply.Malformed> {
-    // Forget the server's layouts. If it is rolled back to a release without envelopes, it sends no
-    // new ones, and the client would go on refusing because of the old ones.
+    // Forget the server's layouts. If the server is rolled back to a release without envelopes, it
+    // reports no new layouts, and the client would go on refusing requests because of the old ones.
     if (kind !== "command") this.#latest[kind] = this.#comparisons(kind).oldest
     const reason = version < this.#comparisons(kind).own.version ? "TooNew" : "Unreadable"
     return Effect.fail(new Reply.Malformed({ reason, message: `not applied: ${problem}` }))
@@ -161,8 +164,9 @@ export class LayoutNegotiation {
   }
 
   /**
-   * Decodes the stored reply to a repeated key. An earlier version may have written it, so this
-   * first checks that the client can read that version's replies.
+   * Decodes the reply that the server has stored for a repeated idempotency key. An earlier version
+   * of the machine may have written that reply, so this first checks that the client can read that
+   * version's replies.
    */
   #repeated<A>(
     running: Known,
@@ -186,7 +190,7 @@ export class LayoutNegotiation {
     const { command: latest = own } = this.#latest
     // If the command doesn't fit the layouts that the server last reported, send it anyway, and
     // name the client's own layouts in its envelope. The server may have been upgraded since, so
-    // only a new reply from it justifies a refusal.
+    // the client refuses the command only after a new reply has shown the server's current layouts.
     const fitting = latest.fitting(command)
     const expected = fitting === undefined ? own : latest
     return Effect.flatMap(
@@ -210,8 +214,9 @@ export class LayoutNegotiation {
         if (problem !== undefined) return this.#refuse("command", actual, problem)
         // The server couldn't read the command. Send it again in three cases:
         //
-        // If the reply has no layouts, the server knows no envelopes. No later version can then
-        // have applied an earlier attempt, so it is safe to retry as version 1.
+        // If the reply has no layouts, the server doesn't support envelopes, and so runs version 1
+        // of the machine. No later version can have applied an earlier attempt, so it is safe to
+        // retry with the layouts of version 1.
         //
         // If the reply has other layouts than expected, retry with those.
         //
@@ -221,8 +226,9 @@ export class LayoutNegotiation {
           ? expected.version > 1 && actual.version === 1
           : actual !== expected || attempt === 1
         if (mayWork && attempt < attemptsMax) return this.propose(command, send, onReply, attempt + 1)
-        // A leader sends its layouts only if it has found the machine. Without them, the cause may
-        // be a wrong name, and `explained` would mislead.
+        // A leader sends its layouts only if it has found the machine. If the reply has none, the
+        // client may have given a wrong machine name, and the cause that `explained` adds would
+        // mislead.
         return onReply(noticed === undefined ? reply : explained(command, reply))
       }
     )

@@ -21,7 +21,10 @@ export const only = (versionSchema: VersionSchema): ServedSchemas => ({
 export const nearest = ({ all }: VersionSchemas, version: number): VersionSchema =>
   all[Math.min(version - all[0].version, all.length - 1)] ?? all[0]
 
-/** The kinds of requests that have their own layouts. A watch counts as a query. */
+/**
+ * The kinds of requests that have their own layouts. A watch, which subscribes to a query's answer,
+ * counts as a query.
+ */
 export type Kind = "command" | "query" | "events"
 
 export const replyNames = { command: "result", query: "answer", events: "event" } as const

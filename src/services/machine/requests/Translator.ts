@@ -29,8 +29,8 @@ export interface Translated {
   /** The reply to a command that must not be applied. */
   readonly refusal?: Uint8Array
   /**
-   * Adjusts the reply before the client gets it. Even after a refusal, that reply may be a success,
-   * if an earlier attempt of the command was applied.
+   * Adjusts the reply before the client gets it. The reply may be a success even if `refusal` is
+   * set, because the client's session may hold the result of an earlier attempt that was applied.
    */
   readonly finish?: ((reply: Uint8Array) => Uint8Array) | undefined
 }
@@ -126,8 +126,8 @@ export class Translator {
   /**
    * Returns true if a request passes without a comparison of layouts. That holds for a request
    * without an envelope while the oldest version runs. It also holds at version 1 if the program
-   * has wrapped the machine in its own code, which may itself convert the requests of other
-   * clients.
+   * has wrapped the machine in its own code, because that code may itself convert requests from
+   * clients with other schemas.
    */
   #isUnchecked(kind: Layouts.Kind, running: Layouts.VersionSchema, client: number | undefined): boolean {
     return client === undefined
@@ -166,8 +166,8 @@ export class Translator {
   command(bytes: Uint8Array, head: Uint8Array = bytes): Translated {
     const translated = this.#converted(bytes, head, this.#running)
     const { matchKey } = this.#versionSchemas
-    // If the program has wrapped the machine, the leader can't decode the command, and so can't
-    // compute its key.
+    // If the program has wrapped the machine in its own code, which may transform commands, the
+    // leader can't decode the command, and so can't compute its idempotency key.
     if (matchKey === undefined || translated.refusal !== undefined || !this.#seesClientBytes.command) return translated
     const matched = matchKey(translated.command, (Envelope.versionOf(head) ?? 1) > this.#running.version)
     return matched === undefined ? translated : joined(matched, translated)
@@ -189,14 +189,16 @@ export class Translator {
     const command = tooLong === undefined ? sent : voided
     const offer = this.#offer("command", running, reader)
     if (client !== undefined && !Envelope.hasFingerprint(head, offer.fingerprint)) {
-      // The client may expect the layouts of an earlier version, which may already have applied an
-      // earlier attempt of this command. The session then returns that attempt's result, which has
-      // the earlier layouts. With the new layouts, the client could misread it. So tell such a
-      // client the new layouts only if the reply is a refusal.
+      // The client expects other layouts, perhaps those of an earlier version of the machine. That
+      // version may already have applied an earlier attempt of this command. The client's session
+      // then returns the stored result, which is encoded with the earlier layouts. The client could
+      // misread that result if it switched to the new layouts. So send such a client the new
+      // layouts only if the reply is a refusal.
       const wasRight = this.#expectsEarlier(head, client, running)
       return { command, refusal: Reply.unreadable, finish: wasRight ? offer.tellIfUnreadable : offer.tell }
     }
-    // An old client without envelopes shows the user the reason only if the reply is a "failure".
+    // A client that sends no envelope is old, and shows the user the reason for a refusal only if
+    // the reply is a `Reply.failure`.
     const refuse = client === undefined ? Reply.failure : Reply.unreadableBecause
     if (tooLong !== undefined) return { command, refusal: refuse(`the command ${tooLong}`) }
     const problem = client === undefined ? offer.withOldest.request(command) : undefined
@@ -208,8 +210,9 @@ export class Translator {
       const what = `the servers no longer have version ${client} of the state machine`
       return { command, refusal: refuse(`${what}, so give the client the definition of version ${running.version}`) }
     }
-    // Search for unknown fields only if the client hasn't. A client of a later version has checked
-    // that its conversion restores the fields which this server skips.
+    // Search for unknown fields only if the client hasn't. A client with a later version of the
+    // machine has already checked that converting the command to that version restores any field
+    // which this server skips (`LayoutCheck.ts`).
     const isChecked = Envelope.hasCheckedFields(head) || (client ?? 1) > running.version
     const unknown = isChecked ? undefined : offer.unknownField?.(command)
     if (unknown !== undefined) return { command, refusal: refuse(unknown) }
@@ -234,8 +237,9 @@ export class Translator {
       return reply === begun.value ? begun : Effect.succeed(reply)
     }
     return Effect.flatMapEager(begun, (reply) =>
-      // A query that the program has wrapped can take so long that the version switches meanwhile.
-      // It is then unknown which version has answered, so ask again.
+      // If the program has wrapped the machine's `query`, a query can take so long that the machine
+      // switches to another version meanwhile. It is then unknown which version has answered, so
+      // ask again.
       running === this.#running
         ? Effect.succeed(this.#checked(head, query, reply))
         : this.query(query, ask, read, head))
@@ -253,8 +257,8 @@ export class Translator {
   }
 
   /**
-   * Serves a subscription. A switch of versions interrupts it, and its client then resumes it under
-   * the new layouts and roles.
+   * Serves a subscription. If the machine switches to another version, the subscription fails. Its
+   * client then subscribes again, and is checked against the new version's layouts and roles.
    */
   subscribe(bytes: Uint8Array, serve: (request: Uint8Array) => Messages): Messages {
     const running = this.#running

@@ -1,6 +1,6 @@
 /**
- * The order of the keys of a `SortedMap`. Handlers see it, so servers that disagree on it compute
- * different states from one log. It must never change.
+ * The order of the keys of a `SortedMap`. A machine's handlers iterate in this order, so servers
+ * with different orders would compute different states from one log. The order must never change.
  */
 import * as DateTime from "effect/DateTime"
 

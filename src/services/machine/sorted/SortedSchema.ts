@@ -1,6 +1,6 @@
 /**
- * The schema of a `SortedMap`. Snapshots also use it to store a map that the program's own schema
- * refuses (`RawValues.ts`).
+ * The schema of a `SortedMap`. Snapshots also use this schema, with untyped keys and values, to
+ * store a map that the program's own schema refuses (`RawValues.ts`).
  */
 import * as Effect from "effect/Effect"
 import type * as Equal from "effect/Equal"

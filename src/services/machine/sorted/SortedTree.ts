@@ -1,6 +1,7 @@
 /**
- * The values behind `SortedMap`. A snapshot has only the entries, and reading it sorts them again.
- * So neither the shape of a tree nor the version of the library reaches a handler or a hash.
+ * Implements `SortedMap` with a B-tree from the library `sorted-btree`. A snapshot stores only the
+ * entries, and a restore builds a new tree from them. So neither the tree's shape nor the library's
+ * version affects a handler or the hash of a state.
  */
 import * as Equal from "effect/Equal"
 import * as Hash from "effect/Hash"
@@ -110,7 +111,8 @@ export interface Builder<K, V> {
 
 /**
  * Returns a builder for a map. If the new map is derived from another, pass that map's size as
- * `replaced`. The new map usually replaces it, so `tally` then counts only the difference.
+ * `replaced`. The new map usually replaces the old one, so `tally` then counts only the difference
+ * in size.
  */
 export const builder = <K, V>(replaced = 0): Builder<K, V> => {
   const tree = new BTree<K, V>(undefined, compare)
@@ -126,8 +128,8 @@ export const builder = <K, V>(replaced = 0): Builder<K, V> => {
 
 /**
  * Returns a problem if `key` is invalid or doesn't come after `previous`. That happens if a handler
- * has modified a key after reading it from the map. Such a map must not reach a snapshot, which
- * would restore another order, or be unreadable.
+ * has modified a key after reading it from the map. Such a map must not be written to a snapshot,
+ * because a restore would give it another order, or fail.
  */
 export const disorderAt = (key: unknown, previous: unknown): string | undefined =>
   isKey(key) && (previous === undefined || compare(previous, key) < 0)

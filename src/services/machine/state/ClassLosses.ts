@@ -31,9 +31,10 @@ export const watchedClass = (name: string, ast: SchemaAST.AST, convert: Convert)
   const dropped = (key: PropertyKey): string =>
     `${name} drops its field ${String(key)}, unless its constructor restores it: declare it, or use a getter`
   const lossesOfClass = memoize((prototype: object): ReadonlyArray<string> => {
-    // Test whether the parent of this class already passes the schema; then this is a subclass.
-    // Effect's test also accepts any object with the class's marker property. The proxy hides that,
-    // so that only `instanceof` decides.
+    // Test whether an instance of the parent class would already pass the schema. If so, the
+    // value's class is a subclass of the schema's class. Effect's test also accepts any object that
+    // has the class's marker property. The proxy hides that property, so that only `instanceof`
+    // decides.
     const ofParent: unknown = new Proxy(Object.create(Object.getPrototypeOf(prototype)), { has: () => false })
     return isInstance(ofParent)
       ? [`an instance of a subclass becomes a ${name}`]

@@ -15,8 +15,8 @@ import { containsItself, KeyLists, landmark } from "./Tree.ts"
 export const absent: unique symbol = Symbol("absent")
 
 /**
- * The result for a value that its schema refuses. It is no `Error`, because trying the members of a
- * union makes many refusals, and errors are expensive.
+ * The result for a value that its schema refuses. It doesn't extend `Error`, because trying the
+ * members of a union makes many refusals, and errors are expensive.
  */
 export class Refusal {
   readonly problem: () => string
@@ -49,18 +49,21 @@ interface Findings {
    * `undefined` nor at their defaults.
    */
   lost: number
-  /** True once a field is marked as a default (`Defaults.ts`). */
+  /** True once the tree marks a field as having its default value (`Defaults.ts`). */
   hasDefaults?: boolean
   /**
    * Counts the parts that their schema refuses, and that are stored without the schema
    * (`ExactState.ts`).
    */
   unfit: number
-  /** True once a part was accepted only because the filters in `excused` are ignored. */
+  /**
+   * True once a part was accepted only because the run ignores the schema filters in `Run.excused`.
+   */
   hasExcused?: boolean
   /**
-   * True once the state has something that a copy would not reproduce, although it fits the schema:
-   * a class instance or a hidden field in a struct, or a key stored under a wrong hash.
+   * True once the state has something that fits the schema, but that a restore wouldn't reproduce.
+   * Examples are a class instance in place of a struct, an inherited or non-enumerable field, and a
+   * `HashMap` key that is stored under a wrong hash.
    */
   isIrregular?: boolean
   /**
@@ -84,13 +87,13 @@ export interface Run extends Pick<Encoding, "excused" | "marksDefaults" | "notes
   /** The innermost declared field around the current value. */
   field?: string | undefined
   /**
-   * The latest output of a transformation. Losses in it aren't reported, because only the value
-   * before the transformation has to be restored exactly.
+   * The latest output of a schema's transformation. `Structs.ts` adds nothing to `inexact` for this
+   * object itself, because only the value before the transformation has to be restored exactly.
    */
   encoded?: unknown
   /**
-   * The schema of the tree that was last written and then decoded again as a test. A caller can
-   * skip its own test of that tree.
+   * The schema whose tree has just been written, and then decoded again to prove that it is
+   * readable. A caller that finds its own schema here needn't repeat that test.
    */
   readBack?: SchemaAST.AST | undefined
 }
@@ -121,7 +124,7 @@ export const watchedBytes = (bytes: Uint8Array, run: Run): Uint8Array => {
   return bytes
 }
 
-/** Converts a declared type that has no parts. */
+/** Converts a type that a schema treats as opaque and that has no parts, such as `Date`. */
 export interface Scalar {
   encode(value: unknown, run: Run): unknown
   decode(stored: unknown): unknown
@@ -152,11 +155,14 @@ export type Convert = (value: unknown, run: Run) => unknown
 
 export const inSlices = (worker: Worker): Convert => (value, run) => new Task(worker, value, run)
 
-/** Makes the conversions of one direction. */
+/** Compiles schemas into conversions, either for writing a tree or for reading one. */
 export interface Compiler {
   readonly isWriting: boolean
   readonly isSorted: boolean
-  /** True if a record refuses a key that does not fit. Effect's parser drops such an entry. */
+  /**
+   * True if a record is refused when one of its keys doesn't fit the key schema. Effect's parser
+   * would drop that entry instead.
+   */
   readonly refusesKeys: boolean
   /**
    * True if the encoded values go into the stored tree. False if they only pass between a schema
@@ -201,8 +207,8 @@ export const atOnce = ({ isWriting }: Compiler, ast: SchemaAST.AST): Convert => 
 const parseOptions: SchemaAST.ParseOptions = {}
 
 /**
- * Returns true if the value passes all checks that aren't `excused`. A check that throws counts as
- * failed. To get an error message, the caller must run Effect's parser.
+ * Returns true if the value passes all checks, ignoring those in `excused`. A check that throws
+ * counts as failed. To get an error message, the caller must run Effect's parser.
  */
 export const passes = (
   checks: ReadonlyArray<SchemaAST.Check<unknown>>,

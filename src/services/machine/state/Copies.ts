@@ -12,7 +12,10 @@ import { KeyLists } from "./Tree.ts"
 import { TreeReader } from "./TreeReader.ts"
 import * as TreeWriter from "./TreeWriter.ts"
 
-/** Copies a tree by writing it to bytes and reading it back, as a snapshot and a restore do. */
+/**
+ * Copies a *tree*, the plain form of a state (`Tree.ts`), by writing it to bytes and reading it
+ * back, as a snapshot and a restore do.
+ */
 export function* copyOf(tree: unknown, isLenient = false): Work {
   if (typeof tree !== "object") return tree
   const reader = new TreeReader()
@@ -24,9 +27,10 @@ export function* copyOf(tree: unknown, isLenient = false): Work {
 }
 
 /**
- * Returns true for an instance that may have contents which `partsOf` doesn't list, so that its own
- * `Equal` must be asked too. Effect's data types, recognized by `pipe`, hide nothing, and their
- * `Equal` would compare a large value without a pause.
+ * Returns true for a class instance that may have contents which `partsOf` can't list, such as
+ * private fields. `isExact` then also calls the instance's own `Equal` method. Returns false for
+ * Effect's data types, recognized by `pipe`: they hide nothing, and their `Equal` would block the
+ * event loop on a large value.
  */
 const mayHideFields = (value: object): boolean => !isPlain(value) && !("pipe" in value)
 

@@ -37,8 +37,8 @@ import * as TreeWriter from "./TreeWriter.ts"
 import * as UnstableKeys from "./UnstableKeys.ts"
 
 /**
- * Builds a collection. If it is given the items of another collection in that one's order, the
- * result must iterate in the same order.
+ * Builds a collection. The result must keep the iteration order: if the items of a collection are
+ * added in its order, the copy must iterate in that order too.
  */
 interface Builder {
   /** Returns a `Refusal` for an item that the collection can't hold. */
@@ -50,7 +50,8 @@ interface Collection {
   readonly is: (value: unknown) => boolean
   readonly begin: () => Builder
   /**
-   * Returns the key of an item. Only collections that are ordered by their keys' hashes have it.
+   * Returns the key of an item. Only `HashMap` and `HashSet` define this function, because they are
+   * ordered by their keys' hashes.
    */
   readonly keyOf?: (item: unknown) => unknown
   /** True for a map that has no object for each entry, and so is smaller than its list of pairs. */
@@ -177,8 +178,8 @@ const collection = (compiler: Compiler, ast: SchemaAST.Declaration, type: string
   const from = compiler.isStored && !compiler.isWriting ? list : kind
   const to = compiler.isStored && compiler.isWriting ? list : kind
   const keyOf = compiler.isStored && compiler.isSorted ? kind.keyOf : undefined
-  // If the keys have other hashes in each process, give them all the hash 0. They then count as one
-  // collision, and are all sorted, so every server writes the same order.
+  // If the hashes of the keys differ between processes, give them all the hash 0. They then count
+  // as one collision, and are all sorted, so every server writes the same order.
   const hashOf: (key: unknown) => number = keyOf && UnstableKeys.ofCollection(ast).length > 0 ? () => 0 : Hash.hash
   return inSlices(function*(value, run) {
     if (!from.is(value)) return expected(type)
@@ -188,8 +189,9 @@ const collection = (compiler: Compiler, ast: SchemaAST.Declaration, type: string
     let previous: unknown
     for (const item of value as Iterable<unknown>) {
       const disorder = from.disorderAt?.(item, previous)
-      // Throw instead of returning a `Refusal`. A refused map would be stored without its schema,
-      // but a map whose keys are out of order can't be restored in that form either.
+      // Throw instead of returning a `Refusal`. A refused map would be stored without its schema
+      // (`ExactState.ts`), but a map whose keys are out of order can't be restored in that form
+      // either.
       if (disorder !== undefined) throw new Error(disorder)
       previous = item
       let result: unknown

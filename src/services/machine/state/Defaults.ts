@@ -24,7 +24,10 @@ export const unmarked = (tree: unknown): unknown => isMarked(tree) ? tree.value 
 const hasOnlyProperties = (tree: unknown): tree is Properties =>
   typeof tree === "object" && tree !== null && (isPlain(tree) || tree instanceof Box || tree instanceof Uint8Array)
 
-/** Compares two trees. It walks the keys of `small`, because `tree` may be most of the state. */
+/**
+ * Compares the stored form of a default, `small`, with that of a field's value, `tree`. It walks
+ * the keys of `small`, because `tree` may be most of the state.
+ */
 const isSame = (small: unknown, tree: unknown, run: Run): boolean => {
   if (!hasOnlyProperties(small) || !hasOnlyProperties(tree)) return Object.is(small, tree)
   if (Object.getPrototypeOf(small) !== Object.getPrototypeOf(tree)) return false
@@ -51,9 +54,10 @@ export type Test = (value: unknown, tree: unknown, run: Run) => boolean
 /** Returns a function that tells whether a field of this type is to be marked as a default. */
 export const test = (writer: Compiler, type: SchemaAST.AST): Test => {
   if (!SchemaAST.isOptional(SchemaAST.toEncoded(type))) return () => false
-  // An optional field that is `undefined` normally needs no mark. But `optionalKey` refuses
-  // `undefined`, so the tree has a `Box` in its place (`ExactState.ts`). That looks like data, and
-  // so needs the mark.
+  // An optional field that is `undefined` normally needs no mark. But a field of
+  // `Schema.optionalKey` refuses `undefined`, so the snapshot stores that value in a `Box` for
+  // refused values (`ExactState.ts`). A later program would take the box for data unless it is
+  // marked.
   if (type.encoding === undefined) return (value, tree) => value === undefined && tree !== undefined
   let known: { tree: unknown } | undefined
   return (_, tree, run) => {

@@ -87,8 +87,8 @@ const whole = (writing: Compiler, ast: SchemaAST.AST, reading: Compiler = strict
       run.readBack = undefined
       const tree = yield* attempt(write, value, run)
       if (!readsBack || run.readBack === ast || tree instanceof Refusal) return tree
-      // Read back a copy: the tree shares parts with the state, and a transformation may change its
-      // input.
+      // Read back a copy: the written form, `tree`, shares objects with the state, and a
+      // transformation may change its input.
       const copy = yield* attempt(reading.of(ast), yield* copyOf(PreciseValues.doubtfulPart(tree)), { ...run })
       return copy instanceof Refusal ? copy : tree
     } catch (cause) {
@@ -107,8 +107,8 @@ const whole = (writing: Compiler, ast: SchemaAST.AST, reading: Compiler = strict
 
 /**
  * Returns a conversion that tries `convert`, and passes a refused value to `otherwise`. A missing
- * field has no value to pass, so it stays refused. The struct around it is then refused, and goes
- * to its own `otherwise`.
+ * field has no value to pass, so it stays refused. The struct around the field is then refused too,
+ * and the struct's `orElse` handles it.
  */
 const orElse = (convert: Convert, otherwise: Convert): Convert => {
   const slowly = inSlices(function*(value, run) {
@@ -144,7 +144,8 @@ export const checker: Compiler = SchemaCompiler.make("Exact", checking(strict.Ex
  * Converts a state to the sorted form that servers hash. For an unfit object it writes only a
  * placeholder: the object may have properties outside its schema that a restarted server has
  * already lost, and these must not count as a difference. Unfit primitives keep their values. This
- * form is never read back, so classes can have unfit parts too.
+ * form is never read back, so an unfit field of a class instance doesn't make the whole instance
+ * unfit.
  */
 export const sorter: Compiler = SchemaCompiler.make("Sorted", (ast, convert) =>
   orElse(

@@ -8,10 +8,16 @@ import type { Encodings } from "../encoding/StateEncoding.ts"
 import { beforeExactStates, beforeOwnMachines, beforePreciseValues } from "../legacy/EarlierEncodings.ts"
 
 export interface Rules {
-  /** The machine acts on time entries, and its snapshots have timers and events. */
+  /**
+   * The machine applies the log entries that advance its time, and its snapshots have timers and
+   * events.
+   */
   readonly hasTimersAndEvents: boolean
   readonly comparesStates: boolean
-  /** The machine acts on version entries. Without this, it takes them for ordinary commands. */
+  /**
+   * The machine applies the log entries that switch its version. Without this, it takes them for
+   * ordinary commands.
+   */
   readonly hasVersions: boolean
   readonly checksReplays: boolean
   readonly hasKeys: boolean

@@ -11,7 +11,7 @@ import type { Properties } from "./Tree.ts"
 
 type Test = (value: unknown, run: Run) => boolean
 
-/** Returns true if a tree stores the field under its plain name (`Structs.ts`). */
+/** Returns true if a tree can store the field under its name, not its id (`Structs.ts`). */
 export const isOwnKey = ({ name, type }: SchemaAST.PropertySignature): boolean =>
   typeof name === "string" && !name.startsWith("\0") && findFieldId(name, type) === findFieldId(name, SchemaAST.unknown)
 
@@ -50,7 +50,7 @@ const unchecked = (ast: SchemaAST.AST): Test | undefined => {
     case "Null":
       return (value) => value === null
     case "Undefined":
-      // Leave `undefined` to the conversion, because sorted encodings omit such a field.
+      // Leave `undefined` to the conversion, because the encodings for hashes omit such a field.
       return () => false
     case "Objects":
       return struct(ast)

@@ -113,8 +113,9 @@ const hasLeaf = (ast: SchemaAST.AST, name: string): boolean => {
 }
 
 /**
- * Returns true if a program's own transformation encodes to an untyped value. Its decoder may rely
- * on getting that value back as JSON, so no exact values are kept within it.
+ * Returns true if the program's own code encodes this schema to a value that may be untyped, such
+ * as `Schema.Unknown`. The program's decoder may rely on getting plain JSON back, so no exact
+ * values are kept within such a schema.
  */
 const mayExpectJson = (ast: SchemaAST.AST): boolean => {
   if (RawValues.isClass(ast)) return false
@@ -123,16 +124,16 @@ const mayExpectJson = (ast: SchemaAST.AST): boolean => {
 }
 
 /**
- * Begins a separate `Run` for a test conversion, so that its counters and warnings don't affect the
- * snapshot.
+ * Begins a separate `Run`, which holds a conversion's counters and warnings, for a conversion that
+ * must not affect those of the snapshot.
  */
 const aside = ({ pace }: Run): Run => begin(new KeyLists(), pace)
 
 const bytesOf = (tree: unknown): Uint8Array => TreeWriter.gathered(TreeWriter.pieces(tree, new KeyLists(), false, true))
 
 /**
- * Writes exact values of standard types. It leaves out a program's classes, because a later program
- * may rename or change them.
+ * Writes exact values of standard types. It doesn't support the program's own classes, because a
+ * later program may rename or change them.
  */
 const rawWriter = (): Convert => RawValues.writer(Schema.TimeZoneNamed.ast, SchemaAST.unknown, strict.Ordered.of, true)
 
@@ -212,16 +213,17 @@ const leaf = (name: string, ast: SchemaAST.AST, encode: Convert): Convert => {
     const tree = yield* attempt(encode, value, run)
     if (tree instanceof Refusal || tree === absent || value === absent) return tree
     if (name === "BigDecimalFromString") {
-      // Decimals with trailing zeros are common, so box them directly. Searching for their kind
-      // (`RawValues.ts`) and running the checks below would be too slow.
+      // Decimals with trailing zeros are common, so box them directly. Trying each standard type in
+      // turn (`RawValues.ts`) and running the checks below would be too slow.
       const decimal = yield* attempt(strict.Ordered.of(Schema.BigDecimal.ast), value, run)
       return boxed([name, tree, new Box("BigDecimal", decimal)], run)
     }
     try {
       const precise = yield* lostValue(ast, raw ??= rawWriter(), value, tree, aside(run))
       if (precise === absent) return tree
-      // Check that the restored value encodes to the same bytes, because servers compare these. The
-      // raw form of a subclass's instance may lack something that its encoded form has.
+      // Check that the restored value encodes to the same bytes, because servers compare hashes of
+      // those bytes. For an instance of a subclass, the exact value that is stored may lack
+      // something that the encoded form has.
       const copy = yield* complete(read ??= rawReader(), yield* copyOf(precise), aside(run))
       const again = yield* complete(encode, copy, aside(run))
       if (!areSame(bytesOf(again), bytesOf(tree))) throw new Error("an instance has more than its class declares")
@@ -270,9 +272,9 @@ const watched = (ast: SchemaAST.AST, convert: Convert): Convert => {
     if (tree instanceof Refusal) return tree
     try {
       const copy = yield* attempt(reader.of(ast), yield* copyOf(tree, isLenient), { ...run, ...aside(run) })
-      // `ExactState.ts` handles an unreadable tree. It finds one by reading each tree back
-      // strictly, and skips that if `run.readBack` is set. So set `run.readBack` only if this read
-      // was strict too.
+      // Leave an unreadable tree to `ExactState.ts`, which finds it by its own test read. It skips
+      // that test if `run.readBack` is set. Its test isn't lenient, so set `run.readBack` only if
+      // this read wasn't lenient either.
       if (copy instanceof Refusal) return tree
       if (!isLenient) run.readBack = ast
       // If the value is restored exactly, forget the losses that were noted on its encoded side.
@@ -326,8 +328,8 @@ const unboxing = (kept?: string): Convert => {
 }
 
 /**
- * Reads a box with an exact value. Returns that value if the schema still has the leaf that wrote
- * it, and otherwise decodes the encoded form beside it.
+ * Wraps a conversion so that it can read boxes with exact values. It returns a box's exact value if
+ * the schema still has the leaf that wrote the box, and otherwise decodes the box's encoded form.
  */
 export const reading: SchemaCompiler.Around = (ast, convert) => {
   const passesOn = ast.encoding !== undefined || ast._tag === "Union" || ast._tag === "Suspend" ||

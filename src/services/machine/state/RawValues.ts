@@ -40,7 +40,10 @@ const standardKinds = (): Readonly<Record<string, Schema.Constraint>> => ({
   SortedMap: SortedSchema.make(Schema.Any, Unknown)
 })
 
-/** True for `Schema.Class` and its relatives, whose only parameter is also their encoded side. */
+/**
+ * True for a schema from `Schema.Class` or a variant such as `Schema.TaggedClass`. Such a schema
+ * has the struct of its fields both as its type parameter and as its encoded side.
+ */
 export const isClass = (ast: SchemaAST.AST): boolean =>
   ast._tag === "Declaration" && ast.encoding?.length === 1 && ast.encoding[0].to._tag === "Objects" &&
   ast.typeParameters[0]?._tag === "Objects" && ast.annotations?.["~sentinels"] !== undefined
@@ -161,9 +164,10 @@ const make = (
 }
 
 /**
- * Returns a conversion for any value that the state has where the schema `part` applies. It throws
- * if the value is of no known kind. `declared` converts the types that only the schema knows, and
- * must refuse what it can't restore.
+ * Returns a conversion that writes any value found in the place of the schema `part`, whether it
+ * fits or not. `root` is the schema of the whole state. The conversion throws for a value of no
+ * known kind. `declared` converts the custom types that `part` declares, and must refuse what it
+ * can't restore.
  */
 export const writer = (
   part: SchemaAST.AST,

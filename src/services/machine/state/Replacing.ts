@@ -1,6 +1,7 @@
 /**
- * Passes each part of a value that isn't plain data to `replace`, pausing regularly. Objects and
- * arrays without such a part aren't copied.
+ * Walks through a value, and passes each part that isn't plain data, such as a class instance, to
+ * `replace`. It pauses regularly, so that the server can do other work. Objects and arrays without
+ * such a part aren't copied.
  */
 import { isPlain } from "../json/JsonDraft.ts"
 import { type Convert, inSlices, Refusal, Task, watchedBytes } from "./Conversion.ts"

@@ -75,8 +75,9 @@ const asField = (compiler: Compiler, ast: SchemaAST.AST): Convert => {
 }
 
 /**
- * Converts a schema with a transformation. Only the transformation's own functions run without a
- * pause. The values before and after them are converted in slices (`Conversion.ts`).
+ * Converts a schema with a transformation. The transformation's own functions can't be interrupted.
+ * The conversions before and after them pause regularly, so that the server can do other work
+ * (`Conversion.ts`).
  */
 const transformed = (compiler: Compiler, ast: SchemaAST.AST, links: ReadonlyArray<SchemaAST.Link>): Convert => {
   // A middleware must see the failures of the schema that it wraps, so the two can't be converted
@@ -216,7 +217,8 @@ const lazily = (compiler: Compiler, ast: SchemaAST.AST): Convert => {
 }
 
 /**
- * A hook that can wrap or replace the conversion of each part of a schema that goes into a tree.
+ * A hook that can wrap or replace the conversion of each part of a schema. It isn't called for
+ * values that only pass into or out of a transformation, and so aren't stored in the tree.
  */
 export type Around = (ast: SchemaAST.AST, convert: Convert) => Convert
 
@@ -238,7 +240,10 @@ export const make = (purpose: Purpose, around = unchanged, isStored = true): Com
   return compiler
 }
 
-/** These compilers refuse every value that its schema refuses. */
+/**
+ * The compilers without an `Around` hook. Their conversions refuse a value that doesn't fit its
+ * schema, instead of storing it in another form.
+ */
 export const strict = {
   Ordered: make("Ordered"),
   Exact: make("Exact"),

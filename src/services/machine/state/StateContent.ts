@@ -36,8 +36,8 @@ import { TreeReader } from "./TreeReader.ts"
 import * as TreeWriter from "./TreeWriter.ts"
 
 /**
- * Is called after a state was written or read as a tree. It gets the tree's size, and the part of
- * the state that doesn't fit its schema, if there is one.
+ * A callback that runs after a state was written or read as a tree. It gets the tree's size, and
+ * the part of the state that doesn't fit its schema, if there is one.
  */
 export type Observer = (found: UnfitState | undefined, size: TreeSize) => Effect.Effect<void>
 
@@ -50,18 +50,18 @@ export interface StateContent<S> {
   readonly encode: (state: S, encoding?: Encoding) => Uint8Array
   readonly decode: (bytes: Uint8Array) => S
   readonly write: (state: S, encoding?: Encoding, observe?: Observer) => Stream.Stream<Uint8Array>
-  /** Reads a state. It accepts a value that fails only filters which are in `excused`. */
+  /** Reads a state. A value may fail the schema filters in `excused`, and is still accepted. */
   readonly read: <E>(
     content: Stream.Stream<Uint8Array, E>,
     observe?: Observer,
     excused?: InputFilters
   ) => Effect.Effect<S, E>
   /**
-   * Writes the bytes by which servers compare their states: it copies the state through `encoding`,
-   * and writes the copy sorted. The copy has only what a snapshot keeps. Without copying, a server
-   * that has restarted from a snapshot could differ from one that hasn't, although both are
-   * healthy. `observe` always runs if a part of the state doesn't fit its schema, and may be
-   * skipped otherwise.
+   * Writes the bytes by which servers compare their states: it writes the state with `encoding`,
+   * reads it back, and writes that copy with sorted keys. The copy has only what a snapshot keeps.
+   * Without copying, a server that has restarted from a snapshot could differ from one that hasn't,
+   * although both are healthy. `observe` always runs if a part of the state doesn't fit its schema,
+   * and may be skipped otherwise.
    */
   readonly writeSortedCopy: (state: S, encoding: Encoding, observe?: Observer) => Stream.Stream<Uint8Array>
 }
@@ -147,7 +147,8 @@ const inexactInitial = "the initial state has a value that its schema may not re
 
 /**
  * Warns if the initial state has a value that its schema may not restore exactly. A new cluster
- * takes its first snapshot before it has a feature level, so that snapshot keeps no exact values.
+ * takes its first snapshot before it has a feature level, so that snapshot stores only the rounded
+ * form of a value that its schema rounds (`PreciseValues.ts`).
  */
 export const warnOfInitial = (schema: Schema.Constraint, initial: unknown): Effect.Effect<void> =>
   Effect.suspend(() => {

@@ -4,9 +4,9 @@
  * added a field.
  *
  * An *outline* maps each *place* of a schema, such as `state.orders`, to its *form*: a text that
- * describes how values are written there. A form leaves out what appears in a tree only if a
- * handler has put it there: optional fields, and primitive or tagged members of unions. Two schemas
- * are comparable if every place that both have has the same form.
+ * describes how values are written there. A form doesn't list optional fields, or primitive or
+ * tagged members of unions, because adding these to a schema changes no tree until a handler uses
+ * them. Two schemas are comparable if every place that both have has the same form.
  */
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"

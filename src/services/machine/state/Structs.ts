@@ -1,9 +1,10 @@
 /**
  * Converts structs and records, and keeps the order of their properties.
  *
- * In a *tree*, the plain form that a snapshot stores, a field's key is usually its name. If the
- * name doesn't identify the field, the key is "\0" followed by the field's numeric id. A record's
- * key that begins with "\0" is escaped with a second "\0".
+ * In a *tree*, the plain form that a snapshot stores, a field's key is usually its name. The key is
+ * "\0" followed by the field's numeric id instead if the schema sets its own id for the field, if
+ * the name begins with "\0", or if the struct also has an index signature. A record's key that
+ * begins with "\0" is escaped with a second "\0".
  */
 import * as SchemaAST from "effect/SchemaAST"
 import { findFieldId } from "../encoding/SchemaLayout.ts"
@@ -48,8 +49,9 @@ const isMarked = (key: string): boolean => key.charCodeAt(0) === 0
 const isId = (key: string): boolean => isMarked(key) && key.charCodeAt(1) !== 0
 
 /**
- * Treats an `undefined` field as absent, for hashes. A new optional field is absent on a server
- * that has started from a snapshot, but may be `undefined` on one that has replayed the log.
+ * Treats an `undefined` field as absent when a state is written for hashing. A new optional field
+ * is absent on a server that has started from a snapshot, but may be `undefined` on one that has
+ * replayed the log.
  */
 const withoutUndefined = (convert: Convert): Convert => (value, run) =>
   convert(value === undefined ? absent : value, run)
@@ -166,8 +168,9 @@ const dropStored = (tree: unknown, run: Run): void => {
 export const struct = (compiler: Compiler, ast: SchemaAST.Objects): Convert => {
   const { isSorted, isStored, isWriting } = compiler
   const shape = new Shape(compiler, ast)
-  // For a hash, put the fields into the schema's order before a transformation gets them. The
-  // transformation may turn them into text or an array, whose order can't be sorted later.
+  // When writing a state for hashing, put the fields into the schema's order before a
+  // transformation gets them. The transformation may turn them into text or an array, whose order
+  // can't be sorted later.
   const reorders = isSorted && !isStored
   const keepsPlaces = isWriting && isStored && !isSorted
   const name = `the struct {${shape.fields.slice(0, 5).map(({ from }) => from).join(", ")}}`

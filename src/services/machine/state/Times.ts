@@ -8,8 +8,8 @@
  *      | [milliseconds] | [milliseconds, offset or name of the zone]      if it is irregular
  * ```
  *
- * Irregular times need no feature level, because no earlier version could store and restore them.
- * Regular ones must keep their bytes, which those versions read and compare.
+ * Irregular times need no feature level, because no earlier release of Titan could store and
+ * restore them. Regular ones must keep their bytes, which those releases read and compare.
  */
 import * as DateTime from "effect/DateTime"
 import type * as Schema from "effect/Schema"
@@ -55,8 +55,8 @@ export const dateTime = (schema: Schema.Codec<DateTime.DateTime, unknown>, isSor
   const regular = codec(schema)
   return {
     encode: (time: DateTime.DateTime, run: Run) => {
-      // The sorted form is only hashed and never restored, so the range doesn't matter there. Whole
-      // numbers must keep the hashes that they had in 0.4.0.
+      // With `isSorted`, the bytes are only hashed and never restored, so the range doesn't matter
+      // there. A time with whole milliseconds must keep the bytes that Titan 0.4.0 hashes for it.
       if (Number.isInteger(time.epochMilliseconds) && (isSorted || isInRange(time))) return regular.encode(time)
       run.hasIrregularTimes = true
       return toIrregular(time)

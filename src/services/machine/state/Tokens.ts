@@ -39,8 +39,9 @@ export const Code = {
   /** Continues a byte array. The next token says how many bytes to take from this piece's bytes. */
   Fill: 12,
   /**
-   * Defines an abbreviation. The next token is a text, and for the rest of this piece, the next
-   * unused code from `FirstFree` on stands for that text.
+   * Defines an abbreviation. The next token is a text, which also counts as a value at this place.
+   * The text gets the lowest unused code from `FirstFree` on, and that code stands for it in the
+   * rest of this piece.
    */
   Name: 13,
   FirstFree: 16

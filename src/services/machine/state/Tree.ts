@@ -31,14 +31,14 @@ export const put = (object: Properties, key: string, value: unknown): void => {
 }
 
 /**
- * Caches the keys of large objects from one stage of a conversion to the next. `Object.keys` can't
- * pause, so it should run only once for such an object.
+ * Caches the keys of large objects from one stage of a conversion to the next. `Object.keys` blocks
+ * the event loop until it ends, so it should run only once for such an object.
  */
 export class KeyLists {
   readonly #lists = new Map<object, ReadonlyArray<string>>()
   readonly size: TreeSize = { objectBytes: 0, textBytes: 0, pairBytes: 0 }
 
-  /** Adds a piece that was written or read to the estimated `size` of the tree. */
+  /** Adds a chunk of the serialized tree (`Tokens.ts`) to the tree's estimated `size`. */
   onPiece(tokens: number, textBytes: number): void {
     this.size.objectBytes += 16 * tokens
     this.size.textBytes += textBytes

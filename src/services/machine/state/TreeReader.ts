@@ -86,7 +86,7 @@ export class TreeReader {
     return end
   }
 
-  /** Reads the two frames of a piece. */
+  /** Reads one piece: its tokens as JSON, and the contents of its byte arrays. */
   read(json: Uint8Array, bytes: Uint8Array): void {
     const tokens: ReadonlyArray<Token> = JSON.parse(new TextDecoder().decode(json))
     this.lists.onPiece(tokens.length, json.length)

@@ -53,12 +53,13 @@ class Writer {
   readonly #names = new Map<string, number>()
   readonly #orders = new Map<string | undefined, Record<"keys" | "sorted", ReadonlyArray<string>>>()
   /**
-   * The keys of the object that has just begun, if they still have to be sorted, with pauses for
-   * other work.
+   * The keys of the object that has just begun, if they are too many to sort at once. `pieces` then
+   * sorts them, with pauses for other work.
    */
   #unsorted: ReadonlyArray<string> | undefined
   /**
-   * Reused for all pieces, because growing a new array would allocate three times its final size.
+   * The tokens of the current piece. All pieces reuse this array, because growing a new array would
+   * allocate three times its final size.
    */
   readonly #tokens: Array<Token> = []
   #count = 0

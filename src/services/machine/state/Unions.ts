@@ -11,8 +11,9 @@ import { isOmitted } from "./Structs.ts"
 import type { Properties } from "./Tree.ts"
 
 /**
- * Ranks the members of a union: a wider member accepts more values. A struct with tags gets -1 for
- * each tag, so that it is tried before a struct with fewer.
+ * Ranks the members of a union: a wider member accepts more values. A *tag* is a required field
+ * with a literal type, such as `_tag`. A struct with tags gets -1 for each, so that it is tried
+ * before a struct with fewer.
  */
 const Width = { Instance: -1000, Exact: 0, Struct: 1, Json: 2, Unknown: 3, Void: 4 } as const
 
@@ -65,8 +66,9 @@ interface Member {
   readonly width: number
   readonly convert: Convert
   /**
-   * Like `convert`, but for a member such as `Unknown`, which accepts anything, it refuses the
-   * values that the member can't store.
+   * Replaces `convert` once a narrower member has accepted the value but dropped properties. A
+   * member such as `Unknown` accepts anything, so this function refuses the values that the member
+   * can't store.
    */
   readonly strictly: Convert
   readonly excludes: (value: Properties) => boolean

@@ -95,7 +95,10 @@ export const areIn = ({ ast }: Schema.Constraint): boolean => allParts(ast).some
  */
 const places = ["state", "command", "result"] as const
 
-/** Describes a collection with unstable keys in a machine's schemas, preferring a certain one. */
+/**
+ * Describes one collection in a machine's schemas whose order may differ between processes. It
+ * prefers a finding with `isCertain`.
+ */
 export const find = (schemas: Readonly<Record<typeof places[number], Schema.Constraint>>): UnstableKey | undefined => {
   const all = places.flatMap((place) =>
     allParts(schemas[place].ast).flatMap(ofCollection).map(({ isCertain, text }) => ({

@@ -29,10 +29,11 @@ export class Consumers {
   #all = new Map<string, Progress>()
   /**
    * Maps each dropped consumer to the log index at which it was dropped. If a program still has the
-   * consumer and registers it again, it resumes at that index instead of at the oldest event.
+   * consumer and registers it again, the consumer resumes at that index instead of at the oldest
+   * event.
    */
   #dropped = new Map<string, LogIndex>()
-  /** The number of drops that this process has applied. */
+  /** Counts how often this process has applied a log entry that drops a consumer. */
   drops = 0
 
   constructor(history: EventHistory) {
@@ -60,8 +61,8 @@ export class Consumers {
   }
 
   /**
-   * Returns this program's consumers that aren't registered. The leader calls this after each turn
-   * of its loop, so the usual case allocates nothing.
+   * Returns the consumers that this program runs, but that no log entry has registered. The leader
+   * calls this after each turn of its loop, so the usual case allocates nothing.
    */
   listUnknown(): ReadonlyArray<LocalConsumer> {
     let unknown: Array<LocalConsumer> | undefined

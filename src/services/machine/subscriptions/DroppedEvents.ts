@@ -7,7 +7,8 @@ const key = Symbol.for("titan/DroppedEvents")
 /**
  * Pass this as the function `event` of an upgrade to drop the events that the servers keep.
  * Subscribers that have not read them fail with `Compacted`. Your own function `event` may also
- * call it for a single event. That drops this event, the others of its entry, and all earlier ones.
+ * call it for a single event. That drops this event, the other events of its log entry, and all
+ * earlier ones.
  *
  * **Example** (The third argument of `upgrade`)
  *

@@ -21,7 +21,10 @@ export class EventCursor {
     this.position = after
   }
 
-  /** Drops unread events that may have the encoding of another version. */
+  /**
+   * Drops `#unread` if the history has been replaced, by a switch to another version of the machine
+   * or by a snapshot. The kept events may then have an outdated encoding.
+   */
   #dropOutdated(): void {
     if (this.#generation === this.#history.generation) return
     this.#generation = this.#history.generation

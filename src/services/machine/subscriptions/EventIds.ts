@@ -21,8 +21,8 @@ type Span = typeof Span.Type
 export const Stored = Schema.Struct({ format: Schema.Literal(1), spans: Schema.Array(Span) })
 
 /**
- * The span for events from a feature level that doesn't record ids. Snapshots of such a level store
- * no terms, so all servers use the term 0 for these events.
+ * The span for events that were emitted before the cluster had the feature level for event ids.
+ * Snapshots of the lower levels store no terms, so all servers use the term 0 for these events.
  */
 const beforeIds: Span = { from: 0, term: 0, shift: 0 }
 

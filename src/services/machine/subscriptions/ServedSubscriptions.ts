@@ -64,7 +64,10 @@ const answers = (
     }
   }))
 
-/** Runs the query in the subscriber's own fiber. */
+/**
+ * Serves a watch, a subscription to a query's answer, by running the query in the subscriber's own
+ * fiber, without sharing its answers.
+ */
 const ownAnswers = ({ history, inTurn }: Parts, request: WatchRequest, query: Service["query"]) => {
   const asked = new Uint8Array(request.query)
   const watch = { position: request.from - 1, sent: undefined }
@@ -109,7 +112,7 @@ const sharedAnswers = ({ changed, history, inTurn, shared }: Parts, request: Wat
 
 /**
  * Watches of the same query usually share one answer. They don't if the program has wrapped
- * `query`, because its function may answer each caller differently.
+ * `query`, because the wrapper may answer each caller differently.
  */
 const watched = (
   parts: Parts,

@@ -11,7 +11,7 @@ import { isComplete } from "../interface/PromptQueries.ts"
 import type { EventHistory } from "./EventHistory.ts"
 
 export interface Run {
-  /** The position of the state that the query has seen. */
+  /** The log index of the state that the query has seen. */
   readonly index: LogIndex
   /** The answer, or the effect that still has to run to get it. See `PromptQuery`. */
   readonly begun: Effect.Effect<Uint8Array>
@@ -44,8 +44,8 @@ export class SharedAnswers {
   }
 
   /**
-   * Adds a watch of `query`. All watches of a query share one `run`, so it must not depend on its
-   * caller.
+   * Adds a watch of `query`. All watches of a query share the answers of `run`, so an answer must
+   * not depend on which watch asks.
    */
   join(query: Uint8Array, run: () => Run["begun"]): Share {
     const key = Base64.encode(query)

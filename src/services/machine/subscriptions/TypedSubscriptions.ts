@@ -1,6 +1,6 @@
 /**
- * The client's side of subscriptions to a machine from `StateMachine.make`. If a server fails, its
- * subscriptions resume at another one.
+ * The client's side of subscriptions to a machine from `StateMachine.make`. If a server fails, the
+ * client resumes its subscriptions at another server.
  */
 import * as Effect from "effect/Effect"
 import * as Formatter from "effect/Formatter"
@@ -149,8 +149,9 @@ const positionOf = <X>({ read }: Connection<X>): Effect.Effect<LogIndex, X | Rep
 
 /**
  * Subscribes again after each interruption. Each time, it reads the cluster's current log position
- * and passes it to `request`, because the next server may be behind, or the cluster may have been
- * restored from a backup.
+ * and passes it to `request`. A watch needs that position so that a lagging server gives it no
+ * older answer. A subscription to events needs it to notice that it is ahead of the cluster, as
+ * after a restore from a backup.
  */
 const messagesOf = <X, E>(
   connection: Connection<X>,
@@ -181,7 +182,8 @@ const answers = <Q, A, E, X>(
     const { index: position, reply } = message
     if (last !== undefined && areSame(last, reply)) return Stream.empty
     last = new Uint8Array(reply)
-    // Other streams may have the same message, and the answer may be a view on these bytes.
+    // Decode a copy, because other streams may share this message, and a decoded answer may point
+    // into the bytes that it was decoded from.
     const read = Effect.try({ try: () => Reply.read(new Uint8Array(reply), parts.answer), catch: unreadable })
     return Stream.fromEffect(Effect.map(Effect.flatten(read), (answer) => ({ answer, position })))
   })

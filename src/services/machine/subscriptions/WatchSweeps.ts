@@ -23,7 +23,7 @@ import { replyOf } from "./SharedAnswers.ts"
  */
 const sliceMax = { asked: 256, woken: 8, ms: 2 } as const
 
-/** A sweep of at most this many watches is followed by no pause. */
+/** The loop doesn't pause after a sweep of at most this many watches. */
 const unpacedMax = 16
 const pauseMsPerWatch = 0.2
 const pausePerWork = 30
@@ -95,8 +95,9 @@ class Sweeps {
     const { first } = this.#waiting
     if (first === undefined) return void this.#history.onPublish.delete(this.#request)
     this.#isRunning = true
-    // The sweep runs in the context of a subscriber, which may be a workflow. Without `unwatched`,
-    // the workflow would mistake the sweep's pause for one of its own timers.
+    // The sweep runs in the context of a subscriber. If that subscriber is a workflow, its clock
+    // observes every sleep. `unwatched` bypasses that clock, or the workflow would mistake the
+    // sweep's pause for one of its own timers.
     Effect.runForkWith(first.context)(unwatched(this.#run))
   }
 
@@ -150,8 +151,9 @@ class Sweeps {
 export type Changed = (watch: Watch) => Effect.Effect<Begun>
 
 /**
- * Returns the function with which watches wait for a change. Each scheduler gets its own sweeps. A
- * test can pause the process of one subscriber, and a shared sweep would then stop for all.
+ * Returns the function with which watches wait for a change. Each Effect scheduler gets its own
+ * sweeps. A test can pause the scheduler of one simulated process, and a shared sweep that runs
+ * there would then stop for all subscribers.
  */
 export const make = (history: EventHistory): Changed => {
   const sweepsOf = memoize((_scheduler: Scheduler.Scheduler) => new Sweeps(history))

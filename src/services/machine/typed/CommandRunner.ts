@@ -90,7 +90,7 @@ const warnings = {
     + "give every client and server this definition. Commands from before that release are harmless"
 }
 
-/** The record of one execution of a handler, which a replay collects (see `runs`). */
+/** The record of one execution of a handler, which a replay of the log collects (see `runs`). */
 export interface Run {
   readonly version: number
   readonly isTimer: boolean
@@ -127,7 +127,10 @@ export class CommandRunner<S, C, R> {
   #loggedWarnings = 0
   state: S
   rules: Rules = rulesAt(0)
-  /** A checksum of the results. Present from the feature level at which replays are checked. */
+  /**
+   * A checksum of the results, with which a restarted server checks that replaying its log gives
+   * the same results. It is `undefined` below the feature level for that check.
+   */
   results: ResultSum | undefined
   readonly unfit = new UnfitReport()
   /** The size of the state when it was last written or read. */
@@ -141,7 +144,7 @@ export class CommandRunner<S, C, R> {
   /** The checks that a test has turned on. */
   audit: Audit<S, R> | undefined
   observe: ((state: S, change: Change) => void) | undefined
-  /** A replay sets this to an array, to which each run of a handler is then added. */
+  /** Collects each execution of a handler, if set. `Recorder.ts` sets it to replay a log. */
   runs: Array<Run> | undefined
 
   constructor(parts: Parts<S, C, R>) {
@@ -151,8 +154,8 @@ export class CommandRunner<S, C, R> {
 
   /**
    * Returns the encoding for hashing the state. While servers rely on the leader to validate
-   * commands (`LeaderTrust.ts`), the encoding ignores the schema's input filters, so that editing a
-   * filter changes no hash.
+   * commands (`LeaderTrust.ts`), the encoding ignores the filters that the state's schema shares
+   * with the command's. A release can then edit such a filter without changing any hash.
    */
   hashed(purpose: "comparison" | "hashedCopy"): Encoding {
     const { lenient: { filters }, trust } = this.#parts
@@ -182,7 +185,7 @@ export class CommandRunner<S, C, R> {
    * handler has set it as a timer (`LeaderTrust.ts`).
    */
   #trusted(bytes: Uint8Array, at: Committed): { readonly value: C } | undefined {
-    // Bytes that are no SchemaBinary value are Titan's own entries, or a client's garbage.
+    // Bytes that aren't a SchemaBinary value are Titan's own entries, or a client's garbage.
     if (!isFramed(CommandLevels.read(bytes).content)) return undefined
     const { lenient, trust } = this.#parts
     const isTrusted = bytes === at.command ? trust.trustsCommands : trust.isInForce
@@ -254,15 +257,17 @@ export class CommandRunner<S, C, R> {
     for (const command of this.#parts.timers.advance(timeMs)) {
       const result = this.#execute(command, committed, failures)
       // If a timer's command fails, make that failure the reply to the time entry. The node must
-      // see it, so that it takes a snapshot (`FailedCommands.ts`).
+      // see it, so that it takes a snapshot, and never replays the command with a later program in
+      // which it might succeed (`FailedCommands.ts`).
       if (Reply.isFailure(result)) reply = result
     }
     return reply
   }
 
   /**
-   * Applies a keyed command or one of Titan's own entries, which all begin with the byte 0. Below
-   * the feature level that introduced its kind, such an entry gets the reply "unreadable".
+   * Applies an entry that begins with the byte 0, such as a command with an idempotency key or one
+   * of Titan's own entries. Below the feature level that introduced its kind, such an entry gets
+   * the reply "unreadable".
    */
   #applyMarked(committed: Committed, failures: Array<Failure>): Uint8Array {
     const { command } = committed

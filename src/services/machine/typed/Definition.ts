@@ -1,6 +1,6 @@
 /**
- * Defines one version of a machine for servers: its contract (`Contract.ts`), its state and its
- * handlers. A *chain* is a list of consecutive versions, as `upgrade` joins them.
+ * Defines one version of a machine for servers: the schemas that its clients know (`Contract.ts`),
+ * its state and its handlers. A *chain* is a list of consecutive versions, as `upgrade` joins them.
  */
 import * as Arr from "effect/Array"
 import type * as Schema from "effect/Schema"
@@ -29,8 +29,9 @@ export interface Definition<S = unknown, C = unknown, R = unknown, Q = unknown, 
   readonly reducer: Reducer<S, C, R, Q, A>
   readonly usesTime: boolean
   /**
-   * Returns the machine's rules for levels, roles and memory. Each server calls this itself,
-   * because the returned functions log through the logger that was in use during this call.
+   * Returns the machine's functions that say which feature level and role a request needs, and
+   * whether a command frees memory. Each server calls this itself, because the returned functions
+   * log through the logger that was in use during this call.
    */
   readonly declared: () => Pick<Service, "levels" | "roleFor" | "shrinks">
 }

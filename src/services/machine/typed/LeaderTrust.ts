@@ -5,10 +5,10 @@
  * A release may edit a schema's filter, and servers can't compare the code of their filters.
  * Suppose that each server ran its own filter during a deployment, and the new filter is stricter.
  * Two upgraded servers would skip an acknowledged command, and outvote the third. So only the
- * leader runs the checks, before it appends the command, and all servers follow its decision. For
- * the same reason, a string filter from the command's schema doesn't fail a handler whose result,
- * event or timer contains a string that the filter refuses: an earlier release may have accepted
- * that string (`InputFilters.ts`).
+ * leader runs the checks, before it appends the command, and all servers follow its decision. A
+ * handler's result, event or timer may contain a string that an earlier release has accepted. So if
+ * a string filter from the command's schema refuses such a value, the command doesn't fail
+ * (`InputFilters.ts`).
  */
 import type * as Schema from "effect/Schema"
 import { hasFeature } from "../../../support/Features.ts"
@@ -49,8 +49,9 @@ export class LeaderTrust {
    */
   hasCheckingLeader = true
   /**
-   * True while a command runs that this program's checks refuse. Its result, events and timers may
-   * then repeat any of its values, so no filter of the command's schema may fail them.
+   * True while the server applies a command that this program's checks refuse. The command's
+   * result, events and timers may repeat its values, so the filters of the command's schema are
+   * ignored for them too.
    */
   isTrusting = false
   /**

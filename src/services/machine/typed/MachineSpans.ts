@@ -1,4 +1,7 @@
-/** Makes a span for each command and query of a typed machine, by the conventions for RPCs. */
+/**
+ * Makes a tracing span for each command and query of a typed client, following OpenTelemetry's
+ * conventions for RPCs.
+ */
 import * as Effect from "effect/Effect"
 import { propertiesOf } from "../../../support/Properties.ts"
 import * as Spans from "../../observation/Spans.ts"

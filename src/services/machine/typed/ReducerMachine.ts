@@ -61,11 +61,12 @@ const initialOf = <S, C, R>(
       const precise = initial.isPrecise && content.encode(held.state, initial)
       if (precise && hasPreciseValues(precise) && precise.length <= initialBytesMax) return precise
       const tree = content.encode(held.state, ordered)
-      // Leave the initial state out of the log if it has irregular times (`Times.ts`), because
-      // servers before 0.5.0 can't read their encoding.
+      // Leave the initial state out of the log if it has a time that needs a newer encoding, such
+      // as one with a fraction of a millisecond (`Times.ts`). Servers before 0.5.0 can't read that
+      // encoding.
       if (hasIrregularTimes(tree)) return undefined
-      // The tree may exceed the limit, because the check at startup measures the state only in its
-      // one-piece encoding. Fall back to that encoding then.
+      // The encoding `ordered` may exceed the size limit, because the check at startup measures the
+      // state only in the older encoding (`legacy/WholeState.ts`). Fall back to the older one then.
       return tree.length <= initialBytesMax ? tree : content.encode(held.state)
     } catch {
       return undefined
@@ -95,7 +96,8 @@ const sortedTimers = <C>(
 /**
  * Returns the number of the format in which a state is hashed. Raise the numbers whenever an equal
  * state gets other bytes. Format 2 differs from 1 only in optional fields, so a machine without any
- * keeps 1, and is still compared with servers of 0.3.0. Machines that are plain objects have 3.
+ * keeps 1, and is still compared with servers of 0.3.0. Format 3 is for a machine that is defined
+ * as a plain object, whose state is JSON.
  */
 const hashFormat = ({ command, state }: Readonly<Record<"command" | "state", Schema.Constraint>>): number =>
   isJsonText(state) ? 3 : hasOptionalParts(state) || hasOptionalParts(command) ? 2 : 1
@@ -165,9 +167,9 @@ const hashingOf = <S, C, R, Q, A>(
 })
 
 /**
- * Hashes only the sorted state, for a machine with a hash collection whose order differs between
- * processes. The result has a different `version`, so that these hashes aren't compared with those
- * of 0.5.0, which depended on that order.
+ * Hashes only the sorted state, for a machine with a `HashMap` or `HashSet` whose order differs
+ * between processes. The result has a different `version`, so that these hashes aren't compared
+ * with those of 0.5.0, which depended on that order.
  */
 const withoutOrder = (
   hashing: Version["hashing"],

@@ -2,8 +2,8 @@
 import type { LogIndex } from "../../../domain/Entry.ts"
 
 /**
- * Loads `node:zlib` only when it is needed. Services must not import modules of Node, because
- * bundles for other platforms contain them.
+ * Loads `node:zlib` only when it is needed. Files in `services/` must not import Node's modules,
+ * because these files are also bundled for other platforms.
  */
 const crc32 = (bytes: Uint8Array): number => process.getBuiltinModule("node:zlib").crc32(bytes)
 

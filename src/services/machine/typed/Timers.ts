@@ -1,4 +1,7 @@
-/** The replicated time of a machine, and its timers. */
+/**
+ * Holds a machine's timers and its time. The time advances only through log entries, so all servers
+ * fire the same timers at the same entry.
+ */
 import * as Schema from "effect/Schema"
 import { Heap } from "../../../support/Heap.ts"
 import type { Steps } from "../../scheduling/SlicedWork.ts"
@@ -188,7 +191,10 @@ export class Timers<C> implements Part {
     }
   }
 
-  /** Returns the timers for a snapshot. For a hash, pass `encode` to encode their commands anew. */
+  /**
+   * Returns the timers for a snapshot. To hash them instead, pass an `encode` that gives equal
+   * commands equal bytes; each command is then encoded again with it.
+   */
   capture(encode?: (command: C) => Uint8Array): Iterable<Uint8Array> {
     const { timeMs } = this
     const timers = encode ? recoded(this.all(), (bytes) => encode(this.#codec.decode(bytes))) : this.all()
